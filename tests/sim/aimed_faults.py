@@ -95,9 +95,7 @@ class Moments:
         return found[0] if found else None
 
 
-async def strike(
-    cluster: SimCluster, moments: Moments, fault: Fault, may_lose: Callable[[int, str], bool]
-) -> None:
+async def strike(cluster: SimCluster, moments: Moments, fault: Fault) -> None:
     """Wait for the fault's moment, and return when all that it has begun is over."""
     await trio.sleep(fault.at_s)
     target = await moments.next(fault.kind)
@@ -131,7 +129,7 @@ async def strike(
             at_s = rng.choice((0.0, rng.uniform(0, fault.for_s)))
             victim = rng.choice((leader, rng.choice(cluster.nodes)))
             added = Fault(at_s, kind, rng.uniform(0, fault.for_s), victim.id)
-            nursery.start_soon(befall, cluster, added, may_lose)
+            nursery.start_soon(befall, cluster, added)
 
 
 def _overtakers(cluster: SimCluster, target: Partition) -> list[int]:

@@ -12,23 +12,20 @@ from typing import TYPE_CHECKING
 
 import trio
 
+from kbroker.compat.kit import request_for
 from kbroker.controller.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
-from kbroker.wire.messages.create_topics import (
-    CreatableReplicaAssignment,
-    CreatableTopic,
-    CreatableTopicConfig,
-    CreateTopicsRequest,
-    CreateTopicsResponse,
-)
+from kbroker.wire.messages.create_topics import CreatableReplicaAssignment, CreateTopicsResponse
 
+from . import audit
 from .aimed_faults import CONTROLLER, Moments, aimed_faults_of, strike
 from .clients import Scene
 from .producer import Producer
 from .record_storm import PARTITIONS, TRANSFERS, RecordStorm
 
 if TYPE_CHECKING:
+    from .audit import Expected
     from .cluster import SimCluster
-    from .faults import Fault, Losses
+    from .faults import Fault
     from .model import Model
 
 PLAIN_PAUSE_S = 1.0
@@ -43,6 +40,10 @@ class AimedStorm(RecordStorm):
 
     def _own_faults(self) -> tuple[Fault, ...]:
         return tuple(aimed_faults_of(self.seed))
+
+    @property
+    def comparisons(self) -> Expected:
+        return audit.OF_RECORDS | audit.OF_TRANSACTIONS | audit.of_replicas("ordinary", "internal")
 
     def settings_of(self, node_id: int) -> dict[str, str]:
         settings = super().settings_of(node_id)
@@ -63,24 +64,16 @@ class AimedStorm(RecordStorm):
         self, scene: Scene, topic: str, partitions: int, configs: dict[str, str]
     ) -> None:
         rng = Random(f"{self.seed} replicas of {topic}")
-        wanted = CreatableTopic(name=topic, num_partitions=-1, replication_factor=-1)
-        configs = self.in_release(configs)
-        wanted.configs = [CreatableTopicConfig(name=k, value=v) for k, v in configs.items()]
         count = rng.choice((2, 2, 3))
+        assignments = []
         for index in range(partitions):
             brokers = [1, 2, 3] if index % 2 else [1, 3, 2]
             if rng.random() < (0.6 if topic == TRANSACTION_STATE else 0.2):
                 rng.shuffle(brokers)
-            wanted.assignments.append(
-                CreatableReplicaAssignment(partition_index=index, broker_ids=brokers[:count])
-            )
-        request = CreateTopicsRequest(topics=[wanted], timeout_ms=5000)
-        async with scene.client() as client:
-            (created,) = (await client.ask_any(request, CreateTopicsResponse)).topics
-        assert not created.error_code, created
-        scene.model.topic_is(topic, True)
+            assignments.append(brokers[:count])
+        await create_on(scene, topic, assignments, self.in_release(configs))
 
-    async def disturb(self, scene: Scene, clients: trio.Nursery, losses: Losses) -> None:
+    async def disturb(self, scene: Scene, clients: trio.Nursery) -> None:
         cluster = scene.cluster
         # Plain records take the offsets of the markers that a new leader lacks.
         for index in range(PARTITIONS):
@@ -91,4 +84,19 @@ class AimedStorm(RecordStorm):
         with moments.watching():
             async with trio.open_nursery() as faults:
                 for fault in self.all_faults:
-                    faults.start_soon(strike, cluster, moments, fault, losses.allow)
+                    faults.start_soon(strike, cluster, moments, fault)
+
+
+async def create_on(
+    scene: Scene, topic: str, assignments: list[list[int]], configs: dict[str, str]
+) -> None:
+    """Create a topic with these brokers for each partition, and tell the model."""
+    request = request_for.create_topic(topic, -1, -1, configs=configs, timeout_ms=5000)
+    request.topics[0].assignments = [
+        CreatableReplicaAssignment(partition_index=index, broker_ids=brokers)
+        for index, brokers in enumerate(assignments)
+    ]
+    async with scene.client() as client:
+        (created,) = (await client.ask_any(request, CreateTopicsResponse)).topics
+    assert not created.error_code, created
+    scene.model.topic_is(topic, True)

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from contextlib import aclosing, asynccontextmanager
 from itertools import count, permutations
+from math import inf
 from typing import TYPE_CHECKING
 
 import trio
@@ -112,9 +113,13 @@ class Scene:
         return self.cluster.client(*self._node_ids())
 
     @asynccontextmanager
-    async def leader(self, where: Where, follower: Random | None = None) -> AsyncIterator[Caller]:
-        """Connect to the replica that `address_of` finds. Raises one of MAY_PASS."""
-        async with self.caller(*await self.address_of(where, follower)) as caller:
+    async def leader(
+        self, where: Where, follower: Random | None = None, *, timeout_s: float = inf
+    ) -> AsyncIterator[Caller]:
+        """Connect to the replica that `address_of` finds in time. Raises one of MAY_PASS."""
+        with trio.fail_after(timeout_s):
+            address = await self.address_of(where, follower)
+        async with self.caller(*address) as caller:
             yield caller
 
     async def address_of(self, where: Where, follower: Random | None = None) -> tuple[str, int]:
@@ -357,6 +362,7 @@ async def commit_alone(scene: Scene, group: str, where: Where) -> None:
                     if offset % 3:
                         await scene.pause(2 * AGAIN_S)  # another coordinator may load it meanwhile
                     found = await committed_offsets(client, group)
+                    model.count("a committed offset is stored", times=not may_be_old)
                     if found.get(where) != offset and not may_be_old:
                         raise Violation(f"{group}: {found.get(where)} is committed, not {offset}")
         except ClientError:

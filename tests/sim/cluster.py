@@ -15,7 +15,8 @@ on.
 
 from __future__ import annotations
 
-from contextlib import asynccontextmanager, contextmanager
+from contextlib import asynccontextmanager, contextmanager, nullcontext
+from functools import partial
 from random import Random
 from typing import TYPE_CHECKING
 from zlib import crc32
@@ -40,6 +41,7 @@ from .world import World
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Mapping
+    from contextlib import AbstractContextManager
 
     from outcome import Outcome
 
@@ -63,6 +65,20 @@ CALL_S = (0.000002, 0.00002)
 LIMIT_S = 3600.0
 
 
+class Observer:
+    """Is told of the events that change a node's files. This one ignores them."""
+
+    def before_call(self, node: Node, operation: str, path: str) -> None:
+        """Note a disk call that is about to take effect."""
+
+    def before_start(self, node: Node) -> None:
+        """Note that a process is about to start."""
+
+    def power_loss(self, node: Node) -> AbstractContextManager[None]:
+        """Return the context in which the disk loses its unsynced writes."""
+        return nullcontext()
+
+
 class NodeDisk(SimDisk):
     """A disk whose calls take virtual time, in the calling thread or in the event loop."""
 
@@ -70,6 +86,7 @@ class NodeDisk(SimDisk):
         super().__init__(world.rng(f"disk of {name}"))
         self.sync_s = SYNC_S
         self.is_gone = False  # for a process that was killed
+        self.before_call: Callable[[str, str], None]
         self._world = world
         self._name = name
         self._times = world.rng(f"times of the disk of {name}")
@@ -81,6 +98,7 @@ class NodeDisk(SimDisk):
         seconds = self._times.uniform(*(self.sync_s if is_sync else CALL_S))
         self._take(seconds)
         self._world.note(f"{self._name} {operation} {path}")
+        self.before_call(operation, path)
         super().call(operation, path, part)
 
     def sleep(self, seconds: float) -> None:
@@ -120,6 +138,7 @@ class Node:
         self.id = node_id
         self.name = f"node{node_id}"
         self.disk = NodeDisk(world, self.name)
+        self.observe(Observer())
         self.disk.make_dir(DATA)
         self.disk.fsync_dir("/")
         self.clock = NodeClock(world)
@@ -175,6 +194,11 @@ class Node:
         parts = self._parts
         return parts is not None and parts.server._is_suspended
 
+    def observe(self, observer: Observer) -> None:
+        """Replace the node's observer."""
+        self.observer = observer
+        self.disk.before_call = partial(observer.before_call, self)
+
     def format(self, initial: InitialVoters) -> None:
         """Format an empty disk for a dynamic quorum."""
         config = BrokerConfig({"node.id": str(self.id), **self.settings})
@@ -200,6 +224,7 @@ class Node:
         """Start a new process on the data that the disk holds."""
         assert not self.is_running, f"{self.name} runs"
         self._world.note(f"{self.name} starts")
+        self.observer.before_start(self)
         self.lives += 1
         self.broker = None
         self.is_ready = False
@@ -285,7 +310,8 @@ class Node:
         self._world.note(f"{self.name} loses power")
         self._host.lose_power()
         self._end()
-        self.disk.power_loss(rng)
+        with self.observer.power_loss(self):
+            self.disk.power_loss(rng)
 
     def _end(self) -> None:
         if self.process is not None:

@@ -38,7 +38,6 @@ if TYPE_CHECKING:
     from random import Random
 
     from .broker import Caller
-    from .faults import Losses
 
 GROUP = TOPIC = "shared"
 PARTITIONS = 6
@@ -51,6 +50,11 @@ ASSIGNED_S = 60.0  # within which the group must be stable after the last fault
 @dataclass(frozen=True)
 class ConsumerStorm(GroupStorm):
     PROTOCOL = "consumer"
+    OF_GROUPS = (
+        "a member has its partitions alone",
+        "a member's commit is stored",
+        "the final assignment is even",
+    )
 
     def settings_of(self, node_id: int) -> dict[str, str]:
         return super().settings_of(node_id) | {
@@ -63,12 +67,12 @@ class ConsumerStorm(GroupStorm):
             "group.consumer.assignors": "range" if self.seed % 5 == 0 else "uniform",
         }
 
-    async def disturb(self, scene: Scene, clients: trio.Nursery, losses: Losses) -> None:
+    async def disturb(self, scene: Scene, clients: trio.Nursery) -> None:
         await self.create(scene, TOPIC, PARTITIONS, RETENTION)
         own, where = GroupScene(scene), (TOPIC, 0)
         clients.start_soon(Producer(own, where, TOPIC, scene.cluster.world.rng(TOPIC), 1.0).run)
         work = [self.new_group(own)]
-        await self.disturb_groups(scene, clients, losses, own=own, work=work, read=[where])
+        await self.disturb_groups(scene, clients, own=own, work=work, read=[where])
 
     def new_group(self, scene: Scene) -> Group:
         return Group(scene, Member)
@@ -100,6 +104,7 @@ class Group:
                     owned = [sorted(each.owned) for each in self.members.values()]
                     raise Violation(f"{ASSIGNED_S:g} s after the last fault, members own {owned}")
                 await trio.sleep(HEARTBEAT_S)
+            self.scene.model.count("the final assignment is even")
             nursery.cancel_scope.cancel()
 
     async def _run_members(self, slot: int) -> None:
@@ -118,6 +123,7 @@ class Group:
     def note_owner(self, index: int) -> None:
         """Mark all owners of a partition but the one that got it in the latest epoch."""
         owners = [each for each in self.members.values() if index in each.owned]
+        self.scene.model.count("a member has its partitions alone")
         *earlier, latest = sorted(owners, key=lambda each: each.owned[index])
         for member in earlier:
             member.conflict = f"partition {index} belongs to {member.name} and {latest.name}"
@@ -135,6 +141,7 @@ class Group:
         except ClientError:
             return False
         for where, offset in least.items():
+            self.scene.model.count("a member's commit is stored")
             if found.get(where, -1) < offset:
                 raise Violation(f"{where} is at {found.get(where)}, and {offset} was committed")
         return True

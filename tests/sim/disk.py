@@ -388,13 +388,34 @@ class PosixDisk:
         gate = self._inode(path).sync_gate = threading.Event()
         return gate
 
-    # Inspection for tests: these take no time and never fail.
+    # Inspection and damage for tests: these take no time and never fail.
 
     def names(self, path: str) -> list[str]:
         return sorted(self._directory(path).seen)
 
     def seen(self, path: str) -> bytearray:
         return self._inode(path).seen
+
+    def files(self, path: str) -> dict[str, bytes]:
+        """Return the contents of all files below `path`, by their relative paths."""
+        found = {}
+        for name, node in sorted(self._directory(path).seen.items()):
+            if isinstance(node, _Directory):
+                found |= {f"{name}/{k}": v for k, v in self.files(f"{path}/{name}").items()}
+            else:
+                found[name] = bytes(node.seen)
+        return found
+
+    def put(self, path: str, content: bytes | None) -> None:
+        """Durably replace a file, or remove a file or directory if `content` is None."""
+        parent, name = self._parent(path)
+        if content is None:
+            parent.unlink(name)
+        else:
+            inode = _Inode()
+            inode.seen, inode.durable, inode.modified_ms = bytearray(content), content, self.now_ms
+            parent.link(name, inode)
+        parent.sync()
 
     # Disk.
 

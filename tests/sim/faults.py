@@ -12,10 +12,9 @@ import trio
 from .cluster import SYNC_S
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Iterator
 
     from .cluster import Node, SimCluster
-    from .replicas import Replicas
 
 STORM_S = 10.0
 # Matches a value or a topic record that a client wrote. A checksum detects a flipped bit in it.
@@ -34,7 +33,7 @@ class Fault:
 
 
 def syncs(seed: int) -> bool:
-    """Return whether this seed's brokers sync each record, so that one node may lose power."""
+    """Return whether this seed's brokers sync each record."""
     return seed % 2 == 0
 
 
@@ -99,39 +98,8 @@ def overloads_of(seed: int, nodes: int) -> Iterator[Fault]:
         yield Fault(round(at_s + slow_s, 3), "pause", frozen_s, node)
 
 
-class Losses:
-    """Decides which nodes may lose power or be killed without losing acknowledged records.
-
-    An acknowledged record is on `min_isr` replicas, and survives while fewer than that lose it. A
-    killed node counts as having lost data, because the controller cannot tell the difference.
-    """
-
-    def __init__(self, replicas: Replicas, seed: int) -> None:
-        self._replicas = replicas
-        self._syncs = syncs(seed)
-        self._lost: int | None = None  # the node that has not caught up since its loss
-
-    def allow(self, node_id: int, kind: str) -> bool:
-        """Return whether a `power` or `kill` fault may happen now, and note it if so."""
-        if self._syncs:
-            return True
-        are_whole = not self._replicas.missing
-        if are_whole:
-            self._lost = None
-        if self._lost is None and kind == "power" and are_whole:
-            self._lost = node_id
-        return self._lost == node_id or (self._lost is None and kind == "kill")
-
-
-def any_loss(node_id: int, kind: str) -> bool:
-    """Allow every loss, for runs in which all relevant data is synced."""
-    return True
-
-
-async def befall(
-    cluster: SimCluster, fault: Fault, may_lose: Callable[[int, str], bool] = any_loss
-) -> None:
-    """Inject a fault at its time, and end it. `may_lose` is usually `Losses.allow`."""
+async def befall(cluster: SimCluster, fault: Fault) -> None:
+    """Inject a fault at its time, and end it."""
     await trio.sleep(fault.at_s)
     rng = cluster.world.rng(repr(fault))
     node, network = cluster.node(fault.node), cluster.network
@@ -139,20 +107,9 @@ async def befall(
     clients: list[int | str] = ["client"]
     others: list[int | str] = [each.id for each in cluster.nodes if each is not node]
     here = rng.choice((clients, others or clients, clients + others))  # the other side of a cut
-    if fault.kind == "power" and rng.random() < 0.5:  # with many unsynced writes
-        node.disk.sync_s = SLOW_SYNC_S
-        await trio.sleep(rng.uniform(0, 2))
-        node.disk.sync_s = SYNC_S
-    if fault.kind in ("power", "kill") and not may_lose(fault.node, fault.kind):
-        return
     match fault.kind:
-        case "kill":
-            node.kill()
-        case "power":
-            node.lose_power(rng)
-        case "stop":
-            node.stop()
-            await node.ended()
+        case "kill" | "power" | "stop":
+            await end_process(cluster, fault, rng)
         case "stop all":
             if rng.random() < 0.5:  # their last responses are lost
                 network.cut(there + others, clients, one_way=True)
@@ -214,6 +171,22 @@ async def befall(
             node.disk.forget_failures()
             node.kill()  # a log that has failed stays offline until a restart
             await started(node)
+
+
+async def end_process(cluster: SimCluster, fault: Fault, rng: Random) -> None:
+    """End a node's process with a `kill`, a `power` loss or a clean `stop`."""
+    node = cluster.node(fault.node)
+    if fault.kind == "kill":
+        node.kill()
+    elif fault.kind == "stop":
+        node.stop()
+        await node.ended()
+    else:
+        if rng.random() < 0.5:  # with many unsynced writes
+            node.disk.sync_s = SLOW_SYNC_S
+            await trio.sleep(rng.uniform(0, 2))
+            node.disk.sync_s = SYNC_S
+        node.lose_power(rng)
 
 
 async def _stop(node: Node, delay_s: float) -> None:

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from contextlib import asynccontextmanager, contextmanager, suppress
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Any, ClassVar, Protocol
 
 import trio
 
@@ -19,6 +19,7 @@ from kbroker.controller.topic_names import CONSUMER_OFFSETS
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.messages import elect_leaders
 
+from . import audit
 from .broker import ConnectionEnded
 from .clients import AGAIN_S, ANSWER_S, MAY_PASS, Scene
 from .faults import started
@@ -31,9 +32,9 @@ if TYPE_CHECKING:
 
     from kbroker.broker.partitions.partition import Partition
 
+    from .audit import Expected
     from .broker import Caller
     from .cluster import Node
-    from .faults import Losses
     from .model import Where
 
 RETENTION = {"internal.segment.bytes": "2000", "retention.bytes": "3000"}
@@ -104,8 +105,19 @@ class Work(Protocol):
 
 @dataclass(frozen=True)
 class GroupStorm(RecordStorm):
+    OF_GROUPS: ClassVar[tuple[str, ...]]  # the invariants of this kind of group
+
     nodes: int = REPLICAS + 1
     clients: tuple[str, ...] = ()
+
+    @property
+    def comparisons(self) -> Expected:
+        return (
+            audit.OF_RECORDS
+            | audit.of_replicas("ordinary", "retention", "internal")
+            | audit.expected("the log start moves only for a reason", kinds=("retention",))
+            | audit.expected("groups go on without a silent node", *self.OF_GROUPS)
+        )
 
     def settings_of(self, node_id: int) -> dict[str, str]:
         return super().settings_of(node_id) | {
@@ -117,7 +129,6 @@ class GroupStorm(RecordStorm):
         self,
         scene: Scene,
         clients: trio.Nursery,
-        losses: Losses,
         *,
         own: GroupScene,
         work: Sequence[Work],
@@ -130,7 +141,7 @@ class GroupStorm(RecordStorm):
         coordinators = [(CONSUMER_OFFSETS, 0), (CONSUMER_OFFSETS, 1), *state]
         clients.start_soon(_move_replicas, own, read, coordinators)
         clients.start_soon(_delete_records, own, read)
-        await super().disturb(scene, clients, losses)
+        await super().disturb(scene, clients)
         cluster = scene.cluster
         cluster.network.heal()
         for node in cluster.nodes:
@@ -155,6 +166,7 @@ class GroupStorm(RecordStorm):
                 PROMPT_S,
                 f"{node.name} was replaced",
             )
+        scene.model.count("groups go on without a silent node")
         own.shun(None)
         node.resume()
 
@@ -210,6 +222,7 @@ async def _delete_records(scene: GroupScene, read: Sequence[Where]) -> None:
             start, end = replica.log_start_offset, replica.high_watermark
             offset = rng.randint(start, max(start, (start + end) // 2))
             request = request_for.delete_records(where[0], offset, partition=where[1], timeout_ms=0)
+            scene.model.may_delete(where, offset)
             with suppress(*MAY_PASS):
                 async with scene.leader(where) as leader:
                     await call(leader, request)

@@ -32,7 +32,8 @@ WAITS_MAX = 1000  # for a lock whose holder waits too
 class Job:
     """One call in a thread."""
 
-    def __init__(self, function: Callable[[], object]) -> None:
+    def __init__(self, function: Callable[[], object], process_name: str) -> None:
+        self.process_name = process_name
         self.result: outcome.Outcome[Any] | None = None  # once it is done
         self.pause_s = 0.0
         self.task: trio.lowlevel.Task | None = None  # that waits for it
@@ -103,7 +104,7 @@ class Jobs:
         await trio.lowlevel.checkpoint_if_cancelled()
         if limiter is None:
             limiter = self._limiter = self._limiter or trio.CapacityLimiter(THREADS_MAX)
-        job = Job(partial(function, *args))
+        job = Job(partial(function, *args), self._process.name)
         await limiter.acquire_on_behalf_of(job)
         if self._is_killed:
             limiter.release_on_behalf_of(job)

@@ -10,6 +10,7 @@ It is asked after every answer that a client gets:
 
 from __future__ import annotations
 
+from collections import Counter
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
@@ -17,6 +18,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping, Sequence
 
 Where = tuple[str, int]
+Counts = Counter[tuple[str, str]]  # of comparisons, by invariant and kind of topic
 
 
 class Violation(AssertionError):
@@ -36,8 +38,8 @@ class _Partition:
 class Model:
     """The model of one run. `remark` receives notes for the trace."""
 
-    def __init__(self, remark: Callable[[str], object]) -> None:
-        self._remark = remark
+    def __init__(self, remark: Callable[[str], object], counts: Counts | None = None) -> None:
+        self.remark = remark
         self._partitions: dict[Where, _Partition] = {}
         self._committed: dict[tuple[str, Where], int] = {}
         self._owners: dict[tuple[str, int, Where], str] = {}
@@ -45,6 +47,17 @@ class Model:
         self.acknowledged = 0
         self.read = 0
         self.commits = 0
+        self.deleted_to: dict[Where, int] = {}  # the highest offsets that DeleteRecords asked for
+        self.kinds: dict[str, str] = {}  # of the topics
+        self._counts = Counter() if counts is None else counts
+
+    def count(self, invariant: str, topic: str = "", times: int = 1) -> None:
+        """Record that an invariant had something to compare, so that it could have failed."""
+        self._counts[invariant, self.kinds.get(topic, "")] += times
+
+    def may_delete(self, where: Where, offset: int) -> None:
+        """Record that DeleteRecords is about to be sent."""
+        self.deleted_to[where] = max(offset, self.deleted_to.get(where, 0))
 
     def _of(self, where: Where) -> _Partition:
         return self._partitions.setdefault(where, _Partition())
@@ -53,6 +66,7 @@ class Model:
 
     def _found(self, where: Where, offset: int, value: bytes, who: str) -> None:
         partition = self._of(where)
+        self.count("a record stays at its offset, once", where[0], offset in partition.seen)
         before = partition.seen.setdefault(offset, value)
         if before != value:
             raise Violation(f"{who}: {_at(where, offset)} is {value!r}, and was {before!r}")
@@ -62,7 +76,7 @@ class Model:
 
     def acknowledged_at(self, where: Where, base_offset: int, values: Sequence[bytes]) -> None:
         """Record that a batch was acknowledged with acks=all."""
-        self._remark(f"acknowledged: {_at(where, base_offset)} {values[0]!r} +{len(values) - 1}")
+        self.remark(f"acknowledged: {_at(where, base_offset)} {values[0]!r} +{len(values) - 1}")
         for i, value in enumerate(values):
             self._found(where, base_offset + i, value, "acknowledged")
         partition = self._of(where)
@@ -71,12 +85,12 @@ class Model:
 
     def stored(self, where: Where, values: Sequence[bytes]) -> None:
         """Record that a batch has expired but must be stored, as a later one was acknowledged."""
-        self._remark(f"expired: {values[0]!r} +{len(values) - 1}")
+        self.remark(f"expired: {values[0]!r} +{len(values) - 1}")
         self._of(where).stored += values
 
     def may_repeat(self, where: Where, values: Sequence[bytes]) -> None:
         """Allow duplicates of records that are sent in a new epoch after responses were lost."""
-        self._remark(f"may repeat: {values[0]!r} +{len(values) - 1}")
+        self.remark(f"may repeat: {values[0]!r} +{len(values) - 1}")
         self._of(where).repeatable.update(values)
 
     def acknowledged_offsets(self, where: Where) -> range:
@@ -89,6 +103,7 @@ class Model:
 
     def told_end(self, where: Where, end: int, least: int, who: str) -> None:
         """Check an end offset against `least`, the result of `end_of` before the request."""
+        self.count("an end offset never goes back", where[0], least > 0)
         if end < least:
             raise Violation(f"{who}: {_at(where, end)} is the end, which was {least} before")
         partition = self._of(where)
@@ -101,6 +116,7 @@ class Model:
         for found, value in records:
             # A crash during a segment roll may leave a gap, but only of records that no client saw.
             seen = self._of(where).seen
+            self.count("a reader skips no record", where[0])
             if found < offset or any(between in seen for between in range(offset, found)):
                 raise Violation(f"a reader: {_at(where, found)} follows {offset - 1}")
             if found >= end:
@@ -113,6 +129,7 @@ class Model:
     def read_whole(self, where: Where, end: int) -> None:
         """Check that a read of the whole partition reached the last acknowledged offset."""
         partition = self._of(where)
+        self.count("all acknowledged records are read", where[0], partition.acknowledged_end > 0)
         if end < partition.acknowledged_end:
             raise Violation(
                 f"{_at(where, end)} is the end, and {partition.acknowledged_end} acknowledged"
@@ -124,7 +141,7 @@ class Model:
     # Groups
 
     def committed(self, group: str, positions: Mapping[Where, int]) -> None:
-        self._remark(f"committed: {group} {positions}")
+        self.remark(f"committed: {group} {positions}")
         for where, offset in positions.items():
             self._committed[group, where] = max(offset, self._committed.get((group, where), 0))
         self.commits += 1
@@ -144,8 +161,11 @@ class Model:
         """Check a member's assignment and start offsets. `least` is `commits_of` before its
         request.
         """
-        self._remark(f"joined: {group} {generation} {member} {positions}")
+        self.remark(f"joined: {group} {generation} {member} {positions}")
+        has_others = any(key[:2] == (group, generation) for key in self._owners)
         for where, offset in positions.items():
+            self.count("a group resumes at its committed offset", times=least.get(where, 0) > 0)
+            self.count("a generation has one owner for each partition", times=has_others)
             owner = self._owners.setdefault((group, generation, where), member)
             if owner != member:
                 raise Violation(f"{group}: {where} belongs to {owner} and {member}")
@@ -157,7 +177,7 @@ class Model:
     # Topics
 
     def topic_is(self, name: str, is_there: bool | None) -> None:
-        self._remark(f"topic {name} is there: {is_there}")
+        self.remark(f"topic {name} is there: {is_there}")
         self._topics[name] = is_there
 
     def listed(self, names: Iterable[str], asked: Mapping[str, bool | None]) -> None:
@@ -166,6 +186,7 @@ class Model:
         for name, is_there in sorted(asked.items()):
             if is_there is None or self._topics.get(name) is not is_there:
                 continue  # it was changing meanwhile
+            self.count("a created topic is listed" if is_there else "a deleted topic is not listed")
             if (name in found) is not is_there:
                 raise Violation(f"topic {name} {'is gone' if is_there else 'is there again'}")
 

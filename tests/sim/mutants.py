@@ -65,7 +65,47 @@ class Mutant(NamedTuple):
     storm: str | None = None
 
 
+# Truncates a follower's log to its first gap that meets a condition, and so fetches the gap again.
+TRUNCATION_TO_GAP = (
+    "        for gap in [each for each in self._log.gaps if {}][:1]:\n"
+    "            from kbroker.storage.truncation import truncate_to\n"
+    "            truncate_to(self._log, gap.start_offset, 0)\n"
+    "        for gap in self._log.gaps:\n"
+)
+
 MUTANTS = [
+    Mutant(
+        "a follower truncates to a gap that compaction may have left",
+        "kbroker/broker/replication/repair.py",
+        "        for gap in self._log.gaps:\n",
+        TRUNCATION_TO_GAP.format("not each.is_certain"),
+        nodes=4,
+        storm="long",
+    ),
+    Mutant(
+        "a follower truncates to a gap that a lost segment has left",
+        "kbroker/broker/replication/repair.py",
+        "        for gap in self._log.gaps:\n",
+        TRUNCATION_TO_GAP.format("each.is_certain"),
+        nodes=4,
+        storm="long",
+    ),
+    Mutant(
+        "a gap in one log makes the whole broker count as crashed",
+        "storage/closed_logs.py",
+        "        return is_complete\n",
+        "        return is_complete and not self.damaged\n",
+        nodes=4,
+        storm="long",
+    ),
+    Mutant(
+        "a gap is forgotten at the next start",
+        "storage/log_opening.py",
+        "known = read_gaps(disk, self._directory) if found.has_gaps_file else []",
+        "known = []",
+        nodes=4,
+        storm="long",
+    ),
     Mutant(
         "a share window stays full after its only unfinished record is deleted",
         "kbroker/broker/share_delivery/partition.py",

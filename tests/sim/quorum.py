@@ -17,8 +17,8 @@ from kbroker.controller.records import encode_records
 from kbroker.controller.snapshot import snapshot_records
 
 from .cluster import DATA
-from .model import Violation
-from .replicas import BATCH, BEFORE_LENGTH, SEGMENT
+from .model import Model, Violation
+from .stored import BATCH, BEFORE_LENGTH, SEGMENT
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -45,8 +45,9 @@ class _Seen:
 class Quorum:
     """Checks the quorum of one cluster."""
 
-    def __init__(self, cluster: SimCluster) -> None:
+    def __init__(self, cluster: SimCluster, model: Model | None = None) -> None:
         self._cluster = cluster
+        self._model = model or Model(str)
         self._leaders: dict[int, str] = {}  # by epoch
         self._committed: dict[int, bytes] = {}  # batches, by first offset
         self._seen: dict[int, _Seen] = {}
@@ -64,6 +65,7 @@ class Quorum:
             if raft is None or image is None:
                 continue
             if raft.is_leader:
+                self._model.count("a quorum has one leader in each epoch")
                 leader = self._leaders.setdefault(raft.epoch, node.name)
                 if leader != node.name:
                     raise Violation(f"{leader} and {node.name} lead the quorum in {raft.epoch}")
@@ -95,6 +97,9 @@ class Quorum:
             if base + last >= end:
                 break
             batch = bytes(content[position : position + BEFORE_LENGTH + length])
+            self._model.count(
+                "nodes have the same committed metadata", times=base in self._committed
+            )
             if self._committed.setdefault(base, batch) != batch:
                 raise Violation(f"{node.name} has another batch of metadata at {base}")
             position += len(batch)

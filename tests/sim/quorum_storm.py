@@ -31,6 +31,7 @@ from kbroker.wire.messages.remove_raft_voter import (
     RemoveRaftVoterResponse,
 )
 
+from . import audit
 from .faults import Fault, befall, faults_of, started, syncs
 from .model import Violation
 from .quorum import Quorum
@@ -42,6 +43,7 @@ if TYPE_CHECKING:
 
     from kbroker.client.cluster import Cluster
 
+    from .audit import Expected
     from .cluster import Node, SimCluster
     from .model import Model
 
@@ -105,6 +107,16 @@ class QuorumStorm(Storm):
             )
         return tuple(faults)
 
+    @property
+    def comparisons(self) -> Expected:
+        return audit.expected(
+            "a quorum has one leader in each epoch",
+            "nodes have the same committed metadata",
+            "producer ids are unique",
+            "a created topic is listed",
+            "a deleted topic is not listed",
+        )
+
     def settings_of(self, node_id: int) -> dict[str, str]:
         role, name = self.layout.roles[node_id - 1], f"node{node_id}"
         listeners = {
@@ -148,7 +160,7 @@ class QuorumStorm(Storm):
 
     async def happen(self, cluster: SimCluster, model: Model) -> None:
         await cluster.ready()
-        quorum = Quorum(cluster)
+        quorum = Quorum(cluster, model)
         clients = Clients(cluster, model, self.layout)
         async with trio.open_nursery() as watchers:
             watchers.start_soon(quorum.watch)
@@ -292,6 +304,7 @@ class Clients:
                         InitProducerIdRequest(transactional_id=None), InitProducerIdResponse
                     )
                 if not given.error_code:
+                    self._model.count("producer ids are unique", times=bool(self._producer_ids))
                     if given.producer_id in self._producer_ids:
                         raise Violation(f"two producers have the id {given.producer_id}")
                     self._producer_ids.add(given.producer_id)

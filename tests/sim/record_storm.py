@@ -14,10 +14,11 @@ from typing import TYPE_CHECKING
 
 import trio
 
+from kbroker.client.errors import ClientError
 from kbroker.client.topics import create_topic
 from kbroker.common.releases.release import RELEASES
 
-from . import table
+from . import audit, table
 from .clients import (
     AGAIN_S,
     Scene,
@@ -31,7 +32,6 @@ from .cluster import DATA
 from .faults import (
     STORM_S,
     Fault,
-    Losses,
     befall,
     cluster_stops_of,
     faults_of,
@@ -51,6 +51,7 @@ from .transactions import Transactor
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from .audit import Expected
     from .cluster import SimCluster
     from .model import Model, Where
 
@@ -106,6 +107,27 @@ class RecordStorm(Storm):
         sources = (faults_of, cluster_stops_of, overloads_of)
         return tuple(fault for source in sources for fault in source(self.seed, self.nodes))
 
+    @property
+    def comparisons(self) -> Expected:
+        kinds = ("ordinary", "compacted", "internal")
+        wanted = audit.OF_RECORDS | audit.OF_TRANSACTIONS | audit.of_leaders(*kinds)
+        wanted |= audit.expected(
+            "a committed record is removed only for a reason",
+            "a table has its last values",
+            kinds=("compacted",),
+        )
+        wanted |= audit.expected(
+            "a committed offset is stored",
+            "a generation has one owner for each partition",
+            "a group resumes at its committed offset",
+            "a deleted topic is not listed",
+            "a new topic is empty",
+            "an idle cluster is quiet",
+        )
+        if self.nodes > 1:
+            wanted |= audit.of_replicas(*kinds) | audit.expected("the metadata logs agree")
+        return wanted
+
     def settings_of(self, node_id: int) -> dict[str, str]:
         settings = {
             "group.initial.rebalance.delay.ms": "0",
@@ -120,7 +142,7 @@ class RecordStorm(Storm):
             settings["listeners"] = f"PLAINTEXT://{name}:9092,CONTROLLER://{name}:9093"
             settings["controller.quorum.voters"] = ",".join(f"{i}@node{i}:9093" for i in ids)
             settings["default.replication.factor"] = str(REPLICAS)
-            settings["log.retention.ms"] = "-1"  # `Replicas` reads the logs from their beginning
+            settings["log.retention.ms"] = "-1"  # the readers begin at offset 0
             settings["min.insync.replicas"] = str(min_isr(self.seed))
             rng = Random(f"{self.seed} settings")
             settings["replica.lag.time.max.ms"] = rng.choice(("1000", "30000"))
@@ -141,7 +163,7 @@ class RecordStorm(Storm):
             return configs
         return {key.removeprefix("internal."): value for key, value in configs.items()}
 
-    async def disturb(self, scene: Scene, clients: trio.Nursery, losses: Losses) -> None:
+    async def disturb(self, scene: Scene, clients: trio.Nursery) -> None:
         """Run all faults to their end. A subclass may add `clients` that its faults need."""
         async with trio.open_nursery() as faults:
             if self.clients == CROWD:
@@ -149,14 +171,27 @@ class RecordStorm(Storm):
             else:
                 scene.lulls = Lulls(self.all_faults)
             for fault in self.all_faults:
-                faults.start_soon(befall, scene.cluster, fault, losses.allow)
+                faults.start_soon(befall, scene.cluster, fault)
 
     async def happen(self, cluster: SimCluster, model: Model) -> None:
+        replicas = Replicas(cluster, model)
+        try:
+            async with trio.open_nursery() as watchers:
+                watchers.start_soon(replicas.watch)
+                await self._serve_clients(cluster, model, replicas)
+                watchers.cancel_scope.cancel()
+        except* (Violation, ClientError):
+            replicas.look()
+            if not replicas.has_lost:
+                raise
+            # These clients cannot go on after a loss. Those of `long_storm` do.
+            model.count("limit: a loss within the limits ends the run")
+
+    async def _serve_clients(self, cluster: SimCluster, model: Model, replicas: Replicas) -> None:
         rng = cluster.world.rng("storm")
         pause_s = rng.choice((0.1, 0.5, 1.0))
         finish = trio.Event()
         scene = Scene(cluster, model, finish)
-        replicas = Replicas(cluster)
         await cluster.ready()
         await self.create(scene, TOPIC, PARTITIONS, SMALL_SEGMENTS)
         wheres = [(TOPIC, i) for i in range(PARTITIONS if self.has("more producers") else 1)]
@@ -172,24 +207,25 @@ class RecordStorm(Storm):
                 scene, STATE, 1, table.REPLICATED if scene.has_others else table.CONFIG
             )
             others.append(table.Table(scene, STATE, cluster.world.rng(STATE)))
-        async with trio.open_nursery() as watchers:
-            watchers.start_soon(replicas.watch)
-            await _act(scene, self, replicas, wheres, pause_s, others)
-            for where in wheres:
-                await read(scene, where, rng, to_end=True)
-            for each in others:
-                await each.check()
-            if self.seed % SILENT_SEEDS == 0:
-                await _silence(cluster)
-            watchers.cancel_scope.cancel()
+        await _act(scene, self, replicas, wheres, pause_s, others)
+        for where in wheres:
+            await read(scene, where, rng, to_end=True)
+        for each in others:
+            await each.check()
+        if self.seed % SILENT_SEEDS == 0:
+            await _silence(cluster)
+            model.count("an idle cluster is quiet")
         await look_at_topics(scene)
-        # What was sent over a slow link may still be on its way.
-        await _until_none(
-            lambda: replicas.missing or replicas.behind or replicas.differing_transactions
-        )
-        replicas.look()
-        replicas.check_equal()
+        await check_settled(replicas)
         _compare(cluster)
+        model.count("the metadata logs agree", times=self.nodes > 1)
+
+
+async def check_settled(replicas: Replicas) -> None:
+    """Wait until all replicas are in sync, and compare them. Call it after the last write."""
+    # What was sent over a slow link may still be on its way.
+    await until_none(lambda: replicas.missing or replicas.behind or replicas.differing_transactions)
+    replicas.check_equal()
 
 
 async def _act(
@@ -206,17 +242,17 @@ async def _act(
         for each in others:
             clients.start_soon(each.run)
         _start_clients(clients, scene, storm, wheres, pause_s)
-        await storm.disturb(scene, clients, Losses(replicas, storm.seed))
+        await storm.disturb(scene, clients)
         await _calm(cluster)
         await trio.sleep(AFTERMATH_S)
         finish.set()
         clients.cancel_scope.deadline = trio.current_time() + CALM_S
-        await _until_none(lambda: replicas.missing)
+        await until_none(lambda: replicas.missing)
     if clients.cancel_scope.cancelled_caught:
         raise Violation(f"clients are not done {CALM_S:g} s after the last fault")
 
 
-async def _until_none(missing: Callable[[], str]) -> None:
+async def until_none(missing: Callable[[], str]) -> None:
     """Wait until `missing` returns nothing. Raises Violation with its result after `WHOLE_S`."""
     deadline_s = trio.current_time() + WHOLE_S
     while what := missing():

@@ -1,173 +1,231 @@
-"""Check the invariants of a simulated cluster's partitions, by inspecting their replicas.
+"""Watch the replicas of a simulated cluster, and check each partition's `History`.
 
-- An epoch has one leader, which has all committed records. So does every member of the ISR or
-  the ELR (KIP-966), since it may lead next.
-- Records below a replica's high watermark stay, and all replicas have them byte for byte.
-- After the faults end, every replica is in sync and their logs are identical. So are their open
-  transactions and last stable offsets.
-
-Each broker compacts on its own. The replicas of a compacted partition have the same last value of
-each key, and end at the same offset.
-
-A contradiction raises `Violation`. Checking takes no virtual time and changes nothing.
+The checks run periodically, and before each disk call that can remove records. They take no virtual
+time and change nothing. After the faults end, every replica is in sync, and all have the same
+records, open transactions and last stable offset.
 """
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-from itertools import pairwise
-from struct import Struct
+import json
+import logging
+import re
+from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
 import trio
 
-from kbroker.storage import formats
-
-from .cluster import DATA
-from .model import Violation
-from .table import Values, keep
+from .cluster import DATA, Observer
+from .history import Cause, History
+from .jobs import at_work
+from .model import Model, Violation
+from .process import current
+from .stored import SEGMENT, SWAPPED
 
 if TYPE_CHECKING:
+    from collections.abc import Callable, Iterator
+    from contextlib import AbstractContextManager
+
     from kbroker.broker.partitions.partition import Partition
     from kbroker.controller.image import MetadataImage
 
     from .cluster import Node, SimCluster
+    from .history import Replica
+    from .model import Where
 
 LOOK_S = 0.05
-SEGMENT = ".log"
-# Of a record batch: base offset, length of what follows, offset of the last record from the first.
-BATCH = Struct(">qi11xi")
-BEFORE_LENGTH = 12
+CLEAN_STOP = f"{DATA}/.kafka_cleanshutdown"
+LOSS = re.compile(r"(\S+) has lost the records from offset (\d+) to (\d+)")
+# The side files by which a start notices or remembers a loss.
+WITNESSES = ("kbroker.sizes", "kbroker.gaps", ".kafka_cleanshutdown")
+REMOVALS = ("truncate", "write_at", "rename", "unlink")
 
 Key = tuple[bytes, int]  # topic id, partition
 
 
-@dataclass(slots=True)
-class _Place:
-    """How far one replica has been compared: up to `offset`, which lies there in its files."""
+class Replicas(Observer):
+    """Checks all partitions of one cluster. `model` counts the comparisons."""
 
-    partition: Partition
-    segment: int = 0  # the index of the segment
-    position: int = 0
-    offset: int = 0
-    first_base: int = 0  # of the segments that `segment` counts
-
-
-class Replicas:
-    """Checks all partitions of one cluster."""
-
-    def __init__(self, cluster: SimCluster) -> None:
+    def __init__(self, cluster: SimCluster, model: Model | None = None) -> None:
+        self.histories: dict[Key, History] = {}
+        self.on_truncation: Callable[[History, Replica], None] | None = None
         self._cluster = cluster
-        self._leaders: dict[tuple[Key, int], str] = {}  # by partition and epoch
-        self._epochs: dict[Key, int] = {}  # the latest, even if its nodes have all died
-        self._ends: dict[Key, int] = {}  # the committed end offsets
-        self._batches: dict[Key, dict[int, bytes]] = {}  # committed, by first offset
-        self._places: dict[tuple[int, Key], _Place] = {}
+        self._model = model or Model(str)
+        self._by_directory: dict[tuple[int, str], tuple[History, Replica]] = {}
+        self._starting: dict[Node, bool] = {}  # whether the start follows a clean stop
+        self._image_offset = -1  # of the newest metadata so far
+        self._violation: Violation | None = None  # found within a broker's disk call
 
     async def watch(self) -> None:
-        """Check periodically, until cancelled."""
-        while True:
-            self.look()
-            await trio.sleep(LOOK_S)
+        """Check continuously, until cancelled."""
+        handler, logger = logging.Handler(logging.WARNING), logging.getLogger("kbroker")
+        handler.emit = self._note_warning
+        logger.addHandler(handler)
+        for node in self._cluster.nodes:
+            node.observe(self)
+        try:
+            while True:
+                self.look()
+                await trio.sleep(LOOK_S)
+        finally:
+            logger.removeHandler(handler)
+            for node in self._cluster.nodes:
+                node.observe(Observer())
 
     def look(self) -> None:
-        """Check everything that has changed since the last call."""
-        found: dict[Key, list[tuple[Node, Partition]]] = {}
+        """Check everything that has changed since the last call. Raises Violation."""
+        self._look()
+        if self._violation is not None:
+            raise self._violation
+
+    def history_of(self, where: Where) -> History:
+        """Return the history of a partition whose topic was created only once."""
+        self.look()
+        (history,) = (each for each in self.histories.values() if each.where == where)
+        return history
+
+    def has_replica(self, node: Node, directory: str) -> bool:
+        """Return whether a directory holds a replica that the node has opened before."""
+        return (node.id, directory) in self._by_directory
+
+    @property
+    def has_lost(self) -> bool:
+        """Return whether clients may miss a committed record, within a limit of Kafka's design."""
+        return any(each.has_lost for each in self.histories.values())
+
+    def check_equal(self) -> None:
+        """Check that all replicas have the same records. Call it when nothing is being written."""
+        self.look()
+        for history in self.histories.values():
+            history.check_equal()
+
+    def _look(self, only: History | None = None) -> None:
         for node in self._cluster.nodes:
             for partition in node.partitions:
-                if not partition.offline:
-                    key = partition.topic_id, partition.index
-                    found.setdefault(key, []).append((node, partition))
+                self._attach(node, partition)
         image = self._image
-        for key, replicas in found.items():
-            epochs = [partition.leader_epoch for _, partition in replicas]
-            latest = self._epochs[key] = max(self._epochs.get(key, 0), *epochs)
-            for node, partition in replicas:
-                if not _is_compacted(partition):
-                    self._compare(node, partition, key)
-            for node, partition in replicas:
-                if partition.is_leader and node.is_ready:  # until then it serves no client
-                    self._check_leader(node, partition, key, latest)
-                    if partition.leader_epoch == latest:
-                        self._check_isr(partition, key, replicas, image)
+        if image is not None and image.offset < self._image_offset:
+            image = None  # the nodes that knew more have died
+        elif image is not None:
+            self._image_offset = image.offset
+        try:
+            for key, history in self.histories.items():
+                if only in (None, history):
+                    self._check(key, history, image)
+        except Violation as violation:
+            self._violation = self._violation or violation
+        if only is None:
+            for node in [each for each in self._starting if each.is_ready]:
+                del self._starting[node]
+                for history, replica in self._on(node):
+                    history.note_ready(replica)
 
-    def _check_leader(self, node: Node, partition: Partition, key: Key, latest: int) -> None:
-        epoch = partition.leader_epoch
-        leader = self._leaders.setdefault((key, epoch), node.name)
-        if leader != node.name:
-            raise Violation(f"{leader} and {node.name} lead {partition} in epoch {epoch}")
-        end, committed = partition.log_end_offset, self._ends.get(key, 0)
-        if epoch == latest and end < committed:
-            raise Violation(
-                f"{node.name} leads {partition} in epoch {epoch} up to {end}, and {committed} were "
-                "committed"
-            )
-
-    def _check_isr(
-        self,
-        leader: Partition,
-        key: Key,
-        replicas: list[tuple[Node, Partition]],
-        image: MetadataImage | None,
-    ) -> None:
-        """Check that every replica that the controller may elect has all committed records."""
+    def _check(self, key: Key, history: History, image: MetadataImage | None) -> None:
         topic = None if image is None else image.topics_by_id.get(key[0])
-        if topic is None or leader.followers is None:
-            return
-        state = topic.partitions[key[1]]
-        if state.partition_epoch < leader.followers.partition_epoch:
-            return  # the controller that told the leader died before others knew
-        committed = self._ends.get(key, 0)
-        for node, partition in replicas:
-            if (
-                node.is_ready
-                and partition.leader_epoch == leader.leader_epoch
-                and (node.id in state.isr or node.id in state.elr)
-                and partition.log_end_offset < committed
-            ):
-                raise Violation(
-                    f"{node.name} has {partition} up to {partition.log_end_offset} and may lead, "
-                    f"but {committed} were committed"
-                )
-
-    def _compare(self, node: Node, partition: Partition, key: Key) -> None:
-        """Compare a replica's records below the high watermark with those of the others."""
-        place = self._places.get((node.id, key))
-        if place is None or place.partition is not partition:
-            place = self._places[node.id, key] = _Place(partition)
-        first_base = _first_base(node, partition) if partition.log_start_offset else 0
-        # Retention moves the first segment up. It moves down only on a replica without committed
-        # records, which begins anew at a leader whose log starts earlier.
-        has_none = place.offset == place.first_base
-        if first_base > place.first_base or (has_none and first_base < place.first_base):
-            place = self._places[node.id, key] = _Place(partition, 0, 0, first_base, first_base)
-        end = min(partition.high_watermark, partition.log_end_offset)
-        if partition.log_end_offset < place.offset:
-            raise Violation(
-                f"{node.name} has cut {partition} to {partition.log_end_offset}, and had committed "
-                f"{place.offset}"
+        if topic is not None:
+            history.note_state(topic.partitions[key[1]])
+        for replica in history.replicas.values():
+            replica.is_changed |= replica.node.observer is not self
+            is_deleted = image is not None and topic is None
+            replica.is_discarded |= is_deleted or bool(
+                replica.partition and replica.partition.removed
             )
-        if place.offset >= end:
+        history.check()
+        for replica in history.replicas.values():
+            node, partition = replica.node, replica.partition
+            if partition and (
+                partition.removed or not node.is_running or node.lives > replica.life
+            ):
+                replica.partition = None  # now that its last high watermark is known
+        history.note_members()
+
+    def _attach(self, node: Node, partition: Partition) -> None:
+        key = partition.topic_id, partition.index
+        if key not in self.histories:
+            has_elr = node.settings.get("kbroker.release") != "3.9"
+            self.histories[key] = History(partition, self._model, has_elr=has_elr)
+        history = self.histories[key]
+        replica = history.replica_on(node)
+        if replica.partition is not partition and not partition.removed:
+            if replica.is_discarded:
+                replica.files.read()
+                replica.is_discarded = not (history.state and node.id in history.state.replicas)
+            replica.partition, replica.life, replica.is_changed = partition, node.lives, True
+            self._by_directory[node.id, replica.files.directory] = history, replica
+        if replica.is_discarded and history.state and node.id in history.state.isr:
+            replica.is_discarded = partition.removed
+
+    def _on(self, node: Node) -> list[tuple[History, Replica]]:
+        return [each for (node_id, _), each in self._by_directory.items() if node_id == node.id]
+
+    # Events of the nodes
+
+    def before_call(self, node: Node, operation: str, path: str) -> None:
+        directory, _, name = path.rpartition("/")
+        if directory == DATA and operation == "rename":
+            directory = path
+        elif not _changes_segment(operation, name):
             return
-        files = segments_of(node, partition)
-        committed = self._batches.setdefault(key, {})
-        while place.offset < end:
-            content = files[place.segment]
-            if place.position >= len(content):
-                if place.segment == len(files) - 1:
-                    break  # offsets are missing at the end, and no record follows yet
-                place.segment += 1
-                place.position = 0
-                continue
-            base, length, last = BATCH.unpack_from(content, place.position)
-            batch = bytes(content[place.position : place.position + BEFORE_LENGTH + length])
-            if committed.setdefault(base, batch) != batch:
-                raise Violation(f"{node.name} has another batch at {base} of {partition}")
-            if any(offset in committed for offset in range(place.offset, base)):
-                raise Violation(f"{node.name} lacks what lies before {base} of {partition}")
-            place.position += len(batch)
-            place.offset = base + last + 1
-        self._ends[key] = max(place.offset, self._ends.get(key, 0))
+        if (node.id, directory) not in self._by_directory:
+            return
+        history, replica = self._by_directory[node.id, directory]
+        if operation in REMOVALS:
+            self._look(history)
+            if replica.partition is None:
+                # After a clean stop, as in Apache Kafka, only the invalid segment may be cut.
+                if operation == "truncate" or not self._starting.get(node):
+                    replica.recovers_from = replica.files.invalid_from
+            elif operation == "truncate" and name.endswith(SEGMENT) and self.on_truncation:
+                self.on_truncation(history, replica)
+        replica.is_changed = True
+
+    def before_start(self, node: Node) -> None:
+        self._look()
+        is_clean = self._starting[node] = self.has_stopped_cleanly(node)
+        for history, replica in self._on(node):
+            history.note_start(replica, is_clean=is_clean)
+
+    def has_stopped_cleanly(self, node: Node) -> bool:
+        """Return whether a stopped node's disk records a clean stop in its last broker epoch."""
+        try:
+            epoch = json.loads(node.disk.seen(CLEAN_STOP))["brokerEpoch"]
+        except (FileNotFoundError, ValueError):
+            return False
+        image = self._image
+        broker = None if image is None else image.brokers.get(node.id)
+        return epoch >= (0 if broker is None else broker.epoch)
+
+    def power_loss(self, node: Node) -> AbstractContextManager[None]:
+        return self.fault(node, Cause.POWER_LOSS)
+
+    @contextmanager
+    def fault(self, node: Node, cause: Cause, directory: str | None = None) -> Iterator[None]:
+        """Learn what the block destroys on a stopped node, all of it in `directory` if given."""
+        self._look()
+        yield
+        for history, replica in self._on(node):
+            history.note_fault(replica, cause)
+            if replica.files.directory == directory:
+                replica.is_suspect, replica.is_bystander = True, False
+            elif directory is not None:
+                replica.is_bystander = not replica.is_suspect
+
+    def note_side_damage(self, node: Node, kind: str) -> None:
+        """Note that a stopped node's side files of this kind are damaged."""
+        for history, replica in self._on(node):
+            replica.is_bystander = False
+            if kind in WITNESSES:
+                history.forget_losses(replica)
+
+    def _note_warning(self, record: logging.LogRecord) -> None:
+        if found := LOSS.match(record.getMessage()):
+            name = at_work[-1].process_name if at_work else current[-1].name
+            (node,) = (each for each in self._cluster.nodes if each.name == name)
+            if (node.id, found[1]) in self._by_directory:
+                history, replica = self._by_directory[node.id, found[1]]
+                history.note_warning(replica, range(int(found[2]), int(found[3]) + 1))
+
+    # The state after the faults
 
     @property
     def _image(self) -> MetadataImage | None:
@@ -193,6 +251,21 @@ class Replicas:
         return ""
 
     @property
+    def unopened(self) -> str:
+        """Describe a replica that its node does not serve, or return ""."""
+        return "".join(map(self.unopened_on, self._cluster.nodes))
+
+    def unopened_on(self, node: Node) -> str:
+        """Describe a replica that this node does not serve, or return ""."""
+        image = self._image
+        opened = {(each.topic, each.index) for each in node.partitions if not each.offline}
+        for topic in () if image is None else image.topics.values():
+            for index, state in topic.partitions.items():
+                if node.id in state.replicas and (topic.name, index) not in opened:
+                    return f"{node.name} does not serve {topic.name}-{index}"
+        return ""
+
+    @property
     def behind(self) -> str:
         """Describe a partition whose replicas end at different offsets, or return ""."""
         ends: dict[Key, int] = {}
@@ -211,11 +284,14 @@ class Replicas:
         for node in self._cluster.nodes:
             for each in node.partitions:
                 found.setdefault((each.topic_id, each.index), []).append((node, each))
-        for replicas in found.values():
+        for key, replicas in found.items():
+            if key in self.histories and not self.histories[key].is_whole:
+                continue  # a marker may be lost
             start = max(each.log_start_offset for _, each in replicas)
             (first_node, first), *others = replicas
             expected = _transactions(first, start)
             for node, partition in others:
+                self._model.count("replicas have the same transactions", partition.topic)
                 for what, value in _transactions(partition, start).items():
                     if value != expected[what]:
                         return (
@@ -224,27 +300,11 @@ class Replicas:
                         )
         return ""
 
-    def check_equal(self) -> None:
-        """Check that all replicas have identical logs. Call it when nothing is being written."""
-        logs: dict[Key, list[tuple[str, bytes]]] = {}
-        starts: dict[str, int] = {}  # each replica applies retention by itself
-        for each in (each for node in self._cluster.nodes for each in node.partitions):
-            starts[str(each)] = max(starts.get(str(each), 0), each.log_start_offset)
-        for node in self._cluster.nodes:
-            for partition in node.partitions:
-                content = b"".join(map(bytes, segments_of(node, partition)))
-                content = _from_offset(content, starts[str(partition)])
-                if _is_compacted(partition):
-                    content = repr((partition.log_end_offset, _latest(content))).encode()
-                logs.setdefault((partition.topic_id, partition.index), []).append(
-                    (f"{partition} of {node.name}", content)
-                )
-        for replicas in logs.values():
-            for (name, content), (other_name, other) in pairwise(replicas):
-                if content != other:
-                    raise Violation(
-                        f"{name} has {len(content)} bytes, and {other_name} others, {len(other)}"
-                    )
+
+def _changes_segment(operation: str, name: str) -> bool:
+    if operation == "rename":
+        return SEGMENT in name  # it may replace one
+    return operation in ("append", "create", *REMOVALS) and name.endswith((SEGMENT, SWAPPED))
 
 
 def _transactions(partition: Partition, start: int) -> dict[str, object]:
@@ -257,40 +317,3 @@ def _transactions(partition: Partition, start: int) -> dict[str, object]:
         },
         "last stable offset": max(partition.last_stable_offset, start),
     }
-
-
-def _first_base(node: Node, partition: Partition) -> int:
-    names = node.disk.names(f"{DATA}/{partition}")
-    return min((int(name[: -len(SEGMENT)]) for name in names if name.endswith(SEGMENT)), default=0)
-
-
-def _from_offset(content: bytes, offset: int) -> bytes:
-    """Return the batches that end at or after `offset`."""
-    position = 0
-    while position < len(content):
-        base, length, last = BATCH.unpack_from(content, position)
-        if base + last >= offset:
-            break
-        position += BEFORE_LENGTH + length
-    return content[position:]
-
-
-def _is_compacted(partition: Partition) -> bool:
-    return partition.log.config.compacts and not partition.topic.startswith("__")
-
-
-def _latest(content: bytes) -> list[tuple[bytes, bytes]]:
-    """Return the last value of each key, leaving out deleted keys."""
-    found: Values = {}
-    for header, batch in formats.batches(memoryview(content), check_crc=True):
-        for record in formats.records(batch, header, check_crc=True):
-            assert record.key is not None
-            keep(found, record.key, record.value)
-    return sorted(found.items())
-
-
-def segments_of(node: Node, partition: Partition) -> list[bytearray]:
-    """Return the contents of a replica's segment files, in order."""
-    directory = f"{DATA}/{partition}"
-    names = sorted(name for name in node.disk.names(directory) if name.endswith(SEGMENT))
-    return [node.disk.seen(f"{directory}/{name}") for name in names]

@@ -34,8 +34,8 @@ from .cluster import BEGAN_MS
 from .group_storm import RETENTION, GroupScene, GroupStorm, call
 from .model import Violation
 from .producer import Producer
-from .replicas import segments_of
 from .share_session import ACCEPT, REJECT, RELEASE, RENEW, ShareSession
+from .stored import segments_of
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Iterator
@@ -43,7 +43,6 @@ if TYPE_CHECKING:
 
     from kbroker.broker.share_delivery.partition import SharePartition
 
-    from .faults import Losses
 
 GROUP = TOPIC = "queue"
 DEAD_LETTERS = "dlq.queue"
@@ -60,6 +59,15 @@ TOO_LATE = (ErrorCode.INVALID_RECORD_STATE, ErrorCode.INVALID_REQUEST)
 
 @dataclass(frozen=True)
 class ShareStorm(GroupStorm):
+    OF_GROUPS = (
+        "a reset is kept",
+        "every record is accepted",
+        "an accepted record is not delivered",
+        "a rejected record has a dead letter",
+        "a leader keeps its locks",
+        "finished records leave the window",
+    )
+
     def settings_of(self, node_id: int) -> dict[str, str]:
         return super().settings_of(node_id) | {
             "group.share.assignment.interval.ms": "0",
@@ -72,7 +80,7 @@ class ShareStorm(GroupStorm):
             "share.coordinator.snapshot.update.records.per.snapshot": str(self.seed % 4 * 5),
         }
 
-    async def disturb(self, scene: Scene, clients: trio.Nursery, losses: Losses) -> None:
+    async def disturb(self, scene: Scene, clients: trio.Nursery) -> None:
         values = {
             "share.auto.offset.reset": "earliest",
             "share.delivery.count.limit": "25",
@@ -87,7 +95,6 @@ class ShareStorm(GroupStorm):
         await self.disturb_groups(
             scene,
             clients,
-            losses,
             own=own,
             work=[Queue(own, index) for index in indexes],
             read=[(TOPIC, index) for index in indexes],
@@ -135,6 +142,7 @@ async def _reset_and_join(scene: Scene, group: str) -> None:
                 request = describe.DescribeShareGroupOffsetsRequest(groups=[wanted])
                 topics = (await _ask_coordinator(scene, group, request)).groups[0].topics
                 found = [each.start_offset for topic in topics for each in topic.partitions]
+                scene.model.count("a reset is kept")
                 if found == [RESET_OFFSET] * PARTITIONS:
                     return
                 if 0 in found and not any(e.error_code for e in topics[0].partitions):
@@ -176,6 +184,7 @@ class Queue:
             await Producer(scene, self._where, name, rng, 2 * PAUSE_S).run()
             deadline_s = trio.current_time() + FINISHED_S
             written = set(scene.model.acknowledged_offsets(self._where))
+            scene.model.count("every record is accepted", times=len(written))
             while missing := [e for e in written - self._processed if e >= self._log_start()]:
                 if trio.current_time() > deadline_s:
                     raise Violation(f"{name}@{min(missing)} is lost: nobody has accepted it")
@@ -225,6 +234,7 @@ class Queue:
         verdicts = {}
         for first, last, deliveries in ranges:
             for offset in range(first, last + 1):
+                self._scene.model.count("an accepted record is not delivered", times=bool(finished))
                 if offset in finished:
                     raise Violation(
                         f"{TOPIC}-{self._where[1]}@{offset} is delivered after its acceptance"
@@ -255,6 +265,8 @@ class Queue:
                     break
             self._processed.add(offset)
             await self._acknowledge(session, leadership, (offset, offset, REJECT))
+            is_checked = is_held and self._has_led(leadership)
+            self._scene.model.count("a rejected record has a dead letter", times=is_checked)
             while is_held and self._has_led(leadership) and not self._has_dead_letter(offset):
                 if all(each.is_settled for each in self._share_partitions()):
                     raise Violation(f"{self.name}@{offset} was rejected, and has no dead letter")
@@ -270,6 +282,7 @@ class Queue:
             if error.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION and self._has_led(leadership):
                 raise Violation(f"the leader of {self.name} has forgotten its locks") from error
             raise
+        self._scene.model.count("a leader keeps its locks", times=self._has_led(leadership))
         if runs[0][2] == ACCEPT and runs[0][0] >= self._log_start():
             self.progress_s = trio.current_time()
 
@@ -277,6 +290,7 @@ class Queue:
         """Look for a window that finished records keep full. A later deletion would hide it."""
         for each in self._share_partitions():
             window = each.window
+            self._scene.model.count("finished records leave the window", times=each.is_settled)
             is_stale = each.is_settled and window.first_unfinished() > window.start_offset
             if is_stale and window.room(each.settings) <= 0:
                 raise Violation(f"{self.name} delivers nothing behind finished records")

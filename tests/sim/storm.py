@@ -3,11 +3,16 @@
     python -m tests.sim.storm --seeds 1000 --from 1 --nodes 3    # records, groups, topic changes
     python -m tests.sim.storm --seeds 1000 --quorum              # who controls, and who may vote
     python -m tests.sim.storm --seeds 1000 --aimed               # faults while writes are pending
+    python -m tests.sim.storm --seeds 1000 --long                # dozens of restarts, damaged files
     python -m tests.sim.storm --seeds 1000 --consumers           # a consumer group of KIP-848
     python -m tests.sim.storm --seeds 1000 --streams             # a streams group of KIP-1071
 
 A run that fails is repeated with fewer and fewer faults. What is left of them is printed as a
-storm that a test can keep (`tests/sim/test_storms.py`).
+storm that a test can keep (`tests/sim/test_storms.py`), and the next seed follows. In the end, a
+table shows how often each invariant had something to compare. 100 seeds or more fail if one never
+had. This tries new seeds for an hour:
+
+    python -m tests.sim.storm --long --from random --seconds 3600 --no-shrink
 """
 
 from __future__ import annotations
@@ -15,16 +20,20 @@ from __future__ import annotations
 import argparse
 import gc
 import logging
+import random
 import signal
 import sys
 import time
+from collections import Counter
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
+from math import inf
 from typing import TYPE_CHECKING, TypeVar
 
 from kbroker.broker.node.errors import BrokerStopped
 from kbroker.common.releases.release import DEFAULT, NAMES
 
+from .audit import table, uncompared
 from .cluster import simulate
 from .faults import FATAL_KINDS
 from .model import Model, Violation
@@ -33,11 +42,15 @@ from .trace import Trace
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
+    from .audit import Expected
     from .cluster import Node, SimCluster
     from .faults import Fault
+    from .model import Counts
 
 StormT = TypeVar("StormT", bound="Storm")
 
+SEEDS = 1 << 32
+AUDITED_SEEDS = 100  # so many must give each invariant something to compare
 YOUNG_OBJECTS_MAX = 500_000  # more than most runs create, so collection happens between seeds
 
 
@@ -59,6 +72,11 @@ class Storm:
 
     def settings_of(self, node_id: int) -> dict[str, str]:
         """Return the configuration of a node."""
+        raise NotImplementedError
+
+    @property
+    def comparisons(self) -> Expected:
+        """Return the comparisons that AUDITED_SEEDS simulations of this kind must make."""
         raise NotImplementedError
 
     def prepare(self, node: Node) -> None:
@@ -92,7 +110,7 @@ def _log_in(trace: Trace | None) -> Iterator[_Log]:
     handler, root = _Log(trace), logging.getLogger()
     before, level = root.handlers[:], root.level
     root.handlers[:] = [handler]
-    root.setLevel(logging.ERROR if trace is None else logging.INFO)
+    root.setLevel(logging.WARNING if trace is None else logging.INFO)
     try:
         yield handler
     finally:
@@ -100,8 +118,11 @@ def _log_in(trace: Trace | None) -> Iterator[_Log]:
         root.setLevel(level)
 
 
-def run(storm: Storm, trace: Trace | None = None) -> Model:
-    """Run a simulation and return its model. Raises Violation or any error of the run."""
+def run(storm: Storm, trace: Trace | None = None, counts: Counts | None = None) -> Model:
+    """Run a simulation and return its model. Raises Violation or any error of the run.
+
+    Its comparisons are added to `counts`.
+    """
 
     async def story(cluster: SimCluster) -> None:
         rng = cluster.world.rng("speeds")
@@ -112,7 +133,7 @@ def run(storm: Storm, trace: Trace | None = None) -> Model:
             _check_ends(node, storm)
 
     with _log_in(trace) as log:
-        model = Model(log.remark)
+        model = Model(log.remark, counts)
         simulate(
             story,
             nodes=storm.nodes,
@@ -138,10 +159,10 @@ def _check_ends(node: Node, storm: Storm) -> None:
                 raise Violation(f"{node.name} has crashed: {each!r}") from error
 
 
-def failure(storm: Storm, trace: Trace | None = None) -> str | None:
+def failure(storm: Storm, trace: Trace | None = None, counts: Counts | None = None) -> str | None:
     """Run a simulation and return its failure in one line, or None."""
     try:
-        run(storm, trace)
+        run(storm, trace, counts)
     except Exception as error:
         return "; ".join(f"{type(each).__name__}: {each}" for each in _leaves(error))
     return None
@@ -174,10 +195,15 @@ def shrunk(storm: StormT, fails: Callable[[StormT], object] = failure) -> StormT
     return replace(storm, faults=tuple(faults))
 
 
+def _seed(text: str) -> int:
+    return random.SystemRandom().randrange(SEEDS) if text == "random" else int(text)
+
+
 def main() -> int:
     """Run the simulations, and return 0 if none fails."""
     from .aimed_storm import AimedStorm
     from .consumer_storm import ConsumerStorm
+    from .long_storm import LongStorm
     from .quorum_storm import QuorumStorm
     from .record_storm import RecordStorm
     from .share_storm import ShareStorm
@@ -185,19 +211,24 @@ def main() -> int:
 
     parser = argparse.ArgumentParser(prog="python -m tests.sim.storm", description=__doc__)
     parser.formatter_class = argparse.RawDescriptionHelpFormatter
-    parser.add_argument("--seeds", type=int, default=100, help="how many; 100")
-    parser.add_argument("--from", type=int, default=1, dest="begin", help="the first; 1")
-    parser.add_argument("--seconds", type=float, default=float("inf"), help="begin none after that")
+    parser.add_argument("--seeds", type=int, help="how many; 100, or any with --seconds")
+    parser.add_argument(
+        "--from", type=_seed, default=1, dest="begin", help="the first or random; 1"
+    )
+    parser.add_argument("--seconds", type=float, default=inf, help="begin none after that")
     parser.add_argument("--trace", type=argparse.FileType("w"), help="write what happens to a file")
     parser.add_argument("--nodes", type=int, default=1, help="how many share a quorum; 1")
     parser.add_argument("--quorum", action="store_true", help="the seed says how many nodes")
     parser.add_argument("--aimed", action="store_true", help="aim faults at pending writes")
+    parser.add_argument("--long", action="store_true", help="restart and damage nodes for long")
     parser.add_argument("--consumers", action="store_true", help="run a KIP-848 consumer group")
     parser.add_argument("--share", action="store_true", help="run a share group")
     parser.add_argument("--streams", action="store_true", help="run a streams group")
     parser.add_argument("--as", dest="release", choices=NAMES, default=DEFAULT.name)
     parser.add_argument("--first", action="store_true", help="end with the first that fails")
+    parser.add_argument("--no-shrink", action="store_true", help="do not reduce a failing run")
     options = parser.parse_args()
+    counts: Counts = Counter()
     began, failed, done = time.monotonic(), 0, 0
     is_interrupted = False
 
@@ -210,7 +241,8 @@ def main() -> int:
     signal.signal(signal.SIGINT, interrupt)
     gc.freeze()
     gc.set_threshold(YOUNG_OBJECTS_MAX)
-    for seed in range(options.begin, options.begin + options.seeds):
+    seeds = options.seeds or (AUDITED_SEEDS if options.seconds == inf else SEEDS)
+    for seed in range(options.begin, options.begin + seeds):
         if is_interrupted or time.monotonic() - began > options.seconds:
             break
         gc.collect()  # worlds are large and have reference cycles
@@ -218,6 +250,8 @@ def main() -> int:
         storm: Storm
         if options.aimed:
             storm = AimedStorm(seed)
+        elif options.long:
+            storm = LongStorm(seed)
         elif options.consumers:
             storm = ConsumerStorm(seed)
         elif options.share:
@@ -229,7 +263,7 @@ def main() -> int:
         else:
             storm = RecordStorm.of(seed, options.nodes)
         storm = replace(storm, release=options.release)
-        found = failure(storm, trace)
+        found = failure(storm, trace, counts)
         done += 1
         if options.trace is not None:
             options.trace.flush()
@@ -239,9 +273,15 @@ def main() -> int:
         if found is not None:
             failed += 1
             print(f"seed {seed}: {found}", flush=True)
-            print(f"    {shrunk(storm)}", flush=True)
-    print(f"{done} seeds, {failed} failed, in {time.monotonic() - began:.0f} s", flush=True)
-    return min(failed, 1)
+            if not options.no_shrink:
+                print(f"    {shrunk(storm)}", flush=True)
+    print(table(counts))
+    missing = uncompared(storm.comparisons, counts) if done else ""
+    if missing:
+        print(f"never compared: {missing}")
+    took_s = time.monotonic() - began
+    print(f"{done} seeds from {options.begin}, {failed} failed, in {took_s:.0f} s", flush=True)
+    return int(bool(failed or (missing and done >= AUDITED_SEEDS and not options.first)))
 
 
 if __name__ == "__main__":

@@ -94,5 +94,6 @@ class Table:
                 for record in (each for batch in batches for each in batch):
                     assert record.key is not None
                     keep(found, record.key, record.value)
+        self._scene.model.count("a table has its last values", self._where[0], bool(self._values))
         if found != self._values:
             raise Violation(f"the table has {found}, and {self._values} was written")

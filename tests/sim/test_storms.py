@@ -8,9 +8,12 @@ from __future__ import annotations
 
 import os
 import random
+import re
 import time
+from collections import Counter
 from dataclasses import replace
 from functools import partial
+from itertools import count
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -18,13 +21,15 @@ import pytest
 from kbroker.broker.partitions.partition import Partition
 
 from .aimed_storm import AimedStorm
+from .audit import table, uncompared
 from .consumer_storm import ConsumerStorm
 from .faults import Fault, overloads_of
+from .long_storm import LongStorm
 from .model import Model, Violation
 from .quorum_storm import QuorumStorm
 from .record_storm import RecordStorm
 from .share_storm import ShareStorm
-from .storm import failure, shrunk
+from .storm import AUDITED_SEEDS, SEEDS, failure, shrunk
 from .streams_storm import StreamsStorm
 
 if TYPE_CHECKING:
@@ -33,7 +38,7 @@ if TYPE_CHECKING:
     from .storm import Storm
 
 STORM_S = float(os.environ.get("KBROKER_STORM_S", "5"))
-SEEDS = 1 << 32
+AUDITED_S = 60  # from this length on, seeds are tried until each invariant has compared something
 
 
 def without_overload(seed: int, nodes: int) -> RecordStorm:
@@ -184,6 +189,13 @@ def test_a_three_node_fault_simulation_as_3_9_violates_no_invariant():
     assert failure(storm) is None
 
 
+@pytest.mark.slow_seeds
+@pytest.mark.parametrize("seed", [1, 2, 3])
+@pytest.mark.parametrize("first", [0, 10])
+def test_long_lives_with_damaged_files_violate_no_invariant(first, seed):
+    assert failure(LongStorm(first + seed)) is None
+
+
 @pytest.mark.slow
 def test_faults_aimed_at_pending_writes_violate_no_invariant() -> None:
     assert failure(AimedStorm(34)) is None
@@ -222,10 +234,8 @@ if "KBROKER_STORM_S" in os.environ:
     KINDS["over three nodes"] = partial(RecordStorm.of, nodes=3)
     KINDS["of a share group"] = ShareStorm
     KINDS["with aimed faults"] = AimedStorm
-    # Even seeds sync each record. Without that, 3.9 can lose records in a power loss (KIP-966).
-    KINDS["over three nodes as 3.9"] = lambda seed: replace(
-        RecordStorm.of(seed - seed % 2, 3), release="3.9"
-    )
+    KINDS["of a long life"] = LongStorm
+    KINDS["over three nodes as 3.9"] = lambda seed: replace(RecordStorm.of(seed, 3), release="3.9")
     KINDS["with aimed faults as 3.9"] = partial(AimedStorm, release="3.9")
     KINDS["of a quorum as 3.9"] = lambda seed: replace(QuorumStorm.of(seed), release="3.9")
 
@@ -243,12 +253,26 @@ def test_fault_simulations_with_random_seeds_violate_no_invariant(
     storm_of: Callable[[int], Storm],
 ) -> None:
     ends_s = time.monotonic() + STORM_S
-    while True:
-        storm = storm_of(random.SystemRandom().randrange(SEEDS))
-        found = failure(storm)
-        assert found is None, f"{found}\n{shrunk(storm)}"
-        if time.monotonic() >= ends_s:
+    counts, first = Counter(), random.SystemRandom().randrange(SEEDS)
+    for done in count(1):
+        storm = storm_of(first + done)
+        found = failure(storm, counts=counts)
+        if found is not None:
+            # Reducing dozens of faults would outlast the watchdog.
+            pytest.fail(f"{found}\n{storm if isinstance(storm, LongStorm) else shrunk(storm)}")
+        missing = uncompared(storm.comparisons, counts) if STORM_S >= AUDITED_S else ""
+        if time.monotonic() >= ends_s and (not missing or done >= AUDITED_SEEDS):
+            assert not missing, f"{done} seeds from {first + 1} never compared: {missing}"
             return
+
+
+def test_the_audit_names_the_invariants_that_had_nothing_to_compare():
+    storm, counts = RecordStorm(1, (Fault(1.0, "reset", 0.0),), clients=()), Counter()
+    assert failure(storm, counts=counts) is None
+    assert re.search(r"^a leader has all committed records +[1-9]\d*$", table(counts), re.MULTILINE)
+    missing = uncompared(storm.comparisons, counts)
+    assert "a leader has all committed records (compacted)" in missing
+    assert "a leader has all committed records (ordinary)" not in missing
 
 
 @pytest.mark.parametrize(

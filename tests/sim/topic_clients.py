@@ -33,7 +33,7 @@ if TYPE_CHECKING:
 
     from .clients import Scene
     from .cluster import SimCluster
-    from .model import Where
+    from .model import Model, Where
 
     ClientOf = Callable[[], AbstractAsyncContextManager[Cluster]]
 
@@ -74,7 +74,7 @@ async def renew_topics(scene: Scene, name: str, rng: Random) -> None:
 async def _change(scene: Scene, name: str, is_wanted: bool) -> bool:
     async def change(client: Cluster) -> None:
         if is_wanted:
-            await _make(client, name, scene.cluster.world.rng(name))
+            await _make(client, scene.model, name, scene.cluster.world.rng(name))
         else:
             await delete_topic(client, name)
 
@@ -115,10 +115,11 @@ async def create_at_once(client: Cluster, name: str, rng: Random) -> None:
     check(made.error_code, f"{name} cannot be created", made.error_message)
 
 
-async def _make(client: Cluster, name: str, rng: Random) -> None:
+async def _make(client: Cluster, model: Model, name: str, rng: Random) -> None:
     await create_at_once(client, name, rng)
     await client.topic(name)
     ends = await list_offsets(client, {(name, 0): END})
+    model.count("a new topic is empty")
     if ends[name, 0].offset != 0:
         raise Violation(f"{name} is new, and ends at {ends[name, 0].offset}")
     producer = Producer(client, name, rng, idempotent=False)
@@ -152,7 +153,9 @@ MOVES = (
 )
 
 
-async def move_replicas(scene: Scene, where: Where, count: int, rng: Random) -> None:
+async def move_replicas(
+    scene: Scene, where: Where, count: int, rng: Random, pause_s_max: float = 3.0
+) -> None:
     """Reassign a partition to `count` random replicas repeatedly, and sometimes cancel."""
     nodes = [node.id for node in scene.cluster.nodes]
     while not scene.finish.is_set():
@@ -169,7 +172,7 @@ async def move_replicas(scene: Scene, where: Where, count: int, rng: Random) -> 
         except ClientError as error:
             if not is_retriable(error):
                 raise
-        await trio.sleep(rng.uniform(0, 3))
+        await trio.sleep(rng.uniform(0, pause_s_max))
 
 
 async def look_at_topics(scene: Scene) -> None:

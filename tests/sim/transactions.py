@@ -45,7 +45,7 @@ from kbroker.wire.messages.txn_offset_commit import (
 from .clients import AGAIN_S, ANSWER_S, MAY_PASS, TryAgain
 from .cluster import BEGAN_MS, PORT
 from .model import Violation
-from .replicas import segments_of
+from .stored import segments_of
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Awaitable, Callable
@@ -119,6 +119,7 @@ class Transactor:
         answer = await self._retried(ask, lambda found: found.error_code, TRANSACTION_KEY)
         self._producer = (answer.producer_id, answer.producer_epoch)
         self._sequences.clear()
+        self._count("a new producer gets a higher epoch", before[0] == answer.producer_id)
         if before[0] == answer.producer_id and before[1] >= answer.producer_epoch:
             raise Violation(f"{self._name}: epoch {answer.producer_epoch} follows {before}")
 
@@ -152,6 +153,7 @@ class Transactor:
         fenced = self._producer, dict(self._sequences)
         await self._begin_anew()
         successor = self._producer, self._sequences
+        self._count("a fenced producer is refused")
         self._producer, self._sequences = fenced
         with suppress(Refused):
             await self._write(where, b"%s:%d:fenced" % (self._name.encode(), number))
@@ -170,6 +172,7 @@ class Transactor:
                 reader = Reader(client, dict.fromkeys(self._wheres, 0))
                 while found := list(await reader.read(1)):
                     for batch in found:
+                        self._count("an open transaction is not read")
                         if any((record.value or b"").startswith(prefix) for record in batch):
                             raise Violation(f"{self._name}: transaction {number} is read early")
 
@@ -302,6 +305,9 @@ class Transactor:
             raise TryAgain
         raise Refused(ErrorCode(code).name)
 
+    def _count(self, invariant: str, times: int = 1) -> None:
+        self._scene.model.count(invariant, times=times)
+
     # Final checks
 
     def _check_markers(self, log: bytes) -> None:
@@ -317,6 +323,7 @@ class Transactor:
                 value = next(formats.records(batch, header)).value or b""
                 name, number, _ = value.decode().split(":", 2)
                 before = open_numbers.setdefault(header.producer_id, number)
+                self._count("a marker ends each transaction", name == self._name)
                 if name == self._name and before != number:
                     raise Violation(f"{name}: transaction {before} has no marker before {value!r}")
 
@@ -340,6 +347,9 @@ class Transactor:
         for number, outcome in self.outcomes.items():
             values = [value for each in self._written[number].values() for value in each]
             counts = {seen.get(value, 0) for value in values}
+            self._count(
+                f"a transaction is read as a whole or not at all: {outcome.value}", bool(values)
+            )
             if len(counts) > 1 or not counts <= {0, 1}:
                 raise Violation(f"{self._name}: of transaction {number} {seen} is there")
             is_there = counts == {1}
@@ -350,6 +360,7 @@ class Transactor:
                 )
             if is_there:
                 committed = number
+        self._count("offsets are committed with their transaction", committed > 0)
         if position != committed:
             raise Violation(
                 f"{self._group}: the position is {position}, and transaction {committed} the last"

@@ -1,14 +1,20 @@
 """The simulations' comparison of replicas reports differing records and transactions."""
 
 from contextlib import aclosing
+from random import Random
 
 import pytest
+import trio
 
 from kbroker.storage.batch import BatchHeader
-from kbroker.storage.truncation import increment_log_start_offset, truncate_fully_and_start_at
+from kbroker.storage.truncation import increment_log_start_offset, truncate_to
+from tests.sim.aimed_storm import create_on as create_on_brokers
+from tests.sim.clients import Scene
 from tests.sim.cluster import simulate
-from tests.sim.model import Violation
-from tests.sim.replicas import Replicas, segments_of
+from tests.sim.model import Model, Violation
+from tests.sim.replicas import Replicas
+from tests.sim.stored import segments_of
+from tests.sim.table import Table
 from tests.storage.logs import batch_of
 
 from .replicated import create, create_on, whole
@@ -32,30 +38,51 @@ def test_a_differing_batch_is_reported_even_below_the_log_start():
         (content,) = segments_of(cluster.node(2), partition)
         content[content.index(b"second")] ^= 1
 
+        model = Model(str)
+        model.may_delete((partition.topic, 0), 2)
         increment_log_start_offset(partition.log, 2)
         with pytest.raises(Violation, match="node2 has another batch at 1"):
-            Replicas(cluster).look()
+            Replicas(cluster, model).look()
 
     simulate(story, nodes=3, settings=settings, limit_s=60)
 
 
-def test_a_restart_at_an_earlier_offset_is_reported_unless_the_replica_was_empty():
+@pytest.mark.parametrize("policy", ["delete", "compact"])
+def test_a_follower_that_removes_committed_records_is_reported_even_if_it_fetches_them_again(
+    policy,
+):
+    async def story(cluster):
+        await cluster.ready()
+        scene = Scene(cluster, Model(str), trio.Event())
+        await create_on_brokers(scene, "t", [[1, 2]], {"cleanup.policy": policy})
+        replicas = Replicas(cluster)
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(replicas.watch)
+            nursery.start_soon(Table(scene, "t", Random(1)).run)
+            await trio.sleep(2)
+            (partition,) = cluster.node(2).partitions
+            truncate_to(partition.log, 1, 0)
+            await trio.sleep(2)
+            nursery.cancel_scope.cancel()
+
+    with pytest.RaisesGroup(pytest.RaisesExc(Violation, match="node2 has removed .* committed")):
+        simulate(story, nodes=3, settings=settings, limit_s=60)
+
+
+def test_a_log_start_that_passes_committed_records_is_reported_unless_a_client_asked_for_it():
     async def story(cluster):
         await cluster.ready()
         await create(cluster, replicas=1)
+        await write(cluster, b"first", b"second", b"third")
         (partition,) = cluster.node(1).partitions
-        replicas = Replicas(cluster)
-
-        def restart_at(offset):
-            truncate_fully_and_start_at(partition.log, offset, 0)
-            replicas.look()
-
-        restart_at(7)
-        restart_at(5)
-        await write(cluster, b"first")
+        model = Model(str)
+        replicas = Replicas(cluster, model)
+        model.may_delete((partition.topic, 0), 1)
+        increment_log_start_offset(partition.log, 1)
         replicas.look()
-        with pytest.raises(Violation, match="to 3, and had committed 6"):
-            restart_at(3)
+        increment_log_start_offset(partition.log, 2)
+        with pytest.raises(Violation, match="behind 1 records from 1 to 1"):
+            replicas.look()
 
     simulate(story, limit_s=60)
 

@@ -1,0 +1,78 @@
+"""Check that every invariant had something to compare in a set of simulations.
+
+A check that never has anything to compare cannot fail. So each counts its comparisons by kind of
+topic (`Model.count`), and each kind of simulation lists those that its seeds must make. Faults and
+limits are counted in the same way.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from .model import Counts
+
+KINDS = ("ordinary", "retention", "compacted", "internal", "")  # "" is for no topic
+Expected = frozenset[tuple[str, str]]
+
+
+def expected(*invariants: str, kinds: tuple[str, ...] = ("",)) -> Expected:
+    """Return each of these invariants for each of these kinds of topics, or "" for any."""
+    return frozenset((invariant, kind) for invariant in invariants for kind in kinds)
+
+
+def of_leaders(*kinds: str) -> Expected:
+    """Return the invariants of `history` that even a single replica has."""
+    return expected(
+        "an epoch has one leader",
+        "a leader has all committed records",
+        "replicas have the same committed records",
+        kinds=kinds,
+    )
+
+
+def of_replicas(*kinds: str) -> Expected:
+    """Return the invariants of `history` that any replicated partition has."""
+    return of_leaders(*kinds) | expected(
+        "the ISR has all committed records",
+        "replicas are equal in the end",
+        "replicas have the same transactions",
+        kinds=kinds,
+    )
+
+
+OF_RECORDS = expected(
+    "a record stays at its offset, once",
+    "an end offset never goes back",
+    "a reader skips no record",
+    "all acknowledged records are read",
+    kinds=("ordinary",),
+) | expected("a created topic is listed")
+OF_TRANSACTIONS = expected(
+    "a new producer gets a higher epoch",
+    "a fenced producer is refused",
+    "an open transaction is not read",
+    "a marker ends each transaction",
+    "a transaction is read as a whole or not at all: committed",
+    "a transaction is read as a whole or not at all: aborted",
+    "offsets are committed with their transaction",
+) | expected("transaction indexes list the aborted transactions", kinds=("ordinary",))
+
+
+def uncompared(wanted: Expected, counts: Counts) -> str:
+    """Name the wanted comparisons that were never made, or return ""."""
+    made = {(name, each) for (name, kind), count in counts.items() if count for each in (kind, "")}
+    missing = sorted(wanted - made)
+    return "; ".join(f"{invariant} ({kind})" if kind else invariant for invariant, kind in missing)
+
+
+def table(counts: Counts) -> str:
+    """Return the counts as text, with a row for each invariant and a column for each kind."""
+    names = sorted({name for name, _ in counts}, key=lambda name: (":" in name[:6], name))
+    width = max(map(len, names), default=0)
+    rows = [("", *(kind or "no topic" for kind in KINDS))]
+    rows += [(name, *(counts.get((name, kind), "") for kind in KINDS)) for name in names]
+    return "\n".join(
+        f"{name:{width}}{''.join(f'{cell:>11}' for cell in cells)}".rstrip()
+        for name, *cells in rows
+    )

@@ -1,0 +1,186 @@
+"""Clients that go on after any loss, because they check responses against a partition's history."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from itertools import count
+from typing import TYPE_CHECKING
+
+import trio
+
+from kbroker.compat.kit import request_for
+from kbroker.storage import formats
+from kbroker.storage.builder import NewRecord, build_batch
+from kbroker.wire.errors import ErrorCode
+from kbroker.wire.messages.delete_records import DeleteRecordsResponse
+from kbroker.wire.messages.fetch import FetchResponse
+from kbroker.wire.messages.produce import ProduceResponse
+from kbroker.wire.messages.write_txn_markers import (
+    WritableTxnMarker,
+    WritableTxnMarkerTopic,
+    WriteTxnMarkersRequest,
+    WriteTxnMarkersResponse,
+)
+
+from .clients import FETCH, MAY_PASS, TryAgain, new_producer
+from .cluster import BEGAN_MS
+from .model import Violation
+
+if TYPE_CHECKING:
+    from .broker import Caller
+    from .clients import Scene
+    from .replicas import Replicas
+
+PRODUCE = 11  # the last version that does not ask a transaction coordinator
+TIMEOUT_S = 2.0
+AGAIN_S = 0.5
+WRITE_PAUSE_S = 1.5  # at most
+READ_PAUSE_S = 8.0  # likewise
+HOT_KEYS = 3
+LONE_KEY_SHARE = 0.07  # of the records, which compaction must keep
+# A leader that has lost records has also lost what it knew of their producers.
+FORGOTTEN = (ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, ErrorCode.UNKNOWN_PRODUCER_ID)
+
+
+class Client:
+    """Writes, reads and deletes the records of one partition, as its topic's policy allows.
+
+    It writes the markers of its transactions itself, so that no coordinator can lose them.
+    """
+
+    def __init__(self, scene: Scene, replicas: Replicas, topic: str, policy: str) -> None:
+        self._scene = scene
+        self._replicas = replicas
+        self._where = (topic, 0)
+        rng = self._rng = scene.cluster.world.rng(topic)
+        self._deletes = "delete" in policy and rng.random() < 0.3
+        self._is_transactional = policy == "delete" and rng.random() < 0.5
+        self._numbers = count()
+        self._producer: tuple[int, int] | None = None
+        self._sequence = 0
+
+    async def write(self) -> None:
+        """Write one batch after another with acks=all, until the scene finishes."""
+        records = self._new_records()
+        while not self._scene.finish.is_set():
+            with suppress(*MAY_PASS):
+                async with self._scene.leader(self._where, timeout_s=TIMEOUT_S) as leader:
+                    while not self._scene.finish.is_set():
+                        with trio.fail_after(TIMEOUT_S):
+                            await self._produce(leader, records)
+                        records = self._new_records()
+                        if self._is_transactional and self._rng.random() < 0.4:
+                            with trio.fail_after(TIMEOUT_S):
+                                await self._end_transaction(leader)
+                        await trio.sleep(self._rng.uniform(0, WRITE_PAUSE_S))
+            await trio.sleep(AGAIN_S)
+
+    def _new_records(self) -> list[NewRecord]:
+        rng, records = self._rng, []
+        now_ms = BEGAN_MS + int(self._scene.cluster.world.now_s * 1000)
+        for _ in range(rng.randint(1, 4)):
+            value = b"%040d" % next(self._numbers)
+            key = value[-6:] if rng.random() < LONE_KEY_SHARE else b"k%d" % rng.randrange(HOT_KEYS)
+            records.append(NewRecord(now_ms, key, None if rng.random() < 0.05 else value))
+        return records
+
+    async def _produce(self, leader: Caller, records: list[NewRecord]) -> None:
+        if self._producer is None:
+            self._producer, self._sequence = await new_producer(leader), 0
+        producer_id, epoch = self._producer
+        batch = build_batch(
+            records,
+            producer_id=producer_id,
+            producer_epoch=epoch,
+            base_sequence=self._sequence,
+            is_transactional=self._is_transactional,
+        )
+        name = self._where[0] if self._is_transactional else None
+        request = request_for.produce(self._where[0], batch, transactional_id=name)
+        response = await leader.call(request, ProduceResponse, PRODUCE)
+        result = response.responses[0].partition_responses[0]
+        code, offset = ErrorCode(result.error_code), result.base_offset
+        history = self._replicas.history_of(self._where)
+        if code in FORGOTTEN and history.ever_destroyed:
+            self._producer = None
+            raise TryAgain
+        if code.retriable:
+            raise TryAgain
+        if code is not ErrorCode.NONE:
+            raise Violation(f"{history.name} refuses sequence {self._sequence}: {code.name}")
+        self._sequence += len(records)
+        self._scene.model.count("an acknowledged record is committed", self._where[0])
+        known = history.ever_committed | history.ever_destroyed
+        written = offset, records[0].key, records[0].value
+        if not any((each.offset, each.key, each.value) == written for each in known):
+            raise Violation(f"{history.name} has acknowledged {offset}, which is not committed")
+
+    async def _end_transaction(self, leader: Caller) -> None:
+        """Try to write a marker. If that fails, the transaction goes on."""
+        assert self._producer is not None
+        marker = WritableTxnMarker(
+            producer_id=self._producer[0],
+            producer_epoch=self._producer[1],
+            transaction_result=self._rng.random() < 0.5,
+            topics=[WritableTxnMarkerTopic(name=self._where[0], partition_indexes=[0])],
+        )
+        await leader.call(WriteTxnMarkersRequest(markers=[marker]), WriteTxnMarkersResponse, 1)
+
+    async def read(self) -> None:
+        """Read from random offsets, and sometimes delete old records, until the scene finishes."""
+        while not self._scene.finish.is_set():
+            await trio.sleep(self._rng.uniform(0, READ_PAUSE_S))
+            history = self._replicas.history_of(self._where)
+            offset = self._rng.randint(history.start_offset, history.end_offset)
+            with suppress(*MAY_PASS):
+                async with self._scene.leader(self._where, timeout_s=TIMEOUT_S) as leader:
+                    with trio.fail_after(TIMEOUT_S):
+                        await self._fetch(leader, offset)
+                        if self._deletes and self._rng.random() < 0.3:
+                            await self._delete(leader, (history.start_offset + offset) // 2)
+
+    async def _delete(self, leader: Caller, offset: int) -> None:
+        self._scene.model.may_delete(self._where, offset)
+        request = request_for.delete_records(self._where[0], offset, timeout_ms=0)
+        await leader.call(request, DeleteRecordsResponse)
+
+    async def read_whole(self) -> None:
+        """Read all committed records, apart from the leader's gaps. Call it after the faults."""
+        offset = 0
+        while True:
+            history = self._replicas.history_of(self._where)
+            offsets = [each.offset for each in history.needed - history.gaps]
+            if offset > max(offsets, default=-1):
+                return
+            offset = asked = min(each for each in offsets if each >= offset)
+            with suppress(*MAY_PASS):
+                async with self._scene.leader(self._where) as leader:
+                    with trio.fail_after(TIMEOUT_S):
+                        offset = await self._fetch(leader, offset)
+            if offset == asked:
+                await trio.sleep(AGAIN_S)
+
+    async def _fetch(self, leader: Caller, offset: int) -> int:
+        """Fetch and check records, and return the next offset."""
+        needed = set(self._replicas.history_of(self._where).needed)
+        response = await leader.call(
+            request_for.fetch(self._where[0], offset), FetchResponse, FETCH
+        )
+        history = self._replicas.history_of(self._where)
+        fetched = response.responses[0].partitions[0].records or memoryview(b"")
+        served = {
+            record
+            for _, batch in formats.batches(fetched, check_crc=False, partial_tail=True)
+            for record in history.records.of(bytes(batch))
+        }
+        if not served:
+            return offset
+        self._scene.model.count("a reader gets the committed records", self._where[0])
+        for record in served - history.ever_committed - history.ever_destroyed:
+            if not (record.is_corrupt and history.ever_destroyed):
+                raise Violation(f"{history.name} serves {record}, which is not committed")
+        end_offset = max(each.offset for each in served) + 1
+        for record in needed & history.needed - served - history.gaps:
+            if offset <= record.offset < end_offset:
+                raise Violation(f"a reader of {history.name} skips {record}")
+        return end_offset

@@ -1,0 +1,302 @@
+"""The long life of a cluster: dozens of restarts, and damage to the files of stopped nodes.
+
+The seed chooses each topic's policy, replicas, min.insync.replicas, retention and throttles, and
+some kinds of restarts and damage. Some faults wait for a replica that is repairing a loss,
+truncating, or in the ELR. As in `aimed_storm`, a fourth node is the only voter, so that elections
+go on while the others are down.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from random import Random
+from typing import TYPE_CHECKING
+
+import trio
+
+from kbroker.client.configs import ResourceType
+from kbroker.common.releases.release import DEFAULT
+from kbroker.compat.kit import request_for
+from kbroker.config.keys.quotas import FOLLOWER_RATE, LEADER_RATE
+from kbroker.wire.messages.incremental_alter_configs import IncrementalAlterConfigsResponse
+
+from . import audit
+from .aimed_faults import CONTROLLER
+from .aimed_storm import AimedStorm, create_on
+from .clients import Scene
+from .damage import DAMAGES, Damages
+from .faults import Fault, befall, end_process
+from .long_clients import Client
+from .model import Violation
+from .record_storm import CALM_S, WHOLE_S, check_settled, until_none
+from .replicas import LOOK_S, Replicas
+from .topic_clients import move_replicas
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from .audit import Expected
+    from .cluster import Node, SimCluster
+    from .history import History, Replica
+    from .model import Model
+
+LIFE_S = 75.0
+WARM_UP_S = 5.0  # in which the logs get their first segments
+FAULT_EVERY_S = 1.8  # on average
+TOPICS = ("first", "second", "third")
+BROKERS = range(1, CONTROLLER)
+RESTARTS = ("stop", "kill", "power")
+OTHER_KINDS = ("pause", "pause", "cut", "reset", "slow disk")
+# For how many seconds a fault waits for each moment. Truncations are rare.
+MOMENTS = {"repairing": 8.0, "truncating": 40.0, "in the ELR": 8.0}
+
+
+def long_faults_of(seed: int) -> Iterator[Fault]:
+    """Yield a life's faults. A kind may name a damage, or a moment that the fault waits for."""
+    rng = Random(f"{seed} long faults")
+    restarts = ["stop", *rng.choices(RESTARTS, k=2)]
+    damages = rng.sample(DAMAGES, rng.choice((0, 1, 1, 2, 2, 3)))
+    at_s = WARM_UP_S
+    while (at_s := round(at_s + rng.expovariate(1 / FAULT_EVERY_S), 3)) < LIFE_S:
+        for_s = round(rng.choice((0.0, rng.uniform(0, 1), rng.uniform(0, 5))), 3)
+        node = CONTROLLER if rng.random() < 0.05 else rng.choice(BROKERS)
+        kind = rng.choice(restarts if rng.random() < 0.75 else OTHER_KINDS)
+        if kind in RESTARTS and damages and node != CONTROLLER and rng.random() < 0.4:
+            kind += f" with {rng.choice(damages)}"
+            if rng.random() < 0.5:
+                yield Fault(round(at_s + for_s, 3), f"{rng.choice(restarts)} when repairing", 0.0)
+        elif rng.random() < 0.3:
+            kind += f" when {rng.choice(list(MOMENTS))}"
+        yield Fault(at_s, kind, for_s, node)
+
+
+@dataclass(frozen=True)
+class LongStorm(AimedStorm):
+    clients: tuple[str, ...] = ()
+
+    def _own_faults(self) -> tuple[Fault, ...]:
+        return tuple(long_faults_of(self.seed))
+
+    @property
+    def comparisons(self) -> Expected:
+        kinds = ("ordinary", "retention", "compacted")
+        wanted = audit.of_replicas(*kinds) | audit.expected(
+            "a committed record is removed only for a reason",
+            "a reader gets the committed records",
+            "an acknowledged record is committed",
+            "a replica repairs a known loss before it joins the ISR",
+            "a replica that has lost its end leads only as the last resort",
+            kinds=kinds,
+        )
+        wanted |= audit.expected(
+            "transaction indexes list the aborted transactions", kinds=("ordinary",)
+        )
+        wanted |= audit.expected(
+            "the log start moves only for a reason",
+            "a refused start names the file",
+            *(f"fault: {damage}" for damage in DAMAGES),
+            *(f"fault: aimed at a replica that is {moment}" for moment in MOMENTS),
+        )
+        if self.release == DEFAULT.name:
+            wanted |= audit.expected(
+                "the ELR has all committed records",
+                "damage costs no other partition its eligibility",
+                kinds=kinds,
+            )
+        return wanted
+
+    def settings_of(self, node_id: int) -> dict[str, str]:
+        settings = super().settings_of(node_id) | {
+            "broker.session.timeout.ms": "3000",
+            "broker.heartbeat.interval.ms": "1000",
+            "log.cleaner.backoff.ms": "2000",
+            "log.initial.task.delay.ms": "0",
+            "log.retention.check.interval.ms": "2000",
+            "log.segment.delete.delay.ms": "10000",
+            "replica.fetch.wait.max.ms": "1000",
+            "transaction.partition.verification.enable": "false",
+            "replica.lag.time.max.ms": Random(f"{self.seed} lag").choice(("2000", "30000")),
+        }
+        if self.seed % 4:  # a power loss takes nothing from brokers that sync
+            del settings["log.flush.interval.messages"]
+        return settings
+
+    async def happen(self, cluster: SimCluster, model: Model) -> None:
+        scene = Scene(cluster, model, trio.Event())
+        replicas = Replicas(cluster, model)
+        life = _Life(cluster, replicas, model)
+        rng = cluster.world.rng("topics")
+        await cluster.ready()
+        async with trio.open_nursery() as watchers:
+            watchers.start_soon(replicas.watch)
+            policies = {topic: await self._create_topic(scene, topic, rng) for topic in TOPICS}
+            await _throttle(scene, rng.choice((500, 5000, 1 << 30)))
+            await until_none(lambda: replicas.missing or replicas.unopened)
+            clients = [Client(scene, replicas, *each) for each in policies.items()]
+            async with trio.open_nursery() as work:
+                for client in clients:
+                    work.start_soon(client.write)
+                    work.start_soon(client.read)
+                if rng.random() < 0.2:
+                    moved = cluster.world.rng("moves")
+                    work.start_soon(move_replicas, scene, (TOPICS[0], 0), 2, moved, 15.0)
+                async with trio.open_nursery() as faults:
+                    for fault in self.all_faults:
+                        faults.start_soon(life.undergo, fault)
+                with trio.move_on_after(CALM_S) as calm:
+                    await life.recover()
+                    await _throttle(scene, 1 << 30)
+                    scene.finish.set()
+                    await until_none(lambda: replicas.missing)
+                work.cancel_scope.cancel()
+            with trio.move_on_after(WHOLE_S) as reading:
+                for client in clients:
+                    await client.read_whole()
+            if calm.cancelled_caught or reading.cancelled_caught:
+                raise Violation("after the last fault, a node does not start or serve its records")
+            await check_settled(replicas)
+            watchers.cancel_scope.cancel()
+
+    async def _create_topic(self, scene: Scene, topic: str, rng: Random) -> str:
+        """Create a topic with one partition, and return its cleanup policy."""
+        policy = rng.choice(("delete", "delete", "delete", "compact", "compact", "compact,delete"))
+        config = {
+            "cleanup.policy": policy,
+            "internal.segment.bytes": rng.choice(("700", "1500")),
+            "min.cleanable.dirty.ratio": rng.choice(("0.2", "0.5")),
+            "min.insync.replicas": rng.choice("1223"),
+        }
+        if "delete" in policy and rng.random() < 0.4:
+            key, value = rng.choice((("retention.bytes", "4000"), ("retention.ms", "20000")))
+            config[key] = value
+        for side in ("leader", "follower"):
+            if rng.random() < 0.4:
+                config[f"{side}.replication.throttled.replicas"] = "*"
+        brokers = rng.sample(BROKERS, rng.choice((1, 2, 2, 2, 3, 3)))
+        scene.model.remark(f"{topic} is on {brokers} with {config}")
+        await create_on(scene, topic, [brokers], self.in_release(config))
+        return policy
+
+
+async def _throttle(scene: Scene, bytes_a_s: int) -> None:
+    rates = dict.fromkeys((LEADER_RATE, FOLLOWER_RATE), str(bytes_a_s))
+    request = request_for.set_configs(ResourceType.BROKER, "", rates)
+    async with scene.cluster.client(CONTROLLER) as client:
+        response = await client.ask(CONTROLLER, request, IncrementalAlterConfigsResponse)
+    assert not response.responses[0].error_code, response
+
+
+class _Life:
+    """Injects the faults of one life, and starts the nodes again as an operator would."""
+
+    def __init__(self, cluster: SimCluster, replicas: Replicas, model: Model) -> None:
+        self._cluster = cluster
+        self._replicas = replicas
+        self._model = model
+        self._damages = Damages(replicas, model)
+        self._truncated: list[tuple[History, Replica]] = []
+        self._has_truncated = trio.Event()
+        replicas.on_truncation = self._note_truncation
+
+    def _note_truncation(self, history: History, replica: Replica) -> None:
+        self._truncated = [(history, replica)]
+        self._cluster.here.call(self._has_truncated.set)
+
+    async def undergo(self, fault: Fault) -> None:
+        """Inject a fault at its time or moment, and return when it is over."""
+        await trio.sleep(fault.at_s)
+        rng = self._cluster.world.rng(repr(fault))
+        kind, _, moment = fault.kind.partition(" when ")
+        kind, _, damage = kind.partition(" with ")
+        node = self._cluster.node(fault.node)
+        if moment:
+            with trio.move_on_after(max(0, min(MOMENTS[moment], LIFE_S - fault.at_s))) as waiting:
+                history, replica = rng.choice(await self._next(moment))
+            if waiting.cancelled_caught:
+                return
+            self._model.count(f"fault: aimed at a replica that is {moment}", history.where[0])
+            leader = -1 if history.state is None else history.state.leader
+            node = self._cluster.node(leader) if leader > 0 and rng.random() < 0.3 else replica.node
+        if kind in RESTARTS:
+            await self._restart(node, Fault(0.0, kind, fault.for_s, node.id), damage, rng)
+        else:
+            self._damages.keep_copy(node)
+            await befall(self._cluster, Fault(0.0, kind, fault.for_s, node.id))
+
+    async def _next(self, moment: str) -> list[tuple[History, Replica]]:
+        """Wait until some replicas are in this state, and return them."""
+        if moment == "truncating":
+            if self._has_truncated.is_set():
+                self._has_truncated = trio.Event()
+            await self._has_truncated.wait()
+            return self._truncated
+        while True:
+            found = [
+                (history, replica)
+                for history in self._replicas.histories.values()
+                for replica in history.replicas.values()
+                if replica.node.is_ready and _is_at(moment, history, replica)
+            ]
+            if found:
+                return found
+            await trio.sleep(LOOK_S)
+
+    async def _restart(self, node: Node, fault: Fault, damage: str, rng: Random) -> None:
+        await end_process(self._cluster, fault, rng)
+        if node.is_running:
+            return  # another fault has started it meanwhile
+        self._model.count("fault: restart")
+        others = [each for each in BROKERS if each != node.id]
+        is_isolated = bool(damage) and rng.random() < 0.5  # which makes its repair last
+        if damage:
+            self._damages.inflict(node, damage, rng)
+        elif fault.kind == "stop" and rng.random() < 0.3:
+            self._damages.keep_copy(node)
+        await trio.sleep(fault.for_s)
+        if is_isolated:
+            self._cluster.network.cut([node.id], others)
+        await self._start(node)
+        if is_isolated:
+            await trio.sleep(rng.uniform(0, 3))
+            self._cluster.network.reconnect([node.id], others)
+
+    async def _start(self, node: Node) -> None:
+        """Start a node unless it runs. If it refuses damaged side files, restore them."""
+        if node.is_running:
+            return
+        node.start()
+        life = node.lives
+        await node.settled()
+        if node.lives != life:
+            return
+        if node.is_ready and self._replicas.unopened_on(node) and self._damages.may_refuse(node):
+            node.stop()
+            await node.ended()
+        if node.is_ready:
+            self._damages.accept(node)
+        elif not node.is_running and node.lives == life and self._damages.restore(node):
+            await self._start(node)
+
+    async def recover(self) -> None:
+        """End all faults. Delete the replicas whose invalid bytes no start has found."""
+        cluster = self._cluster
+        cluster.network.heal()
+        for node in reversed(cluster.nodes):
+            node.resume()
+            await self._start(node)
+        await cluster.ready()
+        await trio.sleep(WARM_UP_S)
+        for history in list(self._replicas.histories.values()):
+            for replica in history.replicas.values():
+                if replica.files.invalid_from is not None and replica.destroyed:
+                    replica.node.stop()
+                    await replica.node.ended()
+                    self._damages.remove_invalid(replica.node, replica.files.directory)
+                    await self._start(replica.node)
+        await cluster.ready()
+
+
+def _is_at(moment: str, history: History, replica: Replica) -> bool:
+    if moment == "repairing":
+        return not history.needed.isdisjoint(replica.destroyed.keys() - history.gaps)
+    return history.state is not None and replica.node.id in history.state.elr

@@ -1,0 +1,149 @@
+"""Read the records of a replica from its simulated disk, without the broker's help."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from struct import Struct
+from typing import TYPE_CHECKING, NamedTuple
+
+from kbroker.storage import formats
+from kbroker.storage.errors import CorruptBatch
+
+from .cluster import DATA
+
+if TYPE_CHECKING:
+    from kbroker.broker.partitions.partition import Partition
+
+    from .cluster import Node
+
+SEGMENT = ".log"
+SWAPPED = ".log.swap"  # complete and synced: a start puts it in place
+# Of a record batch: base offset, length of what follows, offset of the last record from the first.
+BATCH = Struct(">qi11xi")
+BEFORE_LENGTH = 12
+HEADER_BYTES = 61
+ABORTED = Struct(">18xq8x")  # the marker's offset in an entry of a transaction index
+ABORT_KEY = bytes(4)  # of a marker
+
+
+@dataclass(frozen=True, eq=False, slots=True)
+class Record:
+    """A stored record. Equal records of one partition are the same object."""
+
+    offset: int
+    epoch: int
+    key: bytes | None
+    value: bytes | None
+    timestamp: int
+    transaction_of: int | None = None  # the producer id, also of a marker
+    is_marker: bool = False
+    is_corrupt: bool = False  # it stands for a whole batch whose checksum is wrong
+
+
+class Records:
+    """Parses the batches of one partition, each only once."""
+
+    def __init__(self, *, is_compacted: bool) -> None:
+        self._is_compacted = is_compacted
+        self._by_batch: dict[bytes, list[Record]] = {}
+        self._known: dict[object, Record] = {}
+
+    def of(self, batch: bytes) -> list[Record]:
+        """Return the records of a batch."""
+        if batch not in self._by_batch:
+            self._by_batch[batch] = self._parse(batch)
+        return self._by_batch[batch]
+
+    def _parse(self, batch: bytes) -> list[Record]:
+        try:
+            ((header, view),) = formats.batches(memoryview(batch), check_crc=True)
+        except CorruptBatch:
+            return [Record(BATCH.unpack_from(batch)[0], -1, None, batch, -1, is_corrupt=True)]
+        found = []
+        transaction = (header.producer_id if header.is_transactional else None, header.is_control)
+        for each in formats.records(view, header):
+            fields = (each.offset, header.leader_epoch, each.key, each.value, each.timestamp)
+            # Only compaction may rewrite a batch. Elsewhere replicas agree byte for byte.
+            identity = fields if self._is_compacted else (each.offset, batch)
+            found.append(self._known.setdefault(identity, Record(*fields, *transaction)))
+        return found
+
+
+class _Segment(NamedTuple):
+    content: bytes
+    records: list[Record]
+    end_offset: int
+    invalid_from: int | None
+
+
+class Files:
+    """The segments in one partition's directory, as `read` last found them."""
+
+    def __init__(self, node: Node, directory: str, records: Records) -> None:
+        self.directory = directory
+        self.records: set[Record] = set()
+        self.sizes: dict[int, int] = {}  # by base offset
+        self.end_offset = 0
+        self.invalid_from: int | None = None  # the offset of the first torn or corrupt batch
+        self._node = node
+        self._parser = records
+        self._segments: dict[str, _Segment] = {}
+
+    def read(self) -> set[Record]:
+        """Read the files again, and return the records that are no longer there."""
+        disk, before, known = self._node.disk, self.records, self._segments
+        names = disk.names(self.directory) if disk.is_dir(self.directory) else []
+        self._segments = {
+            name: self._parse(name, known.get(name))
+            for name in names
+            if name.endswith((SEGMENT, SWAPPED))
+        }
+        segments = self._segments.values()
+        self.records = set().union(*(each.records for each in segments))
+        self.sizes = {_base(name): len(each.content) for name, each in self._segments.items()}
+        self.end_offset = max((each.end_offset for each in segments), default=0)
+        invalid = [each.invalid_from for each in segments if each.invalid_from is not None]
+        self.invalid_from = min(invalid, default=None)
+        return before - self.records
+
+    def aborted(self) -> set[int]:
+        """Return the offsets of the markers that the transaction indexes list."""
+        disk = self._node.disk
+        names = [each for each in disk.names(self.directory) if each.endswith(".txnindex")]
+        contents = [bytes(disk.seen(f"{self.directory}/{name}")) for name in names]
+        return {offset for content in contents for (offset,) in ABORTED.iter_unpack(content)}
+
+    def _parse(self, name: str, known: _Segment | None) -> _Segment:
+        seen = self._node.disk.seen(f"{self.directory}/{name}")
+        if known is not None and known.content == seen:
+            return known
+        content = bytes(seen)
+        if known is None or known.invalid_from is not None or not content.startswith(known.content):
+            known = _Segment(b"", [], _base(name), None)
+        position, records = len(known.content), list(known.records)
+        end_offset, invalid_from = known.end_offset, None
+        while position < len(content):
+            base, size, last = 0, 0, 0
+            if position + HEADER_BYTES <= len(content):
+                base, length, last = BATCH.unpack_from(content, position)
+                size = BEFORE_LENGTH + length
+            is_whole = HEADER_BYTES <= size <= len(content) - position and base >= end_offset
+            found = self._parser.of(content[position : position + size]) if is_whole else []
+            if not is_whole or (found and found[0].is_corrupt):
+                invalid_from = end_offset if invalid_from is None else invalid_from
+            if not is_whole:
+                break
+            records += found
+            position, end_offset = position + size, base + last + 1
+        return _Segment(content, records, end_offset, invalid_from)
+
+
+def _base(name: str) -> int:
+    return int(name.partition(".")[0])
+
+
+def segments_of(node: Node, partition: Partition) -> list[bytearray]:
+    """Return the contents of a replica's segment files, in order."""
+    directory = f"{DATA}/{partition}"
+    names = sorted(name for name in node.disk.names(directory) if name.endswith(SEGMENT))
+    return [node.disk.seen(f"{directory}/{name}") for name in names]
