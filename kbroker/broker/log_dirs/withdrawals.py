@@ -1,18 +1,19 @@
 """Withdraws unwritable replicas from the ISR, so others lead and producers do not wait.
 
 The controller removes a replica from the ISR when it is assigned to the lost directory. If the disk
-is only full, the replica is reassigned to its directory at once. It follows the new leader and
-rejoins the ISR when it has caught up.
+is only full, the replica follows the new leader, and is reassigned to its directory when the disk
+has space, or when no other replica can lead. Until then it can neither be elected nor rejoin the
+ISR, which it would only leave again. Each such change would take space from the disk's reserve.
 
 Each log on a full disk fails only when its own last page is full. A producer retries that, but a
 coordinator's error can fail a client's transaction, even long after the disk has filled up. Kafka
-gives up the whole directory at once. So do the coordinators here, and they stay assigned to the
-lost directory until the disk has space, so that no election brings them back.
+gives up the whole directory at once. So do the coordinators here.
 """
 
 from __future__ import annotations
 
 import math
+from functools import cache
 from typing import TYPE_CHECKING, Final
 
 import trio
@@ -23,6 +24,8 @@ from kbroker.controller.topic_names import INTERNAL_TOPICS
 from kbroker.storage.errors import DiskError
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from kbroker.broker.partitions.partition import Partition
     from kbroker.broker.partitions.table import PartitionTable
     from kbroker.controller.image import MetadataImage
@@ -113,9 +116,10 @@ class Withdrawals:
             with trio.move_on_after(LOOK_AGAIN_S if self._full else math.inf):
                 await self._is_wanted.wait()
             self._is_wanted = trio.Event()
+            is_full = cache(_is_full)  # for this pass, which may be over thousands of replicas
             for partition, known in list(self._full.items()):
                 await known.wait()
-                if self._full[partition] is not known or self._stays_away(partition):
+                if self._full[partition] is not known or self._stays_away(partition, is_full):
                     continue
                 del self._full[partition]
                 if not (partition.offline or partition.removed or self._is_due(partition)):
@@ -129,12 +133,12 @@ class Withdrawals:
             if each != partition.node_id
         )
 
-    def _stays_away(self, partition: Partition) -> bool:
-        """Return True for a coordinator's replica while its disk is full and another one leads."""
-        if partition.topic not in INTERNAL_TOPICS or partition.offline or partition.removed:
+    def _stays_away(self, partition: Partition, is_full: Callable[[LogDir], bool]) -> bool:
+        """Return True while the replica's disk is full and another one leads."""
+        if partition.offline or partition.removed:
             return False
         directory = self._store.directory_of(partition.log)
-        return partition.leader_id != NO_LEADER and directory is not None and _is_full(directory)
+        return partition.leader_id != NO_LEADER and directory is not None and is_full(directory)
 
     def _is_due(self, partition: Partition) -> bool:
         return self._assignments.is_due(partition.topic_id, partition.index)

@@ -13,6 +13,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
 
+from kbroker.controller.model import LOST_DIRECTORY
 from kbroker.wire.errors import ErrorCode, RequestError
 
 if TYPE_CHECKING:
@@ -86,6 +87,7 @@ class Followers:
     __slots__ = (
         "_by_id",
         "_largest_isr",
+        "_lost",
         "_node_id",
         "_rules",
         "change",
@@ -109,6 +111,7 @@ class Followers:
         self._by_id: dict[int, Follower] = {}
         self.isr: list[int] = []  # as committed, this broker included
         self._largest_isr: list[int] = []
+        self._lost: list[int] = []  # the replicas that are assigned to the lost directory
         self.leader_epoch = self.partition_epoch = UNKNOWN
         self.change: IsrChange | None = None  # awaiting the controller's response
         self.apply(state, epoch_start, now_ms)
@@ -117,6 +120,7 @@ class Followers:
         """Apply newer metadata, which a controller response may already have delivered."""
         if state.partition_epoch < self.partition_epoch:
             return
+        self._lost = [each for each in state.replicas if state.directory_of(each) == LOST_DIRECTORY]
         is_new_epoch = state.leader_epoch != self.leader_epoch
         known, self._by_id = self._by_id, {}
         for broker_id in state.replicas:
@@ -217,8 +221,11 @@ class Followers:
         )
 
     def _is_eligible(self, broker_id: int, follower: Follower) -> bool:
-        """Return True if the broker is live and fetched with its current broker epoch."""
-        latest = self._rules.broker_epoch(broker_id)
+        """Return True if the broker is live and fetched with its current broker epoch.
+
+        A lost replica is not eligible. One on a full disk goes on fetching, but cannot append.
+        """
+        latest = None if broker_id in self._lost else self._rules.broker_epoch(broker_id)
         return latest is not None and (
             follower.broker_epoch == latest
             or (follower.broker_epoch == UNKNOWN != follower.end_offset)

@@ -85,7 +85,6 @@ def test_a_commit_does_not_wait_for_a_former_coordinator_that_cannot_store_it():
         await fill_and_write(cluster, OLD)
         await trio.sleep(3)
         log = replica(cluster, NEW, CONSUMER_OFFSETS)
-        assert sorted(log.isr) == [OLD, NEW]
         cluster.node(OLD).disk.limit(f"{DATA}/{CONSUMER_OFFSETS}-0", 0)
         async with calling(cluster, NEW) as caller:
             request = request_for.commit("g", TOPIC, {0: 1})
