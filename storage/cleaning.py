@@ -211,7 +211,7 @@ class Cleaning:
     # Rewriting segments
 
     def _groups(self, sources: list[Source]) -> Iterator[list[Source]]:
-        """Yield groups of consecutive segments that fit into one, with no gap between them."""
+        """Yield groups of consecutive segments that fit into one."""
         group: list[Source] = []
         size = 0
         for source in sources:
@@ -219,7 +219,6 @@ class Cleaning:
                 break
             if group and (
                 size + source.size > self.log.config.segment_bytes
-                or any(gap.end_offset == source.segment.base_offset for gap in self.log.gaps)
                 or source.end_offset - 1 - group[0].segment.base_offset > MAX_RELATIVE_OFFSET
             ):
                 yield group

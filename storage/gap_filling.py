@@ -18,6 +18,7 @@ from .flush_plan import FlushPlan
 from .formats import first_offset, header_of, key_values
 from .lost_records import write_gaps
 from .names import LOG
+from .producer_state import ProducerState
 from .segment import LogSegment
 
 if TYPE_CHECKING:
@@ -35,14 +36,23 @@ DELETED_KEYS_MAX: Final = 100_000
 class Filling:
     """The filling of one gap, from its start to its end. Every method may raise StorageError."""
 
-    def __init__(self, log: Log, gap: Gap) -> None:
+    def __init__(self, log: Log, gap: Gap, from_offset: int) -> None:
+        """Prepare for the leader's batches from `from_offset` on. It has deleted earlier ones."""
         self._log = log
         self._gap = gap  # the part that is not inserted yet
         self._disk = log.segments.active.disk
         self._segment: LogSegment | None = None
         self._end_offset = gap.start_offset  # of the batches so far
+        self._whole_to = from_offset  # up to here, the leader has lacked nothing
         self._epochs: dict[int, int] = {}  # where each begins among them
-        self._producers = log.producers_at(gap.start_offset + 1)
+        self._snapshots: list[str] = []  # not synced yet
+        if from_offset > gap.start_offset:
+            # As on a new replica. A transaction whose marker was deleted would stay open for good.
+            self._producers = ProducerState(
+                self._disk, "", expiration_ms=log.config.producer_id_expiration_ms, names=()
+            )
+        else:
+            self._producers = log.producers_at(gap.start_offset + 1)
         self._producers.snapshots = log.producers.snapshots
 
     @property
@@ -55,7 +65,7 @@ class Filling:
         log = self._log
         if self._segment is None:
             return True
-        if first_offset(batch, header) > self._end_offset and not log.config.compacts:
+        if first_offset(batch, header) > self._end_offset and not log.may_be_compacted:
             return False  # the leader has a gap too, which must lie between segments to be kept
         return not self._segment.should_roll(
             log.config, len(batch), header.max_timestamp, header.last_offset, log.now_ms
@@ -66,7 +76,12 @@ class Filling:
         log, offset = self._log, first_offset(batch, header)
         assert self._end_offset <= offset, f"{log} already has offset {offset}"
         assert header.next_offset <= self._gap.end_offset, f"{log} has no gap at {offset}"
+        is_whole = offset <= self._whole_to or log.may_be_compacted
+        if is_whole:
+            self._whole_to = header.next_offset
         if self._segment is None:
+            if is_whole:
+                self._take_snapshot(offset)
             self._segment = LogSegment(
                 self._disk,
                 log.directory.path,
@@ -89,11 +104,11 @@ class Filling:
         after any step, and must do so unless `is_wanted`.
         """
         log, gap, segment = self._log, self._gap, self._segment
-        if is_last and gap.is_replayed:
+        if is_last and (self._whole_to >= gap.end_offset or log.may_be_compacted):
             # This comes first, since nothing would repeat it once the gap is closed.
             yield from self._replay_later_segments()
         rest = gap._replace(start_offset=self._end_offset)
-        left = [] if is_last and log.config.compacts else [rest]  # compaction explains the rest
+        left = [] if is_last and log.may_be_compacted else [rest]  # compaction explains the rest
         if segment is not None:
             segment.deactivate()
             yield self._sync([segment.file.path, *segment.index_paths()])
@@ -104,10 +119,11 @@ class Filling:
             log.epochs.truncate_from_start(log.log_start_offset)
             yield log.epochs.begin_write()
             self._install(segment)
-            if not log.config.compacts:
+            if not log.may_be_compacted:
                 left.append(gap._replace(end_offset=segment.base_offset))
         others = [each for each in log.gaps if each != gap]
-        log.gaps = tuple(sorted(x for x in others + left if x.start_offset < x.end_offset))
+        left = [x for x in left if max(x.start_offset, log.log_start_offset) < x.end_offset]
+        log.gaps = tuple(sorted(others + left))
         self._gap = rest
 
     def remember(self) -> None:
@@ -141,27 +157,40 @@ class Filling:
         log.checkpoint_queue[log] = None
 
     def _replay_later_segments(self) -> Iterator[Callable[[], object]]:
-        """Rebuild the producer snapshots and transaction indexes that recovery got wrong."""
-        log, producers = self._log, self._producers
-        later = [each for each in log.segments if each.base_offset >= self._gap.end_offset]
-        for segment in later:
-            producers.map_end_offset = segment.base_offset
-            snapshot = producers.take_snapshot(sync=False)
+        """Rebuild the producer snapshots and transaction indexes behind the gap, up to the next.
+
+        A recovery, a truncation or a lost snapshot may have had them rebuilt without the gap's
+        records, and compaction drops the entry of an aborted transaction that has none left.
+        """
+        log, producers, from_offset = self._log, self._producers, self._gap.end_offset
+        later = [gap.start_offset for gap in log.gaps if gap.end_offset > from_offset]
+        end_offset = later[0] if later else log.log_end_offset
+        segments = [x for x in log.segments if from_offset <= x.base_offset <= end_offset]
+        for segment in segments:
+            self._take_snapshot(segment.base_offset)
             aborted: list[AbortedTransaction] = []
             for count, (_, batch) in enumerate(segment.batches(0), start=1):
                 self._replay(batch, aborted)
                 if count % REPLAYED_A_STEP == 0:
                     yield _nothing
-            if aborted != segment.txn_index.records():
+            indexed = segment.txn_index.records()
+            aborted += [each for each in indexed if each.last_offset >= end_offset]
+            if aborted != indexed:
                 yield partial(segment.txn_index.stage, aborted)
                 segment.txn_index.install_staged()
-            yield self._sync([] if snapshot is None else [snapshot])
-        bases = {segment.base_offset for segment in later}
+            yield self._sync([])
+        bases = {segment.base_offset for segment in segments}
         for offset in producers.snapshots.offsets:
-            if offset > self._gap.end_offset and offset not in bases:
-                producers.snapshots.delete(offset)  # that of a clean stop
-        producers.map_end_offset = log.log_end_offset
-        log.loaded_producers = producers
+            if from_offset < offset <= end_offset and offset not in bases:
+                producers.snapshots.delete(offset)  # such as that of a clean stop
+        if not later:
+            producers.map_end_offset = end_offset
+            log.loaded_producers = producers
+
+    def _take_snapshot(self, offset: int) -> None:
+        self._producers.map_end_offset = offset
+        if (path := self._producers.take_snapshot(sync=False)) is not None:
+            self._snapshots.append(path)
 
     def _replay(
         self, batch: memoryview, aborted: TransactionIndex | list[AbortedTransaction]
@@ -171,9 +200,10 @@ class Filling:
             self._producers.complete_transaction(completed, aborted)
 
     def _sync(self, paths: list[str]) -> Callable[[], None]:
-        """Return a step that syncs the files and the directory."""
+        """Return a step that syncs the files, the new snapshots and the directory."""
         plan = FlushPlan(self._disk, INT64_MAX, 0, 0)  # no log reads its offsets
-        plan.paths += paths
+        plan.paths += paths + self._snapshots
+        self._snapshots = []
         plan.directories.append(self._log.directory.path)
         return plan.run
 

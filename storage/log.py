@@ -157,6 +157,11 @@ class Log:
         return self.segments.size
 
     @property
+    def may_be_compacted(self) -> bool:
+        """Whether offsets may be missing without any damage."""
+        return self.config.compacts or self.cleaned_to is not None
+
+    @property
     def recovery_point(self) -> int:
         """The offset below which all records survive a power loss."""
         return self.durability.recovery_point

@@ -83,10 +83,12 @@ def open_log(
     if parsed is None:
         raise UnknownLogDirectory(f"{directory} is not the directory of a partition")
     recorded = _Recorded(clean, closed, recovery_point, log_start_offset, high_watermark)
-    opening = _Opening(disk, directory, config, recorded, now_ms, rng, keeps_synced=keeps_synced)
+    opening = _Opening(
+        disk, directory, config, recorded, now_ms, rng, keeps_synced=keeps_synced, is_copy=is_copy
+    )
     if disk.is_dir(directory):
         opening.load(is_identified=is_identified)
-        opening.find_gaps(cleaned_to, is_copy=is_copy)
+        opening.find_gaps(cleaned_to)
         if not parsed.mark:  # a future log loses nothing, since it is copied from the log
             opening.report_losses()
     else:
@@ -145,6 +147,7 @@ class _Opening:
         rng: Random,
         *,
         keeps_synced: bool,
+        is_copy: bool,
     ) -> None:
         self._disk = disk
         self._directory = directory
@@ -153,6 +156,7 @@ class _Opening:
         self._now_ms = now_ms
         self._rng = rng
         self._keeps_synced = keeps_synced
+        self._is_copy = is_copy
         self._found = FoundSegments(disk, directory, config, now_ms, rng)
         self._had_segments = False
         self._changed: list[Gap] = []  # the segments that differ from those of a clean stop
@@ -184,7 +188,7 @@ class _Opening:
             self._restart_at(recorded.log_start_offset)
         self._found.drop_needless_witnesses()
 
-    def find_gaps(self, cleaned_to: int | None, *, is_copy: bool) -> None:
+    def find_gaps(self, cleaned_to: int | None) -> None:
         """Find the gaps that this start or an earlier one has noticed, and remember a copy's."""
         disk, found, start_offset = self._disk, self._found, self._recorded.log_start_offset
         skipped = [] if self._recovery is None else self._recovery.skipped
@@ -196,15 +200,14 @@ class _Opening:
         is_certain = not self._config.compacts and cleaned_to is None
         suspected = [*known, *self._changed]
         suspected += [
-            Gap(from_offset, end_offset, is_certain, is_replayed=True)
+            Gap(from_offset, end_offset, is_certain)
             for from_offset, end_offset in skipped
             if end_offset > (cleaned_to or 0) or any(x.end_offset == end_offset for x in suspected)
         ]
         gaps = find_gaps(disk, found.segments, suspected, start_offset)
-        if is_copy or found.has_gaps_file:
-            self._gaps = gaps
-            if list(gaps) != known or not known:
-                write_gaps(disk, self._directory, gaps)
+        self._gaps = gaps if self._is_copy else ()
+        if list(self._gaps) != known or not known:
+            write_gaps(disk, self._directory, self._gaps)
         # Without its oldest segments a log just starts later, which an operator may intend.
         oldest = [x for x in self._changed if x.end_offset <= found.segments[0].base_offset]
         self._lost += [(x.start_offset, x.end_offset) for x in (*oldest, *gaps) if x.is_certain]
@@ -271,10 +274,26 @@ class _Opening:
         if not self._had_segments:
             found.add_empty(recorded.log_start_offset)
         if recorded.closed is not None and recorded.closed.changed:
-            from .lost_records import changed_ranges  # a usual start does without it
+            self._note_changes(recorded.closed)
 
-            changed = changed_ranges(self._disk, found.segments, recorded.closed)
-            self._changed = [x for x in changed if x.end_offset > recorded.log_start_offset]
+    def _note_changes(self, closed: ClosedLog) -> None:
+        """Suspect the older segments that have changed, and set their partial batches aside."""
+        from .lost_records import changed_ranges, keep_whole_batches  # most starts do without
+
+        found, start_offset = self._found, self._recorded.log_start_offset
+        for segment in found.segments[:-1]:
+            if segment.base_offset in closed.changed:
+                keep_whole_batches(self._disk, segment)
+        self._changed = [
+            each
+            for each in changed_ranges(closed)
+            if each.end_offset > start_offset and each.start_offset < found.last_base_offset
+        ]
+        if self._changed and self._is_copy and not self._config.deletes:
+            # Its oldest segment has most keys. A later log start would spread to other replicas.
+            first_offset = self._changed[0].start_offset
+            if first_offset < found.segments[0].base_offset:
+                found.add_empty(first_offset)
 
     def _take_as_closed(self) -> bool:
         """Take the log as a clean stop left it. Return False if it needs a recovery after all."""

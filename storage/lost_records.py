@@ -5,7 +5,8 @@ remembers its gaps in `kbroker.gaps`, until its leader has filled them (`gap_fil
 left the log. Apache Kafka and earlier releases ignore that file and may change the log, so each
 start compares it with the segments.
 
-A gap always ends at the base offset of a segment. Compaction, truncation and moves keep it so.
+A gap always ends at the base offset of a segment. Truncation and moves keep it so, and a log with
+gaps is not compacted, since a cleaner would misjudge the transactions that cross them.
 """
 
 from __future__ import annotations
@@ -18,7 +19,10 @@ from typing import TYPE_CHECKING, NamedTuple
 from . import names, walk
 from .agreement import reconcile
 from .aside import Aside
+from .assigned_batches import append_assigned
+from .builder import build_empty_batch
 from .errors import CorruptBatch
+from .origin import Origin
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -38,8 +42,6 @@ class Gap(NamedTuple):
     end_offset: int
     # False if compaction may have left it: after a crash, only another replica can tell.
     is_certain: bool = True
-    # True if the producers and transaction indexes behind it were built without its records.
-    is_replayed: bool = False
 
 
 def report_loss(directory: str, from_offset: int, end_offset: int) -> None:
@@ -50,20 +52,17 @@ def report_loss(directory: str, from_offset: int, end_offset: int) -> None:
     )
 
 
-def changed_ranges(disk: Disk, segments: list[LogSegment], closed: ClosedLog) -> list[Gap]:
-    """Return the offsets of each segment before the last that has changed since a clean stop.
+def remember_changes(disk: Disk, directory: str, closed: ClosedLog) -> None:
+    """Suspect the segments that have changed since a clean stop. Raises DiskError on failure.
 
-    A partial batch at the end of such a segment is set aside. Raises DiskError on failure.
+    The log may be opened much later, and after a crash nothing would show the change.
     """
-    last = segments[-1]
-    for segment in segments:
-        if segment.base_offset in closed.changed and segment is not last:
-            _keep_whole_batches(disk, segment)
-    return [
-        Gap(base_offset, end_offset)
-        for base_offset, end_offset in pairwise(closed.sizes)
-        if base_offset in closed.changed and base_offset < last.base_offset
-    ]
+    write_gaps(disk, directory, [*read_gaps(disk, directory), *changed_ranges(closed)])
+
+
+def changed_ranges(closed: ClosedLog) -> list[Gap]:
+    """Return the offsets of each segment before the last that has changed since a clean stop."""
+    return [Gap(base, end) for base, end in pairwise(closed.sizes) if base in closed.changed]
 
 
 def find_gaps(
@@ -78,14 +77,13 @@ def find_gaps(
         near = _overlapping(suspected, segment.base_offset, behind.base_offset)
         if not near or behind.base_offset <= log_start_offset:
             continue
-        start_offset = _keep_whole_batches(disk, segment)
+        start_offset = keep_whole_batches(disk, segment)
         if near := _overlapping(near, start_offset, behind.base_offset):
             gaps.append(
                 Gap(
                     max(start_offset, min(each.start_offset for each in near)),
                     behind.base_offset,
                     is_certain=any(each.is_certain for each in near),
-                    is_replayed=any(each.is_replayed for each in near),
                 )
             )
     return tuple(gaps)
@@ -96,9 +94,11 @@ def read_gaps(disk: Disk, directory: str) -> list[Gap]:
     path = f"{directory}/{names.GAPS}"
     try:
         return [
-            Gap(int(start), int(end), bool(is_certain), bool(is_replayed))
-            for start, end, is_certain, is_replayed in json.loads(disk.read_file(path))
+            Gap(int(start), int(end), bool(is_certain))
+            for start, end, is_certain in json.loads(disk.read_file(path))
         ]
+    except FileNotFoundError:
+        return []
     except (ValueError, TypeError) as error:
         logger.warning("%s is damaged, so the gaps of this log are forgotten: %r", path, error)
         return []
@@ -115,12 +115,36 @@ def write_gaps(disk: Disk, directory: str, gaps: Sequence[Gap], *, sync: bool = 
 
 def copy_gap(copy: Log, gap: Gap, now_ms: int) -> None:
     """Let the copy of a log go on behind a gap of the original. Raises DiskError on failure."""
-    gaps = (*copy.gaps, gap._replace(is_replayed=True))
+    gaps = (*copy.gaps, gap)
     write_gaps(copy.segments.active.disk, copy.directory.path, gaps, sync=False)
     copy.directory.note_unsynced(f"{copy.directory.path}/{names.GAPS}")
     copy.roll(now_ms, first_offset=gap.end_offset)
     copy.gaps = gaps
     reconcile(copy, gap.end_offset)
+
+
+def write_behind_gap(log: Log, leader_epoch: int) -> None:
+    """Append a batch without records if a new leader's log ends with a gap.
+
+    A follower or consumer in the gap would otherwise never reach the end, and with too few replicas
+    in sync no producer could write one. Raises DiskError on failure.
+    """
+    if log.gaps[-1].end_offset == log.log_end_offset:
+        batch = memoryview(build_empty_batch(log.log_end_offset, leader_epoch))
+        append_assigned(log, batch, leader_epoch=-1, now_ms=log.now_ms, origin=Origin.REPLICATION)
+
+
+def give_up_gaps(log: Log) -> None:
+    """Forget the gaps of a log that is to be compacted. Raises DiskError on failure."""
+    write_gaps(log.segments.active.disk, log.directory.path, ())
+    gaps, log.gaps = log.gaps, ()
+    for gap in gaps:
+        if gap.is_certain:
+            logger.warning(
+                "%s is compacted again, and the records from offset %d to %d stay lost. To copy "
+                "it anew from another replica, stop this broker and delete that directory",
+                *(log.directory.path, gap.start_offset, gap.end_offset - 1),
+            )
 
 
 def _overlapping(gaps: Sequence[Gap], start_offset: int, end_offset: int) -> list[Gap]:
@@ -131,7 +155,7 @@ def _overlapping(gaps: Sequence[Gap], start_offset: int, end_offset: int) -> lis
     ]
 
 
-def _keep_whole_batches(disk: Disk, segment: LogSegment) -> int:
+def keep_whole_batches(disk: Disk, segment: LogSegment) -> int:
     """Truncate a segment behind its last whole batch, and return the offset that comes next."""
     file = disk.open(segment.path(names.LOG))  # `segment.file` would check the indexes too early
     position, next_offset = 0, segment.base_offset

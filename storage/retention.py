@@ -187,12 +187,15 @@ def _over_age(log: Log, now_ms: int) -> Callable[[LogSegment], bool]:
     def is_outlived(segment: LogSegment) -> bool:
         if retention_ms < 0:
             return False
-        with segment.briefly_open():  # a retention pass must not leave every log open
-            if log.age_ms(segment, now_ms) <= retention_ms:
-                return False
         # The log start would also pass a gap, and the other replicas would delete its records.
-        behind = log.segments.after(segment)
-        has_gap = behind is not None and any(x.end_offset == behind.base_offset for x in log.gaps)
-        return behind is None or not has_gap or is_outlived(behind)
+        gap_ends = {gap.end_offset for gap in log.gaps}
+        while True:
+            with segment.briefly_open():  # a retention pass must not leave every log open
+                if log.age_ms(segment, now_ms) <= retention_ms:
+                    return False
+            behind = log.segments.after(segment)
+            if behind is None or behind.base_offset not in gap_ends:
+                return True
+            segment = behind
 
     return is_outlived

@@ -7,6 +7,7 @@ indexes are rebuilt. Otherwise only the directory is read.
 from __future__ import annotations
 
 import logging
+from bisect import insort
 from typing import TYPE_CHECKING
 
 from . import names
@@ -65,7 +66,7 @@ class FoundSegments:
     def add_empty(self, base_offset: int, *, in_new_directory: bool = False) -> None:
         segment = self._segment(base_offset)
         segment.create(in_new_directory=in_new_directory)
-        self.segments.append(segment)
+        insort(self.segments, segment, key=lambda each: each.base_offset)
 
     def unsynced_base(self, recovery_point: int, *, clean: bool) -> int:
         """Return the base of the first possibly unsynced segment, or past all if `clean`."""

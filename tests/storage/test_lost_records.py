@@ -197,7 +197,7 @@ def test_the_gap_of_an_only_replica_is_reported_but_not_remembered(caplog):
     assert not disk.exists(GAPS)
 
 
-@pytest.mark.parametrize("content", [b"[[2, 4, true, false]]", b"[[2, 4", b"", b"[[]]", b"7"])
+@pytest.mark.parametrize("content", [b"[[2, 4, true]]", b"[[2, 4", b"", b"[[]]", b"7"])
 def test_a_file_of_gaps_that_is_outdated_or_damaged_is_removed(caplog, content):
     disk = stopped()
     disk.write_file_atomic(GAPS, content)
@@ -348,7 +348,7 @@ def test_after_a_kill_a_replica_keeps_what_lies_behind_a_gap_and_the_epochs_in_i
     """A follower gets its leader's gaps, even if it has never compacted the log itself."""
     log, is_loss = open_in(start(killed_with_a_gap(config)), config), config is PAIRS
     assert (readable(log), log.epochs.entries) == ([0, 5], [(0, 0), (2, 3), (5, 5)])
-    assert log.gaps == (Gap(1, 5, is_certain=is_loss, is_replayed=True),)
+    assert log.gaps == (Gap(1, 5, is_certain=is_loss),)
     assert ("has lost" in caplog.text) == bool(caplog.text) == is_loss
 
 

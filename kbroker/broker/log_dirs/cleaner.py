@@ -44,6 +44,8 @@ IDLE_BYTES_MAX: Final = 4 << 20
 IDLE_S_MAX: Final = 0.01
 POLL_S: Final = 1.0
 BUSY_POLL_S: Final = 0.005
+# How long a log that is in use grows without compaction, in the hope that its gaps are filled.
+GAP_WAIT_S: Final = 3600.0
 
 
 class Idleness(trio.abc.Instrument):
@@ -77,6 +79,7 @@ class LogCleaner:
         self.advanced_ms = 0  # by a test; the delete horizons of tombstones go by it
         self._cleaned: dict[Log, None] = {}  # those being cleaned
         self._uncleanable: dict[Log, None] = {}
+        self._gaps_kept_until: dict[Partition, float] = {}
         # Not set by a cleaning that failed: the next attempt waits for the backoff.
         self._is_one_done = trio.Event()
         self._free_at = 0.0  # when the disk may be used again (log.cleaner.io.max.bytes.per.second)
@@ -129,6 +132,9 @@ class LogCleaner:
     async def _dirtiest(self) -> Partition | None:
         now_ms = self._clock.wall_ms()
         self._uncleanable = {each: None for each in self._uncleanable if not each.is_offline}
+        self._gaps_kept_until = {
+            each: at for each, at in self._gaps_kept_until.items() if not each.removed
+        }
         dirtiest: Partition | None = None
         largest = -1.0
         turn = Turn(LOOKED_AT_A_TURN)
@@ -188,8 +194,20 @@ class LogCleaner:
         return False
 
     def _is_held(self, partition: Partition) -> bool:
-        """Return True during a move or a repair, whose copied values need their tombstones."""
-        return partition.is_repairing or self._store.is_moving(partition)
+        """Return True while a log is moved or has gaps. Give up those that have waited enough."""
+        gaps = partition.log.gaps
+        if gaps and not partition.is_repairing and partition.node_id in partition.isr:
+            now = trio.current_time()
+            is_only_suspected = partition.is_leader and not any(gap.is_certain for gap in gaps)
+            until = self._gaps_kept_until.setdefault(partition, now + GAP_WAIT_S)
+            if is_only_suspected or now >= until:
+                from kbroker.storage.lost_records import give_up_gaps  # most logs never have one
+
+                try:
+                    give_up_gaps(partition.log)
+                except DiskError as error:
+                    partition.note_failure(error)
+        return bool(partition.log.gaps) or self._store.is_moving(partition)
 
     def _give_up(self, damaged: Log, error: Exception) -> None:
         name = f"{damaged.topic}-{damaged.partition}"
@@ -240,7 +258,8 @@ class LogCleaner:
                 now_done = cleaning.bytes_read + cleaning.bytes_written
                 await self._pace(now_done - done)
                 done = now_done
-                if self._is_held(partition):
+                if self._store.is_moving(partition):
+                    # The copy may already have a value, and would miss its removed tombstone.
                     raise CleaningAborted
         finally:
             trio.lowlevel.remove_instrument(idleness)

@@ -157,6 +157,8 @@ class Partition:
             self.unsaved_high_watermarks[self] = None
             self.epoch_start = self.log.log_end_offset
             self.log.assign_epoch(self.leader_epoch)
+            if self.log.gaps:
+                self._write_behind_gap()
         if not leads or len(state.replicas) == 1:
             self.followers = None
         elif self.followers is None or not keeps_leading:
@@ -173,6 +175,14 @@ class Partition:
             self.note_low_watermark()
         if epochs_on:
             self.wake(None)
+
+    def _write_behind_gap(self) -> None:
+        from kbroker.storage.lost_records import write_behind_gap  # most logs never have one
+
+        try:
+            write_behind_gap(self.log, self.leader_epoch)
+        except DiskError as error:
+            self.note_failure(error)
 
     def reconfigure(self, config: LogConfig) -> None:
         """Apply a changed topic configuration."""

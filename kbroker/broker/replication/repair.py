@@ -19,7 +19,9 @@ from kbroker.storage.assigned_batches import check_assigned
 from kbroker.storage.errors import DiskError, DiskFull, StorageError
 from kbroker.storage.formats import first_offset
 from kbroker.storage.gap_filling import Filling, MissedDeletions
+from kbroker.storage.lost_records import give_up_gaps
 from kbroker.storage.origin import Origin
+from kbroker.storage.truncation import increment_log_start_offset
 from kbroker.wire.messages.fetch import (
     FetchPartition,
     FetchRequest,
@@ -93,10 +95,15 @@ class _Repair:
             return  # the fetcher truncates the log, and then repairs what is left
         leader_start = await leader_offset(self._connection, self._partition, node_id, EARLIEST)
         for gap in self._log.gaps:
-            if gap in self._log.gaps and leader_start < gap.end_offset:
-                filling = Filling(self._log, gap)
+            if gap in self._log.gaps:
+                offset = max(gap.start_offset, min(leader_start, gap.end_offset))
+                if offset > gap.start_offset:
+                    # The filling forgets the transactions before it, so nobody may read those.
+                    increment_log_start_offset(self._log, min(offset, gap.end_offset - 1))
+                    await self._write_checkpoints()
+                filling = Filling(self._log, gap, offset)
                 try:
-                    await self._fill(filling, gap, max(gap.start_offset, leader_start))
+                    await self._fill(filling, gap, offset)
                 finally:
                     with suppress(DiskError):  # the next start removes temporary files too
                         filling.discard()
@@ -114,14 +121,9 @@ class _Repair:
             ]
             offset = fetched[-1][0].next_offset
             if batches and not count and not await self._prepare(gap):
-                if gap.is_certain:
-                    logger.warning(
-                        "%s cannot fill its gap at offset %d, since deleted keys would come back. "
-                        "To copy it anew, stop this broker and delete %s",
-                        *(self._partition, gap.start_offset, log.directory.path),
-                    )
-                    return
-                break
+                logger.info("%s is not repaired: deleted keys would come back", self._partition)
+                give_up_gaps(log)
+                return
             for header, batch in batches:
                 if not filling.has_room_for(header, batch):
                     await self._insert(filling, is_last=False)
@@ -141,15 +143,15 @@ class _Repair:
 
     async def _prepare(self, gap: Gap) -> bool:
         """Let compaction see the gap's records again. Return False if inserting them is unsafe."""
-        log, store = self._log, self._around.store
-        if not log.config.compacts and log.cleaned_to is None:
+        log = self._log
+        if not log.may_be_compacted:
             return True
         missed = MissedDeletions(log)
         turn = TimedTurn(TURN_S)
         offset = gap.end_offset
-        while offset < min(self._high_watermark, log.log_end_offset) and (
-            fetched := await self._fetch(offset)
-        ):
+        # Nothing later is compacted, and a fetch there would let this replica join the ISR.
+        end_offset = min(max(self._high_watermark, log.cleaned_to or 0), log.log_end_offset)
+        while offset < end_offset and (fetched := await self._fetch(offset)):
             for header, batch in fetched:
                 missed.compare(header, batch)
                 await turn.next()
@@ -159,8 +161,12 @@ class _Repair:
         if log.cleaned_to is not None:
             log.cleaned_to = min(log.cleaned_to, gap.start_offset)
             log.checkpoint_queue[log] = None
-            await store.write_offset_checkpoints()
+            await self._write_checkpoints()
         return True
+
+    async def _write_checkpoints(self) -> None:
+        await self._around.store.write_offset_checkpoints()
+        await trio.lowlevel.checkpoint_if_cancelled()
 
     async def _insert(self, filling: Filling, *, is_last: bool) -> None:
         steps = filling.insertion(is_last=is_last)
@@ -179,11 +185,10 @@ class _Repair:
         """Fetch the leader's batches from `offset` on, within both brokers' throttles (KIP-73)."""
         partition, throttle = self._partition, self._around.throttle
         while True:
-            is_in_sync = partition.node_id in partition.isr
             if not throttle.holds_back(partition, partition.node_id):
                 batches = await self._ask(offset)
                 # A throttling leader responds as if it had no records.
-                if batches or is_in_sync or not throttle.may_leader_throttle(partition.topic):
+                if batches or not throttle.may_leader_throttle(partition.topic):
                     return batches
             await trio.sleep(THROTTLED_POLL_S)
 

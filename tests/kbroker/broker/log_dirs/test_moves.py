@@ -226,7 +226,7 @@ async def test_a_moved_log_keeps_its_gap_between_two_segments_and_remembers_it(
     rig.controller.may_answer.set()
     rig.moves.begin(rig.partition, rig.target)
     await let_time_pass_until(lambda: rig.moves.get(rig.partition) is None)
-    log, gap = rig.partition.log, Gap(1, 4, is_replayed=True)
+    log, gap = rig.partition.log, Gap(1, 4)
     assert (log.directory.log_dir, base_offsets(log), log.gaps) == ("/target", [0, 4], (gap,))
     assert read_gaps(rig.disk, log.directory.path) == [gap]
 

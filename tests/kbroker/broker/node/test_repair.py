@@ -5,20 +5,33 @@ import trio
 
 from kbroker.compat.kit import request_for
 from kbroker.controller.model import LOST_DIRECTORY
-from kbroker.storage import names
 from kbroker.storage.builder import NewRecord, build_batch, build_marker
 from kbroker.storage.checkpoints import RECOVERY_POINT_CHECKPOINT
-from kbroker.storage.formats import batches, records
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.messages.delete_records import DeleteRecordsResponse
-from kbroker.wire.messages.incremental_alter_configs import IncrementalAlterConfigsResponse
-from kbroker.wire.messages.produce import ProduceResponse
-from tests.sim.cluster import DATA, simulate
+from tests.sim.cluster import DATA
 
+from .damaged import (
+    COMPACTED,
+    COUNT,
+    FOLDER,
+    A,
+    B,
+    assert_whole,
+    configure,
+    delete_segments,
+    filled,
+    latest_values,
+    replica,
+    run,
+    start,
+    state,
+    stop,
+    until,
+    write,
+)
 from .replicated import (
-    CONTROLLER,
     TOPIC,
-    apart,
     ask,
     create_on,
     in_sync,
@@ -26,81 +39,6 @@ from .replicated import (
     log_of,
     records_of,
 )
-
-A, B, OTHER = 1, 2, 3
-FOLDER = f"{DATA}/{TOPIC}-0"
-COUNT = 40
-TOPIC_CONFIGS = {"min.insync.replicas": "2", "internal.segment.bytes": "1024"}
-COMPACTED = {"cleanup.policy": "compact", "min.cleanable.dirty.ratio": "0"}
-
-
-def run(story, **settings):
-    settings = {"log.cleaner.backoff.ms": "500", **settings}
-    simulate(
-        story, nodes=CONTROLLER, settings=lambda node_id: apart(node_id) | settings, limit_s=600
-    )
-
-
-def replica(cluster, node_id, topic=TOPIC):
-    return next(each for each in cluster.node(node_id).partitions if each.topic == topic)
-
-
-def state(cluster, topic=TOPIC):
-    return cluster.node(CONTROLLER).image.topics[topic].partitions[0]
-
-
-async def until(condition):
-    while not condition():  # noqa: ASYNC110 (nobody tells)
-        await trio.sleep(0.001)
-
-
-async def configure(cluster, values, name=TOPIC, kind=ResourceType.TOPIC):
-    request = request_for.set_configs(kind, name, values)
-    response = await ask(cluster, OTHER, request, IncrementalAlterConfigsResponse)
-    assert [each.error_code for each in response.responses] == [0]
-    await trio.sleep(0.1)  # for the brokers to apply it
-
-
-async def write(cluster, key, value=b"v" * 130, *, leader=A):
-    batch = build_batch([NewRecord(cluster.node(leader).clock.wall_ms(), key, value)])
-    response = await ask(cluster, leader, request_for.produce(TOPIC, batch), ProduceResponse)
-    assert response.responses[0].partition_responses[0].error_code == 0
-
-
-async def filled(cluster, values=None, *, keys=COUNT):
-    """Create the topic on A and B, and write eight segments of five records."""
-    await cluster.ready()
-    await create_on(cluster, [A, B])
-    await configure(cluster, TOPIC_CONFIGS | (values or {}))
-    await led(cluster, A, by=A)
-    for index in range(COUNT):
-        await write(cluster, b"%02d" % (index % keys))
-
-
-async def stop(cluster, *node_ids):
-    for node_id in node_ids:
-        cluster.node(node_id).stop()
-        await cluster.node(node_id).ended()
-
-
-async def start(cluster, *node_ids):
-    for node_id in node_ids:
-        cluster.node(node_id).start()
-        await cluster.ready(node_id)
-
-
-def delete_segments(cluster, node_id, *base_offsets):
-    for base_offset in base_offsets:
-        cluster.node(node_id).disk.unlink(f"{FOLDER}/{names.file_name(base_offset, names.LOG)}")
-
-
-def assert_whole(cluster, count=COUNT):
-    assert list(records_of(cluster.node(A))) == list(range(count))
-    assert log_of(cluster.node(A)) == log_of(cluster.node(B))
-    for node_id in (A, B):
-        assert replica(cluster, node_id).log.gaps == ()
-        left = cluster.node(node_id).disk.list_dir(FOLDER)
-        assert not [name for name in left if name.endswith((".tmp", names.GAPS))]
 
 
 @pytest.mark.parametrize("lost", [[10], [10, 15], [5, 25]], ids=str)
@@ -297,14 +235,6 @@ def test_after_a_crash_the_filled_gap_also_corrects_the_transactions_behind_it()
     run(story)
 
 
-def latest_values(node):
-    return {
-        record.key: record.value
-        for header, batch in batches(memoryview(log_of(node)))
-        for record in records(batch, header)
-    }
-
-
 def test_a_kill_after_a_compaction_reports_no_loss_and_truncates_nothing(caplog):
     async def story(cluster):
         await filled(cluster, COMPACTED, keys=7)
@@ -344,11 +274,7 @@ def test_a_gap_stays_with_a_warning_if_its_records_would_bring_a_deleted_key_bac
     async def story(cluster):
         await compacted_only_on_b(cluster, is_written_again=False)
         assert b"11" not in latest_values(cluster.node(B))
-        await write(cluster, b"last", b"v" * 900)
-        await trio.sleep(2)
-        assert [gap[:2] for gap in replica(cluster, B).log.gaps] == [(10, 15)]
-        assert 15 in [segment.base_offset for segment in replica(cluster, B).log.segments]
-        assert "t-0 cannot fill its gap at offset 10" in caplog.text
+        assert "the records from offset 10 to 14 stay lost" in caplog.text
 
     run(story)
 

@@ -54,7 +54,7 @@ PLANTED = {
     "kbroker.reserve.1": b"",
     "__cluster_metadata-0/quorum-state.tmp": b'{"leaderId":',
     "t-0/aside-1-00000000000000000000.log-10": b"removed bytes",
-    "t-0/kbroker.gaps": b"[[1, 2, true, false]]",
+    "t-0/kbroker.gaps": b"[[1, 2, true]]",
 }
 
 
