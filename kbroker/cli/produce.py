@@ -61,8 +61,8 @@ which skip it. A byte order mark is dropped, and UTF-16 and UTF-32 are converted
 encoding is sent unchanged unless --encoding names it; with --file, that causes a warning.
 
 With --json, records have the form of those in a seed file or an export (docs/control.md).
-Only `value` is required, an unknown field is refused, and `topic` does not choose the topic. An
-indented object, alone or in an array, is sent when its last line arrives.
+Only `value` is required, and `topic` does not choose the topic. An indented object, alone or in an
+array, is sent when its last line arrives.
 
 A line may have at most 64 MiB, and an indented object at most 64 Mi characters. Use `jq -c '.[]'`
 to split a long array into lines.

@@ -21,7 +21,7 @@ from enum import Enum, auto
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from kbroker.common.inputs import PARTITION_COUNT_MAX, UserError
-from kbroker.common.text import suggestion
+from kbroker.common.text import cut, suggestion
 from kbroker.storage.batch import TimestampType
 
 from .exports import FORM_FIELDS, convert
@@ -171,21 +171,35 @@ def own_fields(
 ) -> dict[str, Any]:
     """Return a record that a user gives, in any tool's form, as `parse_record` takes it.
 
-    `defaults` may name the form. Raises UserError for a field that would be lost.
+    `defaults` may name the form. Raises UserError for a field that may be needed, but is unknown.
     """
     if not isinstance(record, dict):
         raise _not_a_record(where)
     fields = convert(record, where, topic, defaults, notes)
-    for name, content in fields.items():
-        if name in RECORD_FIELDS:
-            continue
-        is_empty = content is None or content is False or content == []
-        if not (is_exported(fields) and (is_empty or name in _UNUSED_FIELDS)):
-            hint = suggestion(str(name), sorted(RECORD_FIELDS))
+    if not fields.keys() <= RECORD_FIELDS:
+        _check_unknown(fields, where, notes)
+    return fields
+
+
+def _check_unknown(fields: dict[str, Any], where: str, notes: Notes) -> None:
+    """Raise UserError for unknown fields, or warn of those that an export has probably added."""
+    unknown = {str(name)[:200]: each for name, each in fields.items() if name not in RECORD_FIELDS}
+    if is_exported(fields):
+        unknown = {
+            name: each
+            for name, each in unknown.items()
+            if not (each is False or each in (None, []) or name in _UNUSED_FIELDS)
+        }
+    kind, may_have_more = ("fields", *unknown), is_exported(fields) and "value" in fields
+    for name, content in unknown.items():
+        hint = "" if kind in notes else suggestion(name, sorted(RECORD_FIELDS))  # which is slow
+        # A flag or a list may report that bytes were lost.
+        if hint or not may_have_more or isinstance(content, bool | list):
             hint += "" if "value" in fields else ' A value goes into {"value": ...}.'
             hint = hint or " Remove it if the record does not need it."
-            raise UserError(f"{where}: Unknown field {str(name)[:200]!r}.{hint}")
-    return fields
+            raise UserError(f"{where}: Unknown field {name!r}.{hint}")
+    if unknown:
+        notes.add(kind, f"{where}: unknown fields are ignored: {cut(', '.join(unknown), 1000)}.")
 
 
 def parse_record(

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Final, TypeGuard
 from kbroker.client.json_text import json_bytes
 
 from .commands import CAPITALIZED, renamed, with_schema_ids
-from .source import EXACT_TOOLS, PARTS, TOOL_FIELD, Tool, is_in_order, texts_in
+from .source import EXACT_TOOLS, PARTS, TOOL_FIELD, Tool, is_base64, is_in_order, texts_in
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -194,13 +194,15 @@ def _unwrapped(wrapper: Fields, part: str, source: Source) -> object:
         raise source.refusal(
             f"Redpanda Console has not kept the bytes of this {encoding[:200]} {part}. {_RAW_DATA}"
         )
+    if encoding == "utf8WithControlChars" and is_base64(payload):  # which has no such characters
+        return {"base64": payload}
     as_json = json_bytes(payload, f"{source.where}: the {part}")
     if encoding == "json":
-        if size not in (None, len(as_json)):
+        if size != len(as_json):  # most saved files have no sizes
             source.note(
                 "console json",
-                f"the {part} has {len(as_json)} bytes, but had {size!r:.60}. Redpanda Console "
-                f"drops spaces, and puts long numbers in quotes. {_RAW_DATA}",
+                f"the {part} may differ from the record's. Redpanda Console drops the spaces of "
+                f"JSON, and puts long numbers in quotes. {_RAW_DATA}",
             )
         return payload if isinstance(payload, dict | list) and "base64" not in payload else as_json
     # It parses text that is JSON, and puts headers in quotes. The size tells which has happened.

@@ -25,6 +25,7 @@ EXACT_TOOLS: Final = "Export it with kcat -J or kbroker consume --json."
 NOT_UTF_8: Final = re.compile("[\udc80-\udcff]")  # bytes, as surrogate escapes
 _REPLACEMENT: Final = "\ufffd"
 _BINARY: Final = re.compile(b"[\0-\x08\x0e-\x1a]")
+_HEX: Final = re.compile("(?:[0-9a-f]{2})++|(?:[0-9A-F]{2})++")
 _VARINT: Final = re.compile(b"[\x80-\xff]{0,9}[\0-\x7f]")
 _DEPTH_MAX: Final = 32  # of Protobuf messages
 
@@ -92,7 +93,7 @@ class Source(NamedTuple):
         for part in PARTS:
             if not isinstance(text := record.get(part), str) or re.fullmatch("[1-9][0-9]*", text):
                 continue  # many keys are numbers
-            if found := "hex" if _is_hex(text) else "base64" if is_base64(text) else None:
+            if found := "hex" if _HEX.fullmatch(text) else "base64" if is_base64(text) else None:
                 name = f"{part}_encoding"
                 self.note(
                     name,
@@ -143,10 +144,6 @@ def _decoded(text: str, encoding: str) -> bytes:
     if encoding == "base64" or (encoding == "auto" and is_binary_in_base64(text)):
         return b64decode(text, validate=True)
     return bytes.fromhex(text) if encoding == "hex" else text.encode(errors="surrogateescape")
-
-
-def _is_hex(text: str) -> bool:
-    return len(text) % 2 == 0 and re.fullmatch("[0-9a-f]+", text) is not None
 
 
 def _is_protobuf(content: bytes) -> bool:

@@ -359,7 +359,7 @@ def _topic_name(fields: object, where: str, above: str | None) -> str:
     """Return the topic that a line names, or the one above it for an export. Raises UserError."""
     if isinstance(fields, dict) and isinstance(name := fields.get("topic"), str):
         return name
-    if not isinstance(fields, dict) or "topic" in fields or not _is_export(fields):
+    if not isinstance(fields, dict) or not _is_export(fields):
         raise UserError(f'{where} must be an object with a "topic".')
     if above is None:
         raise UserError(f'{where} has no topic. Put {{"topic": "NAME"}} on a line above.')

@@ -107,7 +107,10 @@ EXPORTS = [
         (None, b"v", [("a", b"1"), ("a", b"2")]),
     ),
     (console(wrapped({"id": 7}, "json", 8)), (None, b'{"id":7}', [])),
-    (console({"payload": {"id": 7}, "encoding": "json"}), (None, b'{"id":7}', [])),
+    # Some releases show text with control characters in base64.
+    (console({"payload": "YQpi", "encoding": "utf8WithControlChars"}), (None, b"a\nb", [])),
+    (console({"payload": "a\nb", "encoding": "utf8WithControlChars"}), (None, b"a\nb", [])),
+    (console({"payload": "YQpi", "encoding": "text"}), (None, b"YQpi", [])),
     (console(wrapped("", "null", 0), key=wrapped("", "text", 0)), (b"", None, [])),
     (console(wrapped("a", "text", 3), key=wrapped(12, "text", 2)), (b"12", b'"a"', [])),
     (console(wrapped("\ufffd", "binary", 1, rawPayload="/w==")), (None, b"\xff", [])),
@@ -119,7 +122,8 @@ EXPORTS = [
     ),
     (  # as AKHQ has it
         {"partition": 0, "offset": 3, "timestamp": ISO, "keySchemaId": None, "valueSchemaId": None}
-        | {"headers": [{"key": "a", "value": None}], "key": "k", "value": "v", "exceptions": []},
+        | {"headers": [{"key": "a", "value": None}], "key": "k", "value": "v", "exceptions": []}
+        | {"topic": {"name": "t"}},
         (b"k", b"v", [("a", None)]),
     ),
     (
@@ -199,8 +203,12 @@ def test_produce_sends_the_records_that_were_exported(kafka, tmp_path, monkeypat
         ({"topic": "t", "value": "", "header": {"a": "1"}}, "Did you mean headers?"),
         ({"topic": "t", "value": "", "zzz": None}, "'zzz'. Remove it"),
         ({"offset": 0, "value": "", "exceptions": ["?"]}, "Unknown field 'exceptions'"),
+        ({"offset": 0, "value": "", "truncated": True}, "Unknown field 'truncated'"),
+        ({"offset": 0, "value": "", "Key": "k"}, "Did you mean key?"),
+        ({"offset": 0, "body": "v"}, "Unknown field 'body'"),
         ({"offset": 0, "value": "", "exported_by": "jq"}, "must be one of kbroker, kcat"),
         ({"offset": 0, "value": "a", "value_encoding": "base64"}, "is not valid base64"),
+        ({"offset": 0, "value": "ab-cd", "value_encoding": "base64"}, "is not valid base64"),
         ({"offset": 0, "payload": "", "ts": 1, "timestamp": 2}, "both 'ts' and 'timestamp'"),
         # Replaced bytes in a number, in a string, and in a nested message.
         ({"offset": 0, "payload": "\x08\ufffd\x01"}, "Use kcat's output unchanged"),
@@ -245,7 +253,11 @@ def test_a_record_that_cannot_be_restored_is_refused_with_its_line_and_a_fix(
         (kafkactl("089601"), b"089601", "If it is hex"),
         (kafkactl("v", Headers={"a": "/w=="}), b"v", "the header 'a' is stored as the text"),
         (KAF | {"topic": "t", "payload": ""}, b"", "kaf prints a tombstone in the same way"),
-        (console(wrapped({"id": 7}, "json", 9)), b'{"id":7}', "has 8 bytes, but had 9"),
+        (console(wrapped({"id": 7}, "json", 9)), b'{"id":7}', "Include raw data"),
+        (console({"payload": {"id": 7}, "encoding": "json"}), b'{"id":7}', "Include raw data"),
+        (kafkactl("0A0B0C"), b"0A0B0C", "If it is hex"),
+        (RPK | {"value": "v", "size": 1, "checksum": 5}, b"v", "ignored: size, checksum."),
+        ({"offset": 0, "value": "v", "exceededFields": ""}, b"v", "ignored: exceededFields."),
     ],
 )
 def test_a_record_that_may_have_meant_other_bytes_causes_a_warning(
@@ -272,7 +284,7 @@ def test_the_advice_for_an_ambiguous_export_names_its_form(tmp_path, produce, sh
 
 def test_a_named_tool_decides_whether_a_value_is_a_wrapper(produce, shared):
     record = {"value": {"payload": {"id": 7}, "encoding": "json"}}
-    assert produce(record, "--exported-by=redpanda-console") == (0, "")
+    assert produce(record, "--exported-by=redpanda-console")[0] == 0
     assert produce(record, "--exported-by=kbroker") == (0, "")
     found = [json.loads(each.value) for each in shared.records("t")[-2:]]
     assert found == [{"id": 7}, record["value"]]
