@@ -24,10 +24,23 @@ def counts(kafka, *topics):
     return [len(kafka.records(each)) for each in topics]
 
 
+def test_the_oldest_record_decides_the_retention_unless_it_would_stay_anyway(tmp_path):
+    topics = {
+        "young": {},
+        "compacted": {"cleanup.policy": "compact"},
+        "stamped": {"message.timestamp.type": "LogAppendTime"},
+    }
+    lines = [{"topic": name, "configs": configs} for name, configs in topics.items()]
+    lines += aged("young", 2), aged("compacted", 8) | {"key": "k"}, aged("stamped", 8)
+    lines += aged("mixed", 1), aged("mixed", 8), aged("mixed", 2)
+    with broker(seed=write_seed(tmp_path, *lines)) as kafka:
+        found = [int(kafka.configs.get(topic=each)["retention.ms"]) for each in (*topics, "mixed")]
+    assert [each // DAY_MS for each in found] == [7, 7, 7, 15]
+
+
 def test_old_records_stay_as_long_as_new_ones(tmp_path):
-    records = aged("old", 8), aged("ancient", 9000), aged("due", 6.99), aged("young", 2)
+    records = aged("old", 8), aged("ancient", 9000), aged("due", 6.99)
     with broker(seed=write_seed(tmp_path, *records)) as kafka:
-        assert kafka.configs.get(topic="young")["retention.ms"] == str(7 * DAY_MS)
         for _ in range(2):
             kafka.clock.advance(timedelta(days=6.9))
             assert counts(kafka, "old", "ancient", "due") == [1, 1, 1]

@@ -19,14 +19,14 @@ from tests.kbroker.services.registry.shop import ORDERS, PRICE, SCHEMA_LINES, wr
 from tests.kbroker.services.web.serving import KBROKER, fetch, started
 
 KEY_SCHEMA = {"subject": "key", "type": "AVRO", "schema": '"string"'}
-BILLS_SCHEMA = KEY_SCHEMA | {"subject": "bills-value"}
+BILLS_SCHEMAS = [KEY_SCHEMA | {"subject": f"bills-{part}"} for part in ("key", "value")]
 ORDER = json.dumps(ORDERS["avro"])
 WRONG = json.dumps(ORDERS["avro"] | {"price": "0.001"})
 
 
 @pytest.fixture(scope="module")
 def served(tmp_path_factory):
-    seed = write_seed(tmp_path_factory.mktemp("shop"), [*SCHEMA_LINES, KEY_SCHEMA, BILLS_SCHEMA])
+    seed = write_seed(tmp_path_factory.mktemp("shop"), [*SCHEMA_LINES, KEY_SCHEMA, *BILLS_SCHEMAS])
     with testing.broker(seed=seed, registry=True) as kafka:
         yield kafka
 
@@ -55,9 +55,23 @@ def test_json_for_a_subject_is_refused_if_the_registry_is_not_given(served, run,
     status, _, error = run("produce", "bills", "--json", lines=lines)
     assert status == 1
     assert "subject 'bills-value'. To encode the value with it, add --registry-url URL." in error
+    status, _, error = run("produce", "bills", "--json", lines=['{"key": {}, "value": null}'])
+    assert (status, "subject 'bills-key'" in error) == (1, True)
     assert served.records("bills") == []
     assert run("produce", "no-subject", "--json", lines=lines) == (0, "", "")
     assert run("produce", "bills", "--json", lines=[json.dumps({"value": ORDER})]) == (0, "", "")
+
+
+def test_json_is_stored_with_a_warning_if_the_subjects_cannot_be_read(served, run, monkeypatch):
+    monkeypatch.delenv(REGISTRY_URL_VARIABLE)
+    lines = ['{"value": {"id": 7}}'] * 2
+    with served.faults.add(api="Fetch", topic="_schemas", error="TOPIC_AUTHORIZATION_FAILED"):
+        status, _, denied = run("produce", "unchecked", "--json", lines=lines)
+    assert (status, denied.count("since _schemas cannot be read")) == (0, 1)
+    monkeypatch.setattr("kbroker.cli.shared.encoding.SUBJECTS_S", 0)
+    status, _, late = run("produce", "unchecked", "--json", lines=lines)
+    assert (status, late.count("cannot be read: It takes too long.")) == (0, 1)
+    assert [each.value for each in served.records("unchecked")] == [b'{"id":7}'] * 4
 
 
 def test_decoded_lines_are_produced_as_equal_records(served, run):
