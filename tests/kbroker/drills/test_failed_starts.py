@@ -52,6 +52,34 @@ def test_a_command_that_cannot_start_is_no_bug(tmp_path, monkeypatch, capsys, wo
     assert (found["bugs"], found["drills"][0]["result"]) == ([], "failed")
 
 
+STARTS_ONCE = """
+import os
+from kafka import KafkaConsumer, KafkaProducer
+
+open("state", "x").close()
+servers = os.environ["KAFKA_BOOTSTRAP_SERVERS"]
+producer = KafkaProducer(bootstrap_servers=servers)
+consumer = KafkaConsumer(
+    "orders", bootstrap_servers=servers, group_id="g", auto_offset_reset="earliest"
+)
+for record in consumer:
+    producer.send("results", record.value).get()
+    consumer.commit()
+"""
+
+
+@pytest.mark.slow
+@needs_posix("a drill of a service")
+def test_a_service_that_fails_at_its_second_start_has_a_bug(tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "seed.jsonl").write_text('{"topic": "orders", "value": "v"}')
+    assert main(["drill", *SERVICE, "--", sys.executable, "-c", STARTS_ONCE]) == 65
+    out = capsys.readouterr().out
+    assert [each in out for each in ("Bug 1", "FileExists", SETUP_TITLE)] == [True, True, False], (
+        out
+    )
+
+
 @pytest.mark.parametrize("form", [brief, details, html_text, junit_text])
 def test_each_report_shows_the_failed_start_before_the_bugs_of_other_services(form):
     errors = finding("command-failed", is_of_setup=True), finding("stored-twice")
