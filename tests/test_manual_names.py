@@ -30,7 +30,7 @@ FOREIGN |= {"kafka-avro-console-consumer", "kafka-controller", "freeze_time"}
 FOREIGN |= {"kubernetes_pod_name", "strimzi_io_cluster", "allow_auto_create_topics"}
 FOREIGN |= {"AIOKAFKA_NO_EXTENSIONS"}
 FOREIGN |= {"AddConsumeTopics", "PurgeTopicsFromClient", "TransactionManager"}
-FOREIGN |= {"metadata.recovery.strategy"}
+FOREIGN |= {"metadata.recovery.strategy", "abseil-cpp", "anyio", "pytest.mark.anyio"}
 # Names that the code joins from parts.
 JOINED = {"__dlq.errors.offset", "__dlq.errors.topic", "__key_schema_id", "dlt"}
 JOINED |= {"value_branches", "value_schema_id"}
