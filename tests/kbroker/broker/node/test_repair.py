@@ -3,23 +3,33 @@
 import pytest
 import trio
 
+from kbroker.client import log_dirs
 from kbroker.compat.kit import request_for
+from kbroker.config.keys.quotas import MOVE_RATE
 from kbroker.controller.model import LOST_DIRECTORY
 from kbroker.storage.builder import NewRecord, build_batch, build_marker
 from kbroker.storage.checkpoints import RECOVERY_POINT_CHECKPOINT
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.messages.delete_records import DeleteRecordsResponse
+from kbroker.wire.messages.produce import ProduceResponse
 from tests.sim.cluster import DATA
+from tests.sim.disk import reported_path
 
 from .damaged import (
+    BIG,
     COMPACTED,
     COUNT,
     FOLDER,
+    OTHER,
+    TOPIC_CONFIGS,
     A,
     B,
+    append,
     assert_whole,
+    cleaner_off,
     configure,
     delete_segments,
+    end,
     filled,
     latest_values,
     replica,
@@ -323,5 +333,117 @@ def test_a_replica_that_a_crash_left_in_the_lost_directory_is_assigned_to_its_ow
         await in_sync(cluster, A, 2)
         await stop(cluster, A)
         assert state(cluster).leader == B
+
+    run(story)
+
+
+async def filled_on_three(cluster, count):
+    await cluster.ready()
+    await create_on(cluster, [A, OTHER, B])
+    await configure(cluster, TOPIC_CONFIGS)
+    await led(cluster, A, by=A)
+    for index in range(count):
+        await write(cluster, b"%02d" % index)
+
+
+def test_a_follower_whose_gap_spans_the_high_watermark_joins_the_isr_with_all_committed_records():
+    async def story(cluster):
+        await filled_on_three(cluster, 12)
+        cluster.network.cut([A], [OTHER])  # which holds the high watermark back
+        batch = build_batch([NewRecord(cluster.node(A).clock.wall_ms(), b"k", b"v" * 130)])
+        for _ in range(8):
+            await ask(cluster, A, request_for.produce(TOPIC, batch, acks=1), ProduceResponse)
+        await until(lambda: replica(cluster, B).log_end_offset == 20)
+        await stop(cluster, B)
+        delete_segments(cluster, B, 10)
+        cluster.node(B).disk.sync_s = (0.2, 0.2)
+        await start(cluster, B)
+        await until(lambda: B in state(cluster).isr)
+        assert replica(cluster, A).high_watermark >= 12
+        assert records_of(cluster.node(B)).keys() >= set(range(12))
+
+    run(story, **{"replica.fetch.max.bytes": "500"})
+
+
+def test_a_follower_whose_leader_changes_amid_an_insertion_is_repaired_by_the_new_one():
+    async def story(cluster):
+        await filled_on_three(cluster, COUNT)
+        await stop(cluster, B)
+        delete_segments(cluster, B, 10)
+        disk = cluster.node(B).disk
+        disk.sync_s = (0.5, 0.5)
+        await start(cluster, B)
+        await until(lambda: any(name.endswith(".log.tmp") for name in disk.list_dir(FOLDER)))
+        await stop(cluster, A)
+        await until(lambda: B in state(cluster).isr or not cluster.node(B).is_running)
+        assert cluster.node(B).is_running
+        assert log_of(cluster.node(B)) == log_of(cluster.node(OTHER))
+
+    run(story)
+
+
+def test_a_replica_that_moves_to_another_directory_during_its_repair_arrives_without_a_gap():
+    async def story(cluster):
+        await filled(cluster)
+        await configure(cluster, {MOVE_RATE: "1000"}, "", ResourceType.BROKER)
+        await stop(cluster, B)
+        delete_segments(cluster, B, 10)
+        node = cluster.node(B)
+        node.disk.make_dir("/other")
+        node.settings["log.dirs"] = f"{DATA},/other"
+        cluster.network.cut([A], [B])
+        await start(cluster, B)
+        async with cluster.client(B) as client:
+            moved = await log_dirs.move_replicas(client, B, reported_path("/other"), [(TOPIC, 0)])
+        assert not moved.failures
+        await trio.sleep(4)  # in which a copy would get past the gap, but not to the end
+        cluster.network.heal()
+        await until(lambda: replica(cluster, B).log.directory.log_dir == "/other")
+        await in_sync(cluster, A, 2)
+        assert b"".join(replica(cluster, B).log.batches(0)) == log_of(cluster.node(A))
+
+    run(story)
+
+
+def test_the_records_that_fill_a_gap_in_the_compacted_part_are_compacted_even_after_a_kill():
+    async def story(cluster):
+        await cleaner_off(cluster, A)
+        await filled(cluster, COMPACTED | {"delete.retention.ms": "1"})
+        await write(cluster, b"11", b"again")
+        for _ in range(2):
+            await write(cluster, b"last", BIG)
+            await trio.sleep(2)
+        await stop(cluster, B)
+        delete_segments(cluster, B, 10)
+        cluster.node(B).start()
+        await until(lambda: 11 in records_of(cluster.node(B)))
+        cluster.node(B).kill()
+        await start(cluster, B)
+        await in_sync(cluster, A, 2)
+        await trio.sleep(2)
+        assert records_of(cluster.node(B)).keys() & range(10, 15) == {10, 12, 13, 14}
+
+    run(story)
+
+
+def test_a_follower_that_has_compacted_a_marker_away_does_not_fetch_the_records_it_aborts():
+    async def story(cluster):
+        await cleaner_off(cluster, A)
+        await filled(cluster, COMPACTED | {"delete.retention.ms": "1"})
+        await append(cluster, b"03", 0, b"aborted")  # 40
+        await write(cluster, b"w", b"v" * 850)
+        await end(cluster, is_commit=False)  # 42, in the next segment
+        await append(cluster, b"x", 1, b"v" * 750)  # a producer's last marker is never removed
+        await end(cluster, is_commit=True)
+        for key in (b"a", b"b", b"c", b"d"):
+            await write(cluster, key, BIG)
+            await trio.sleep(2)
+        assert records_of(cluster.node(B)).keys() & range(40, 44) == {41, 43}
+        await stop(cluster, B)
+        delete_segments(cluster, B, 40)
+        await start(cluster, B)
+        await in_sync(cluster, A, 2)
+        await trio.sleep(2)
+        assert latest_values(cluster.node(B))[b"03"] == b"v" * 130
 
     run(story)
