@@ -59,6 +59,7 @@ class _Inode:
         self.warmed: list[tuple[int, int]] | None = None
         self.gate: threading.Event | None = None  # for reads
         self.sync_gate: threading.Event | None = None
+        self.is_doomed = False  # the next power loss takes all of its unsynced writes
 
     def inodes(self) -> list[_Inode]:
         return [self]
@@ -280,6 +281,17 @@ class PosixDisk:
         self._failures.clear()
         self._lose(self._root, rng, set())
 
+    def doom(self, path: str) -> None:
+        """Write back the rest of a file's directory, so that a power loss takes only this file's
+        unsynced writes.
+        """
+        directory, doomed = self._parent(path)[0], self._inode(path)
+        doomed.is_doomed = True
+        directory.sync()
+        for inode in directory.inodes():
+            if inode is not doomed:
+                inode.sync()
+
     def process_ended(self) -> None:
         """Invalidate the process's handles and mappings. Its writes stay visible to the
         next one.
@@ -314,6 +326,7 @@ class PosixDisk:
                 node.seen = bytearray(content)
                 node.durable = content
                 node.forgotten = None
+                node.is_doomed = False
 
     def call(self, operation: str, path: str, part: Callable[[], object] | None = None) -> None:
         """Begin a call and inject its faults. `part` does some of it if the power fails now."""
@@ -395,6 +408,9 @@ class PosixDisk:
 
     def seen(self, path: str) -> bytearray:
         return self._inode(path).seen
+
+    def has_unsynced_bytes(self, path: str) -> bool:
+        return len(self.seen(path)) > len(self._inode(path).durable)
 
     def files(self, path: str) -> dict[str, bytes]:
         """Return the contents of all files below `path`, by their relative paths."""
@@ -639,8 +655,8 @@ def _parts(path: str) -> tuple[str, ...]:
 def _surviving(inode: _Inode, rng: Random) -> bytes:
     seen = bytes(inode.seen)
     durable = inode.durable
-    if seen == durable:
-        return seen
+    if seen == durable or inode.is_doomed:
+        return durable
     low, high = sorted((len(seen), len(durable)))
     size = rng.choice((low, high, rng.randint(low, high)))
     seen = seen.ljust(size, b"\0")[:size]

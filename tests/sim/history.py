@@ -129,10 +129,10 @@ class History:
         # The segments of internal topics are too large for a simulation to compact them.
         is_internal = partition.topic.startswith("__")
         self._is_compacted = config.compacts and not is_internal
-        self._has_retention = config.deletes and (
+        has_retention = config.deletes and (
             config.retention_bytes >= 0 or 0 <= config.retention_ms < RUN_MS_MAX
         )
-        kind = "retention" if self._has_retention else "ordinary"
+        kind = "retention" if has_retention else "ordinary"
         model.kinds[partition.topic] = (
             "internal" if is_internal else "compacted" if self._is_compacted else kind
         )
@@ -181,6 +181,9 @@ class History:
         if files.invalid_from != invalid_from:
             replica.last_cause = cause
         self._destroy(replica, gone, cause, end_offset)
+        valid_to = files.end_offset if files.invalid_from is None else files.invalid_from
+        if cause is Cause.POWER_LOSS and any(each.offset < valid_to for each in gone & self.needed):
+            self._count("fault: a power loss leaves a gap")
         if cause is Cause.FLIPPED_BIT:
             replica.compared.update(each for each in files.records if each.is_corrupt)
         if cause is not Cause.POWER_LOSS and files.sizes:
@@ -410,7 +413,7 @@ class History:
         config = self._config
         left_bytes = sum(size for base, size in replica.files.sizes.items() if base >= start_offset)
         age_ms = replica.node.clock.wall_ms() - max(each.timestamp for each in records)
-        return self._has_retention and (
+        return config.deletes and (
             0 <= config.retention_bytes <= left_bytes or 0 <= config.retention_ms < age_ms
         )
 

@@ -24,12 +24,14 @@ from . import audit
 from .aimed_faults import CONTROLLER
 from .aimed_storm import AimedStorm, create_on
 from .clients import Scene
+from .cluster import DATA, SYNC_S
 from .damage import DAMAGES, Damages
-from .faults import Fault, befall, end_process
+from .faults import SLOW_SYNC_S, Fault, befall, end_process
 from .long_clients import Client
 from .model import Violation
 from .record_storm import CALM_S, WHOLE_S, check_settled, until_none
 from .replicas import LOOK_S, Replicas
+from .stored import segment_names
 from .topic_clients import move_replicas
 
 if TYPE_CHECKING:
@@ -45,8 +47,11 @@ WARM_UP_S = 5.0  # in which the logs get their first segments
 FAULT_EVERY_S = 1.8  # on average
 TOPICS = ("first", "second", "third")
 BROKERS = range(1, CONTROLLER)
-RESTARTS = ("stop", "kill", "power")
-OTHER_KINDS = ("pause", "pause", "cut", "reset", "slow disk")
+ROLL = "power loss in a roll"  # which takes records from the middle of a log
+RESTARTS = ("stop", "kill", "power", ROLL)
+ROLL_TIMEOUT_S = 3.0
+OTHER_KINDS = ("pause", "isolation", "isolation", "cut", "reset", "slow disk")
+SESSION_S = 3
 # For how many seconds a fault waits for each moment. Truncations are rare.
 MOMENTS = {"repairing": 8.0, "truncating": 40.0, "in the ELR": 8.0}
 
@@ -89,6 +94,9 @@ class LongStorm(AimedStorm):
             kinds=kinds,
         )
         wanted |= audit.expected(
+            "fault: a power loss leaves a gap", kinds=("ordinary", "compacted")
+        )
+        wanted |= audit.expected(
             "transaction indexes list the aborted transactions", kinds=("ordinary",)
         )
         wanted |= audit.expected(
@@ -107,7 +115,7 @@ class LongStorm(AimedStorm):
 
     def settings_of(self, node_id: int) -> dict[str, str]:
         settings = super().settings_of(node_id) | {
-            "broker.session.timeout.ms": "3000",
+            "broker.session.timeout.ms": str(SESSION_S * 1000),
             "broker.heartbeat.interval.ms": "1000",
             "log.cleaner.backoff.ms": "2000",
             "log.initial.task.delay.ms": "0",
@@ -219,6 +227,11 @@ class _Life:
             node = self._cluster.node(leader) if leader > 0 and rng.random() < 0.3 else replica.node
         if kind in RESTARTS:
             await self._restart(node, Fault(0.0, kind, fault.for_s, node.id), damage, rng)
+        elif kind == "isolation":  # of a leader, which takes records until it is replaced
+            others = [each.id for each in self._cluster.nodes if each is not node]
+            self._cluster.network.cut([node.id], others)
+            await trio.sleep(SESSION_S + 1 + fault.for_s)
+            self._cluster.network.reconnect([node.id], others)
         else:
             self._damages.keep_copy(node)
             await befall(self._cluster, Fault(0.0, kind, fault.for_s, node.id))
@@ -242,7 +255,11 @@ class _Life:
             await trio.sleep(LOOK_S)
 
     async def _restart(self, node: Node, fault: Fault, damage: str, rng: Random) -> None:
-        await end_process(self._cluster, fault, rng)
+        if fault.kind == ROLL:
+            await self._doom_finished_segment(node, rng)
+            node.lose_power(rng)
+        else:
+            await end_process(self._cluster, fault, rng)
         if node.is_running:
             return  # another fault has started it meanwhile
         self._model.count("fault: restart")
@@ -259,6 +276,24 @@ class _Life:
         if is_isolated:
             await trio.sleep(rng.uniform(0, 3))
             self._cluster.network.reconnect([node.id], others)
+
+    async def _doom_finished_segment(self, node: Node, rng: Random) -> None:
+        """Slow the syncs down until a segment other than a log's last is unsynced, and doom it."""
+        disk = node.disk
+        disk.sync_s = SLOW_SYNC_S
+        with trio.move_on_after(ROLL_TIMEOUT_S):
+            while True:
+                paths = [
+                    f"{DATA}/{partition}/{name}"
+                    for partition in node.partitions
+                    if disk.is_dir(f"{DATA}/{partition}")
+                    for name in segment_names(node, partition)[:-1]
+                ]
+                if unsynced := list(filter(disk.has_unsynced_bytes, paths)):
+                    disk.doom(rng.choice(unsynced))
+                    break
+                await trio.sleep(LOOK_S)
+        disk.sync_s = SYNC_S
 
     async def _start(self, node: Node) -> None:
         """Start a node unless it runs. If it refuses damaged side files, restore them."""

@@ -91,6 +91,14 @@ MUTANTS = [
         storm="long",
     ),
     Mutant(
+        "after a power loss, every gap of a compacted log is put down to compaction",
+        "storage/log_opening.py",
+        "if end_offset > (cleaned_to or 0) or any(",
+        "if is_certain or any(",
+        nodes=4,
+        storm="long",
+    ),
+    Mutant(
         "a gap in one log makes the whole broker count as crashed",
         "storage/closed_logs.py",
         "        return is_complete\n",

@@ -142,8 +142,11 @@ def _base(name: str) -> int:
     return int(name.partition(".")[0])
 
 
+def segment_names(node: Node, partition: Partition) -> list[str]:
+    """Return the names of a replica's segment files, in order."""
+    return [name for name in node.disk.names(f"{DATA}/{partition}") if name.endswith(SEGMENT)]
+
+
 def segments_of(node: Node, partition: Partition) -> list[bytearray]:
     """Return the contents of a replica's segment files, in order."""
-    directory = f"{DATA}/{partition}"
-    names = sorted(name for name in node.disk.names(directory) if name.endswith(SEGMENT))
-    return [node.disk.seen(f"{directory}/{name}") for name in names]
+    return [node.disk.seen(f"{DATA}/{partition}/{name}") for name in segment_names(node, partition)]
