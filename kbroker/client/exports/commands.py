@@ -97,15 +97,18 @@ def from_kaf(fields: Fields, source: Source) -> Fields:
             "the value is empty. kaf prints a tombstone in the same way: for that, replace "
             '"" with null.',
         )
-    if "topic" not in fields:
+    if is_parsed := "topic" not in fields:
         source.note(
             "kaf",
             "kaf's --output json rewrites keys and values that are JSON: it sorts fields and "
             "rounds numbers. --output json-each-row keeps them.",
         )
     for part in PARTS:
-        if not isinstance(record.get(part), str | dict | list | None):
-            record[part] = json_bytes(record[part], f"{source.where}: the {part}")
+        content = record.get(part)
+        # An object that kaf has parsed is the record's own JSON, even if it has our form of bytes.
+        is_like_bytes = is_parsed and isinstance(content, dict) and content.keys() == {"base64"}
+        if is_like_bytes or not isinstance(content, str | dict | list | None):
+            record[part] = json_bytes(content, f"{source.where}: the {part}")
     if isinstance(headers := record.get("headers"), list):
         record["headers"] = [_kaf_header(each) for each in headers]
     return source.with_intact_bytes(record, "kaf")

@@ -24,6 +24,7 @@ API = {"partition": 0, "offset": 3, "timestamp": ISO, "timestampType": "CREATE_T
 API |= {"headers": {}, "keySize": None, "headersSize": 0, "keySerde": None}
 KAF = {"key": "", "offset": 3, "partition": 0, "timestamp": ISO}
 PROTOBUF = "\0\0\0\0\1\0\x08\x01\x12\x07\n\x05a\ufffdb"  # a string in a nested message
+FIXED = "\0\0\0\0\1\2\2\t~~~~~~~~\x15~~~~\x1a\x03\ufffd"  # a message index, and fixed-size numbers
 
 
 def kafkactl(value, **fields):
@@ -85,6 +86,10 @@ EXPORTS = [
     (api("UInt64", str(2**64 - 2), 8), (None, b"\xff" * 7 + b"\xfe", [])),
     (api("UUIDBinary", "ffffffff-ffff-ffff-ffff-ffffffffffff", 16), (None, b"\xff" * 16, [])),
     ({"ts": AT, "payload": PROTOBUF}, (None, PROTOBUF.encode(), [])),
+    ({"ts": AT, "payload": FIXED}, (None, FIXED.encode(), [])),
+    ({"ts": AT, "payload": "a\ufffd"}, (None, b"a\xef\xbf\xbd", [])),
+    # A byte that is not UTF-8 shows that no program has replaced any.
+    (b'{"ts":%d,"key":"\xff","payload":"\\u0000\\ufffd"}' % AT, (b"\xff", b"\0\xef\xbf\xbd", [])),
     (
         {"ts": AT, "payload": "\0\ufffd", "offset": 0, "value_encoding": "text"},
         (None, b"\0\xef\xbf\xbd", []),
@@ -97,6 +102,10 @@ EXPORTS = [
     (kafkactl("YWJj", value_encoding="base64"), (None, b"abc", [])),
     (kafkactl("v", Key="00ff", key_encoding="hex"), (b"\0\xff", b"v", [])),
     (kafkactl("CJYB", exported_by="kafka-ui"), (None, b"CJYB", [])),
+    # Each of these has one sign of kafka-ui: a null key, empty headers, or the order of fields.
+    (kafkactl("CJYB", Key=None), (None, b"CJYB", [])),
+    (kafkactl("CJYB", Headers={}), (None, b"CJYB", [])),
+    ({"Value": "CJYB", "Offset": 3, "Partition": 0, "Timestamp": ISO}, (None, b"CJYB", [])),
     ({"Value": "CJYB", **SAVED}, (None, b"CJYB", [])),
     (
         KAF | {"payload": 42, "headers": [{"Key": "YQ==", "Value": v} for v in ("/w==", None)]},
@@ -106,6 +115,13 @@ EXPORTS = [
         KAF | {"topic": "t", "payload": "v", "headers": [{"key": "a", "value": v} for v in "12"]},
         (None, b"v", [("a", b"1"), ("a", b"2")]),
     ),
+    (KAF | {"topic": "t", "payload": {"base64": "AA=="}}, (None, b"\0", [])),  # edited by hand
+    # These tools parse JSON, so an object is the record's text even if it has our form of bytes.
+    (KAF | {"key": 7, "payload": {"base64": "AA=="}}, (b"7", b'{"base64":"AA=="}', [])),
+    (console(wrapped({"base64": "AA=="}, "json", 17)), (None, b'{"base64":"AA=="}', [])),
+    (console(wrapped("a", "json", 3)), (None, b'"a"', [])),
+    (api("String", "v", 1) | {"valueSchemaId": "5"}, (None, b"v", [])),
+    ({"offset": 3, "timestamp": AT, "key": "1234", "value": "v"}, (b"1234", b"v", [])),
     (console(wrapped({"id": 7}, "json", 8)), (None, b'{"id":7}', [])),
     # Some releases show text with control characters in base64.
     (console({"payload": "YQpi", "encoding": "utf8WithControlChars"}), (None, b"a\nb", [])),
@@ -214,6 +230,13 @@ def test_produce_sends_the_records_that_were_exported(kafka, tmp_path, monkeypat
         ({"offset": 0, "payload": "\x08\ufffd\x01"}, "Use kcat's output unchanged"),
         ({"offset": 0, "payload": "\n\x03a\ufffdb"}, "Use kcat's output unchanged"),
         ({"offset": 0, "payload": "\n\x05\x08\ufffd\x01\x10\x01"}, "kcat's output unchanged"),
+        # In a fixed-size number, in a schema id, and in bytes that are no Protobuf message.
+        ({"offset": 0, "payload": "\r\0\ufffd"}, "Use kcat's output unchanged"),
+        ({"offset": 0, "payload": "\0\0\ufffd\0\n\x01a"}, "Use kcat's output unchanged"),
+        ({"offset": 0, "payload": "\x02\x03\ufffd"}, "Use kcat's output unchanged"),
+        ({"offset": 0, "payload": "\x0b\x12\x03\ufffd"}, "Use kcat's output unchanged"),
+        ({"offset": 0, "payload": "\ud800"}, "half of a surrogate pair"),
+        ({"Value": "CJYB", "exported_by": "kafkactl"}, "'CJYB' may be text or base64"),
         (kafkactl("CJYB"), "'CJYB' may be text or base64"),
         (dict(sorted(kafkactl("v", Key="CJYB").items())), "'CJYB' may be text or base64"),
         (KAF | {"payload": "\x08\ufffd\x01"}, "bytes that kaf has replaced"),
@@ -252,6 +275,8 @@ def test_a_record_that_cannot_be_restored_is_refused_with_its_line_and_a_fix(
         ({"offset": 0, "payload": "CJYB"}, b"CJYB", "If it is base64"),
         (kafkactl("089601"), b"089601", "If it is hex"),
         (kafkactl("v", Headers={"a": "/w=="}), b"v", "the header 'a' is stored as the text"),
+        (RPK | {"value": "v", "headers": [{"key": "a", "value": ""}]}, b"v", "a header is empty"),
+        (dict(sorted(RPK.items())) | {"value": "CJYB"}, b"CJYB", "If it is base64"),
         (KAF | {"topic": "t", "payload": ""}, b"", "kaf prints a tombstone in the same way"),
         (console(wrapped({"id": 7}, "json", 9)), b'{"id":7}', "Include raw data"),
         (console({"payload": {"id": 7}, "encoding": "json"}), b'{"id":7}', "Include raw data"),
@@ -282,6 +307,17 @@ def test_the_advice_for_an_ambiguous_export_names_its_form(tmp_path, produce, sh
     assert (found.key, found.value) == (sent.key, sent.value) == (b"user", b"\x08\x96\x01")
 
 
+@pytest.mark.parametrize("key", ["CJYB", "\ufffd"])
+def test_a_key_that_produce_replaces_is_no_reason_to_refuse_a_record(produce, shared, key):
+    assert produce(kafkactl("v", Key=key), "--key=new") == (0, "")
+    assert shared.records("t")[-1].key == b"new"
+
+
+def test_a_wrong_form_is_refused_at_the_line_of_its_topic(tmp_path):
+    with pytest.raises(UserError, match="line 1: key_encoding must be one of text, base64"):
+        read_seed(write(tmp_path, {"topic": "t", "key_encoding": "utf8"}))
+
+
 def test_a_named_tool_decides_whether_a_value_is_a_wrapper(produce, shared):
     record = {"value": {"payload": {"id": 7}, "encoding": "json"}}
     assert produce(record, "--exported-by=redpanda-console")[0] == 0
@@ -295,6 +331,8 @@ def test_a_named_tool_decides_whether_a_value_is_a_wrapper(produce, shared):
     [
         kafkactl('{"id":7}', valueSchema="{}", valueSchemaId=5),
         console(wrapped({"id": 7}, "avro", 6, schemaId=5)),
+        {"offset": 3, "content": '{"id":7}', "valueSize": 6, "valueSchemaId": "5"},
+        api("SchemaRegistry", '{"id":7}', 6) | {"valueDeserializeProperties": {"id": 5}},
         {"offset": 3, "value": '{"id":7}', "valueSchemaId": "5"},
     ],
 )
