@@ -167,6 +167,7 @@ def test_the_advertise_option_sets_or_clears_advertised_listeners() -> None:
         (["consume", "t", "--offset", "x"], "--offset x: expected a number, earliest or latest."),
         (["consume", "t", "--until", "x"], "--until x: expected a time"),
         (["consume", "t", "--until", "1", "--until-end"], "not allowed with argument --until"),
+        (["produce", "t", "--value-encoding=hex"], "--value-encoding requires --json."),
         (["produce", "t", "--repartition"], "--repartition requires --json."),
         (
             ["produce", "t", "--json", "--null", "x"],

@@ -6,6 +6,7 @@ import sys
 import pytest
 
 from kbroker.common.inputs import UserError
+from kbroker.drills.example import write_example
 from kbroker.drills.example.client import REQUIREMENT, provide_client
 from tests.kit.signals import needs_posix
 
@@ -62,3 +63,35 @@ def test_a_failed_install_is_an_error_with_the_command(provide):
 def test_after_a_failed_install_an_old_client_is_tried_with_a_warning(provide, capsys):
     provide("__version__ = '2.0.2'", OFFLINE)
     assert "may not work with the installed 2.0.2" in capsys.readouterr().err
+
+
+def test_writing_the_example_provides_its_client(provide, tmp_path):
+    provide(MISSING, PIP)
+    write_example(tmp_path / "other")
+    assert (tmp_path / "other" / "kafka.py").exists()
+
+
+@pytest.mark.parametrize(
+    ("program", "variable", "start"),
+    [
+        ("uv", False, "pip install --python"),
+        ("own", True, "pip install"),
+        ("pip3", False, "install"),
+    ],
+)
+def test_without_pip_another_installer_is_used(
+    provide, tmp_path, monkeypatch, program, variable, start
+):
+    (path := tmp_path / program).write_text('#!/bin/sh\necho "$@" > installs\n')
+    path.chmod(0o755)
+    monkeypatch.setenv("PATH", os.fspath(tmp_path))
+    monkeypatch.setenv("UV", os.fspath(path) if variable else "")
+    (install,) = provide(MISSING, MISSING)
+    assert install.startswith(start)
+
+
+def test_without_any_installer_the_error_has_a_command(provide, tmp_path, monkeypatch):
+    monkeypatch.setenv("PATH", os.fspath(tmp_path))
+    monkeypatch.delenv("UV", raising=False)
+    with pytest.raises(UserError, match=r"pip3: No such file.* Install it: pip3 install"):
+        provide(MISSING, MISSING)

@@ -83,6 +83,8 @@ NEVER = {"has_read": False, "unstarted": [""]}
         (outcome(CALM, exit="exited with status 1", **STALLED), False, "see its output"),
         (outcome(CALM, results_failures={"": "exited with status 127"}), True, "make it print"),
         (outcome(CALM, violation=Violation("exited with status 127: x", [])), True, "correct"),
+        (outcome(CALM, violation=Violation("exited with status 126: x", [])), True, "correct"),
+        (outcome(CALM, violation=Violation("exited: can't open file x", [])), True, "correct"),
         (outcome(CALM, violation=Violation("exited: No module named x", [])), True, "correct"),
         (outcome(CALM, violation=Violation("exited with status 1", [])), False, "status 0"),
     ],

@@ -117,6 +117,22 @@ def test_a_run_is_ok_only_if_its_trouble_happened_without_an_error(
     assert (result.result, result.reason) == (expected, reason)
 
 
+@pytest.mark.parametrize(
+    ("drill", "accounts", "found", "is_of_setup"),
+    [
+        (CALM, [IDLE], FAILED, True),
+        (CALM, [IDLE, account()], FAILED, False),
+        (CALM, [IDLE], TWICE, False),
+        (EVICTION, [IDLE], FAILED, False),
+    ],
+)
+def test_only_tests_that_fail_in_the_calm_run_before_any_record_are_a_problem_of_the_setup(
+    drill, accounts, found, is_of_setup
+):
+    (judged,) = result_of(accounts, found, drill=drill).findings
+    assert judged.is_of_setup == is_of_setup
+
+
 def test_a_result_describes_its_drill_and_how_to_repeat_it():
     result = result_of([account(unchecked=["a"]), account(unchecked=["a", "b"])])
     assert result.repeat == "kbroker drill --nodes 3 --only eviction -- npm 'a test'"

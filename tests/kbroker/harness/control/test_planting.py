@@ -60,6 +60,12 @@ def test_the_users_own_retention_is_kept_with_a_warning(tmp_path, caplog, option
     assert "give the topic the config retention.ms=-1" in caplog.text
 
 
+def test_a_topic_that_keeps_its_records_for_good_causes_no_warning(tmp_path, caplog):
+    with broker(seed=write_seed(tmp_path, aged("old", 8)), topics=["old:1:retention.ms=-1"]):
+        pass
+    assert "retention.ms" not in caplog.text
+
+
 def test_a_restart_warns_of_a_topic_whose_records_have_expired(tmp_path, caplog):
     seed = write_seed(tmp_path, aged("gone", 0), aged("kept", 0))
     for _ in range(2):

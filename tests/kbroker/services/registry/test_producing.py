@@ -19,14 +19,14 @@ from tests.kbroker.services.registry.shop import ORDERS, PRICE, SCHEMA_LINES, wr
 from tests.kbroker.services.web.serving import KBROKER, fetch, started
 
 KEY_SCHEMA = {"subject": "key", "type": "AVRO", "schema": '"string"'}
-BILLS_SCHEMAS = [KEY_SCHEMA | {"subject": f"bills-{part}"} for part in ("key", "value")]
+MORE_SCHEMAS = [KEY_SCHEMA | {"subject": e} for e in ("bills-key", "bills-value", "receipts-value")]
 ORDER = json.dumps(ORDERS["avro"])
 WRONG = json.dumps(ORDERS["avro"] | {"price": "0.001"})
 
 
 @pytest.fixture(scope="module")
 def served(tmp_path_factory):
-    seed = write_seed(tmp_path_factory.mktemp("shop"), [*SCHEMA_LINES, KEY_SCHEMA, *BILLS_SCHEMAS])
+    seed = write_seed(tmp_path_factory.mktemp("shop"), [*SCHEMA_LINES, KEY_SCHEMA, *MORE_SCHEMAS])
     with testing.broker(seed=seed, registry=True) as kafka:
         yield kafka
 
@@ -60,6 +60,21 @@ def test_json_for_a_subject_is_refused_if_the_registry_is_not_given(served, run,
     assert served.records("bills") == []
     assert run("produce", "no-subject", "--json", lines=lines) == (0, "", "")
     assert run("produce", "bills", "--json", lines=[json.dumps({"value": ORDER})]) == (0, "", "")
+
+
+@pytest.mark.parametrize(
+    ("export", "status", "ending"),
+    [
+        ({"Partition": 0, "Offset": 0, "Value": ORDER}, 1, "add --registry-url URL."),
+        ({"offset": 0, "value": ORDER}, 0, "add --registry-url URL. It is stored as text."),
+    ],
+)
+def test_exported_text_for_a_subject_is_noticed_if_the_registry_is_not_given(
+    run, monkeypatch, export, status, ending
+):
+    monkeypatch.delenv(REGISTRY_URL_VARIABLE)
+    found, _, error = run("produce", "receipts", "--json", lines=[json.dumps(export)])
+    assert (found, ending in error, "as a string" in error) == (status, True, False), error
 
 
 def test_json_is_stored_with_a_warning_if_the_subjects_cannot_be_read(served, run, monkeypatch):
