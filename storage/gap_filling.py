@@ -20,6 +20,7 @@ from .lost_records import write_gaps
 from .names import LOG
 from .producer_state import ProducerState
 from .segment import LogSegment
+from .txn_index import TransactionIndex
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -27,9 +28,11 @@ if TYPE_CHECKING:
     from .batch import BatchHeader
     from .log import Log
     from .lost_records import Gap
-    from .txn_index import AbortedTransaction, TransactionIndex
+    from .txn_index import AbortedTransaction
 
-REPLAYED_A_STEP: Final = 1000  # batches, which take a few milliseconds
+# A step replays this many bytes or batches, which take a few milliseconds.
+STEP_BYTES: Final = 1 << 20
+STEP_BATCHES: Final = 1000
 DELETED_KEYS_MAX: Final = 100_000
 
 
@@ -52,7 +55,7 @@ class Filling:
                 self._disk, "", expiration_ms=log.config.producer_id_expiration_ms, names=()
             )
         else:
-            self._producers = log.producers_at(gap.start_offset + 1)
+            self._producers = log.producers_at(gap.start_offset)
         self._producers.snapshots = log.producers.snapshots
 
     @property
@@ -112,6 +115,8 @@ class Filling:
         if segment is not None:
             segment.deactivate()
             yield self._sync([segment.file.path, *segment.index_paths()])
+            self._install_aborted(segment)
+            yield self._sync([])
             starts = dict(log.epochs.entries)
             for epoch, offset in self._epochs.items():
                 starts[epoch] = min(offset, starts.get(epoch, offset))
@@ -137,21 +142,31 @@ class Filling:
             self._segment.unlink()
             self._segment = None
 
+    def _install_aborted(self, segment: LogSegment) -> None:
+        """Rename the transaction index before the segment. Without it, aborts would be commits."""
+        if segment.txn_index.records():
+            segment.txn_index.release()
+            path = segment.txn_index.path.removesuffix(TEMPORARY_SUFFIX)
+            index = TransactionIndex(self._disk, path, segment.base_offset)
+            emptied = self._log.segments.floor(segment.base_offset)
+            if emptied is not None and emptied.base_offset == segment.base_offset:
+                index = emptied.txn_index
+            index.install_staged()
+
     def _install(self, segment: LogSegment) -> None:
         """Rename the segment into the log, in place of an emptied one with its base offset."""
         log = self._log
         before = log.segments.floor(segment.base_offset)
         with log.offline_after_error():
             if before is not None:
-                before.txn_index.truncate_to(segment.base_offset)  # its lost markers have moved
-                before.txn_index.seal()
                 before.release_descriptors()
             segment.is_written = False
             segment.release_descriptors()
             self._segment = None
             segment.rename("")
-            if segment.txn_index.records():
-                segment.txn_index.write_witness()
+            if before is not None and before.base_offset < segment.base_offset:
+                before.txn_index.truncate_to(segment.base_offset)  # its lost markers have moved
+                before.txn_index.seal()
             log.segments.insert(segment)
             log.directory.note_unsynced(segment.path(LOG))
         log.checkpoint_queue[log] = None
@@ -162,16 +177,26 @@ class Filling:
         A recovery, a truncation or a lost snapshot may have had them rebuilt without the gap's
         records, and compaction drops the entry of an aborted transaction that has none left.
         """
-        log, producers, from_offset = self._log, self._producers, self._gap.end_offset
+        log, from_offset = self._log, self._gap.end_offset
+        if log.may_be_compacted:
+            present = log.producers_at(from_offset)
+            if self._open_before(present) < self._open_before(self._producers):
+                # The leader's compaction has removed a marker that the present state has seen.
+                present.snapshots = self._producers.snapshots
+                self._producers = present
+        producers = self._producers
         later = [gap.start_offset for gap in log.gaps if gap.end_offset > from_offset]
         end_offset = later[0] if later else log.log_end_offset
         segments = [x for x in log.segments if from_offset <= x.base_offset <= end_offset]
         for segment in segments:
             self._take_snapshot(segment.base_offset)
             aborted: list[AbortedTransaction] = []
-            for count, (_, batch) in enumerate(segment.batches(0), start=1):
+            done = 0
+            for _, batch in segment.batches(0):
                 self._replay(batch, aborted)
-                if count % REPLAYED_A_STEP == 0:
+                done += max(len(batch), STEP_BYTES // STEP_BATCHES)
+                if done >= STEP_BYTES:
+                    done = 0
                     yield _nothing
             indexed = segment.txn_index.records()
             aborted += [each for each in indexed if each.last_offset >= end_offset]
@@ -186,6 +211,11 @@ class Filling:
         if not later:
             producers.map_end_offset = end_offset
             log.loaded_producers = producers
+
+    def _open_before(self, producers: ProducerState) -> set[int]:
+        """Return the first offsets of the open transactions that began before the gap."""
+        offsets = (each.current_transaction_first_offset for each in producers.producers.values())
+        return {each for each in offsets if each is not None and each < self._gap.start_offset}
 
     def _take_snapshot(self, offset: int) -> None:
         self._producers.map_end_offset = offset

@@ -481,7 +481,7 @@ class Log:
 
     def producers_at(self, offset: int) -> ProducerState:
         """Rebuild the producer state as it was at `offset`, apart from the current one."""
-        earlier = [each for each in self.producers.snapshots.offsets if each < offset]
+        earlier = [each for each in self.producers.snapshots.offsets if each <= offset]
         producers = ProducerState(
             self._disk,
             self.directory.path,

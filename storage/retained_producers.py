@@ -33,6 +33,7 @@ def save_producers(log: Log, offset: int) -> FlushPlan | None:
     try:
         entries = [bytes(snapshots.read(offset))]
     except (FileNotFoundError, CorruptSnapshot) as error:
+        snapshots.delete(offset)
         entries = log.producers_at(offset).encoded_entries()
         # Only the deletion can free the space that this takes.
         log.spend_reserve_on(partial(snapshots.write, offset, entries, sync=False))

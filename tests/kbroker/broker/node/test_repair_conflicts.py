@@ -379,3 +379,49 @@ def test_a_leader_with_a_gap_is_compacted_again_after_it_has_waited_for_a_repair
         assert "the records from offset 10 to 14 stay lost" in caplog.text
 
     run(story)
+
+
+def test_retention_leaves_a_gap_to_its_repair_so_that_no_transaction_stays_open():
+    async def story(cluster):
+        await filled(cluster, {"retention.ms": "100000"})
+        await append(cluster, b"k", 0)  # 40
+        await end(cluster, is_commit=True)  # 41
+        await write(cluster, b"x", BIG)
+        await trio.sleep(80)
+        await write(cluster, b"y", BIG)
+        await trio.sleep(6)
+        cluster.node(B).kill()
+        delete_segments(cluster, B, 41)
+        cluster.node(B).disk.unlink(f"{DATA}/{RECOVERY_POINT_CHECKPOINT}")
+        await stop(cluster, A)
+        await start(cluster, B)
+        await trio.sleep(40)
+        await start(cluster, A)
+        await in_sync(cluster, A, 2)
+        await write(cluster, b"later")
+        await trio.sleep(1)
+        await assert_b_serves_read_committed(cluster)
+
+    run(story)
+
+
+def test_a_transaction_whose_marker_the_leader_has_compacted_away_is_not_opened_again():
+    async def story(cluster):
+        await cleaner_off(cluster, B)
+        await filled(cluster, COMPACTED | {"delete.retention.ms": "1"})
+        await append(cluster, b"a", 0)  # 40
+        await end(cluster, is_commit=True)  # 41
+        await write(cluster, b"a", BIG)  # 42
+        await append(cluster, b"z", 1)  # 43
+        await end(cluster, is_commit=False)
+        for key in (b"b", b"c", b"d", b"e"):
+            await write(cluster, key, BIG)
+            await trio.sleep(2)
+        assert 41 not in records_of(cluster.node(A))
+        await stop(cluster, B)
+        delete_segments(cluster, B, 41, 42)
+        await start(cluster, B)
+        await in_sync(cluster, A, 2)
+        assert (replica(cluster, B).log.gaps, aborted(cluster, B)) == ((), [(7, 43, 44)])
+
+    run(story)

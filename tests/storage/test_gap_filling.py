@@ -1,0 +1,83 @@
+"""A gap with abort markers is filled, while the process ends or loses power at each disk call."""
+
+from itertools import count
+from random import Random
+
+import pytest
+
+from kbroker.storage import names
+from kbroker.storage.formats import header_of
+from kbroker.storage.gap_filling import Filling
+from kbroker.storage.origin import Origin
+from tests.sim.disk import PowerLoss
+from tests.storage.log_dirs import ID, PAIRS, start
+from tests.storage.logs import DIRECTORY, NOW_MS, abort_of, append, batch_of, new_disk
+
+ABORTED = [(7, 1, 2), (7, 3, 4), (7, 5, 6)]
+
+
+def open_in(log_dir):
+    return log_dir.open_log("t", 0, PAIRS, now_ms=NOW_MS, topic_id=ID, is_copy=True)
+
+
+def damaged(damage):
+    """Return a stopped disk that has lost the offsets 2 to 6, and all batches of its log."""
+    disk = new_disk()
+    log_dir = start(disk)
+    log = open_in(log_dir)
+    append(log)
+    for sequence in range(3):
+        batch = batch_of(producer_id=7, sequence=sequence, is_transactional=True)
+        for each in (batch, abort_of(7)):
+            log.append(each, leader_epoch=0, now_ms=NOW_MS, origin=Origin.COORDINATOR)
+    append(log)
+    batches = list(map(bytes, log.batches(0)))
+    log_dir.close(broker_epoch=1)
+    for base_offset in (2, 5):
+        path = f"{DIRECTORY}/{names.file_name(base_offset, names.LOG)}"
+        if damage == "emptied":
+            disk.open(path).truncate(0)
+            disk.open(path).fsync()
+        else:
+            disk.unlink(path)
+    disk.fsync_dir(DIRECTORY)
+    return disk, batches
+
+
+def fill(log, batches):
+    def insert(*, is_last):
+        for step in filling.insertion(is_last=is_last):
+            step()
+        filling.remember()
+
+    for gap in log.gaps:
+        filling = Filling(log, gap, gap.start_offset)
+        for batch in map(memoryview, batches[gap.start_offset : gap.end_offset]):
+            if not filling.has_room_for(header_of(batch), batch):
+                insert(is_last=False)
+            filling.add(header_of(batch), batch)
+        insert(is_last=True)
+
+
+@pytest.mark.parametrize("ending", ["kill", "power loss"])
+@pytest.mark.parametrize("damage", ["emptied", "deleted"])
+def test_a_filling_that_ends_at_any_call_is_completed_with_all_aborts_after_a_start(damage, ending):
+    for calls in count(1):
+        disk, batches = damaged(damage)
+        log = open_in(start(disk))
+        disk.crash_at = disk.calls + calls
+        try:
+            fill(log, batches)
+        except PowerLoss:
+            disk.power_loss(Random(calls)) if ending == "power loss" else disk.process_ended()
+        else:
+            break
+        disk.crash_at = None
+        log = open_in(start(disk))
+        fill(log, batches)
+        assert list(map(bytes, log.batches(0))) == batches, calls
+        aborted = {each[:3] for segment in log.segments for each in segment.txn_index.records()}
+        assert (sorted(aborted), log.first_unstable_offset(8), log.gaps) == (ABORTED, None, ()), (
+            calls
+        )
+    assert calls > 40
