@@ -66,10 +66,11 @@ async def repair(
                 async with connected() as connection:
                     await _Repair(partition, around, connection).run()
                 return
-            except (ClientError, DiskFull, GapGone) as error:
+            except (ClientError, GapGone) as error:
                 logger.debug("%s waits to fill its gaps: %r", partition, error)
             except DiskError as error:
-                partition.log.fail(error)
+                if not isinstance(error, DiskFull):
+                    partition.log.fail(error)
                 partition.note_failure(error)
             except (StorageError, FileNotFoundError) as error:
                 logger.warning("%s cannot fill its gaps from this leader: %s", partition, error)
