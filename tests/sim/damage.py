@@ -30,6 +30,7 @@ class Damages:
     def __init__(self, replicas: Replicas, model: Model) -> None:
         self._replicas = replicas
         self._model = model
+        self._damaged: dict[tuple[Node, str], bytes | None] = {}  # the last contents of side files
         self._older: dict[Node, dict[str, Contents]] = {}
         self._originals: dict[Node, dict[str, bytes | None]] = {}  # of files that may be refused
 
@@ -104,6 +105,7 @@ class Damages:
             originals = self._originals.setdefault(node, {})
             for path in changes:
                 originals.setdefault(path, files.get(path))
+                self._damaged[node, path] = changes[path]
         self._replicas.note_side_damage(node, key)
         _put(node, changes)
 
@@ -137,8 +139,16 @@ class Damages:
         return bool(self._originals.get(node))
 
     def accept(self, node: Node) -> None:
-        """Forget the originals of a node that has started with its damaged files."""
-        self._originals.pop(node, None)
+        """Forget the originals of the files that a started node has replaced or does without.
+
+        A later start may still refuse a malformed file that this one has left in place.
+        """
+        files = node.disk.files(DATA) if self._originals.get(node) else {}
+        self._originals[node] = {
+            path: content
+            for path, content in self._originals.get(node, {}).items()
+            if path in files and files[path] == self._damaged[node, path]
+        }
 
 
 def _put(node: Node, changes: dict[str, bytes | None]) -> None:
