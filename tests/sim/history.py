@@ -412,7 +412,13 @@ class History:
     def _have_expired(self, replica: Replica, records: set[Record], start_offset: int) -> bool:
         config = self._config
         left_bytes = sum(size for base, size in replica.files.sizes.items() if base >= start_offset)
-        age_ms = replica.node.clock.wall_ms() - max(each.timestamp for each in records)
+        # The records of a gap go with the segment before it, whatever their age.
+        timestamps = [
+            each.timestamp
+            for each in records
+            if each in replica.files.records or replica.destroyed.get(each) is Cause.OLDEST_SEGMENTS
+        ]
+        age_ms = replica.node.clock.wall_ms() - max(timestamps, default=0)
         return config.deletes and (
             0 <= config.retention_bytes <= left_bytes or 0 <= config.retention_ms < age_ms
         )
