@@ -76,7 +76,7 @@ def test_a_clean_shutdown_marker_survives_a_power_loss_only_if_all_files_do(else
             assert files(disk) == expected
         for n in range(LOGS):
             epochs = read_leader_epochs(disk, f"/data/t-{n}/leader-epoch-checkpoint")
-            assert len(epochs) in (1, RECORDS)
+            assert len(epochs) in (RECORDS - 1, RECORDS)  # those of the last roll, or all
         for log in opened(start(disk)):
             assert log.read(0, 1000).records is not None
         if is_done:

@@ -352,6 +352,16 @@ def test_after_a_kill_a_replica_keeps_what_lies_behind_a_gap_and_the_epochs_in_i
     assert ("has lost" in caplog.text) == bool(caplog.text) == is_loss
 
 
+def test_a_power_loss_that_takes_a_whole_segment_leaves_the_epochs_that_began_in_it():
+    disk = new_disk()
+    log = open_in(start(disk))
+    for leader_epoch in (0, 0, 1, 3, 3):
+        append(log, leader_epoch=leader_epoch)
+    disk.process_ended()
+    harm(disk, [2], "emptied")
+    assert open_in(start(disk)).epochs.entries == [(0, 0), (1, 2), (3, 3)]
+
+
 def test_after_a_kill_offsets_that_the_replica_itself_has_compacted_are_no_gap():
     disk = killed_with_a_gap(COMPACTED)
     write_offsets(disk, f"/data/{CLEANER_OFFSET_CHECKPOINT}", {("t", 0): 5})
