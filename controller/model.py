@@ -13,6 +13,8 @@ UNASSIGNED_DIRECTORY: Final = bytes(15) + b"\x01"
 LOST_DIRECTORY: Final = bytes(15) + b"\x02"
 MIGRATING_DIRECTORY: Final = bytes(16)
 PLACEHOLDER_DIRECTORIES: Final = (UNASSIGNED_DIRECTORY, LOST_DIRECTORY, MIGRATING_DIRECTORY)
+DAMAGED_DIRECTORY: Final = bytes(15) + b"\x63"
+"""Our own reserved id, for a replica that has lost records. It counts as a failed directory."""
 RESERVED_DIRECTORIES_MAX: Final = 100
 """All ids up to this number are reserved."""
 
@@ -99,7 +101,7 @@ class BrokerImage:
 
     def is_replacement(self, old: bytes, new: bytes) -> bool:
         """Return whether a replica that moves between these directories leaves its data behind."""
-        is_gone = old not in self.log_dirs and old not in PLACEHOLDER_DIRECTORIES
+        is_gone = old not in self.log_dirs and int.from_bytes(old) > RESERVED_DIRECTORIES_MAX
         return is_gone and new in self.log_dirs
 
     @property

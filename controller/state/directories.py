@@ -9,7 +9,12 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from kbroker.controller.features import DIRECTORY_ASSIGNMENT_SINCE
-from kbroker.controller.model import LOST_DIRECTORY, MIGRATING_DIRECTORY, UNASSIGNED_DIRECTORY
+from kbroker.controller.model import (
+    DAMAGED_DIRECTORY,
+    LOST_DIRECTORY,
+    MIGRATING_DIRECTORY,
+    UNASSIGNED_DIRECTORY,
+)
 from kbroker.wire.errors import ErrorCode, RequestError, refusal
 from kbroker.wire.messages.assign_replicas_to_dirs import (
     AssignReplicasToDirsResponse,
@@ -118,7 +123,7 @@ def _assign(
         min_isr=topic_min_isr(image, schema, topic.name, len(partition.replicas)),
         elr_enabled=image.elr_enabled,
     )
-    was_lost = partition.directory_of(broker_id) == LOST_DIRECTORY
+    was_lost = partition.directory_of(broker_id) in (LOST_DIRECTORY, DAMAGED_DIRECTORY)
     broker, former = image.brokers[broker_id], partition.directory_of(broker_id)
     if len(partition.replicas) > 1 and broker.is_replacement(former, directory):
         change = without_emptied(image, partition, broker_id, change)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.controller.model import LOST_DIRECTORY, NO_LEADER, PLACEHOLDER_DIRECTORIES
+from kbroker.controller.model import NO_LEADER, PLACEHOLDER_DIRECTORIES
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
@@ -72,7 +72,7 @@ def when_broker_returns(
 ) -> list[PartitionChangeRecord]:
     """Return the partition changes for a broker that registers after a clean shutdown.
 
-    Its replicas in the lost directory, or in one that had already failed, may have lost data.
+    Its replicas in directories that had already failed may have lost data.
     """
     log_dirs = image.brokers[broker_id].log_dirs
     in_isr = _with_in_isr(image, broker_id)
@@ -80,7 +80,7 @@ def when_broker_returns(
     led = [each for each in in_isr if each not in image.leaderless]
     if not log_dirs:
         return _update(image, schema, led, leaves=broker_id)  # it had not reported them yet
-    online = {*log_dirs, *PLACEHOLDER_DIRECTORIES} - {LOST_DIRECTORY}
+    online = {*log_dirs, *PLACEHOLDER_DIRECTORIES}
     failed: dict[tuple[bytes, int], None] = {}
     for topic_id, partition_id in (*in_isr, *_with_in_elr(image, broker_id)):
         partition = image.topics_by_id[topic_id].partitions[partition_id]

@@ -19,7 +19,7 @@ from kbroker.broker.partitions.partition import NO_LEADER_EPOCH, Partition
 from kbroker.broker.partitions.turns import Turn
 from kbroker.config import log_config
 from kbroker.controller.features import DIRECTORY_ASSIGNMENT_SINCE
-from kbroker.controller.model import LOST_DIRECTORY, NO_LEADER
+from kbroker.controller.model import DAMAGED_DIRECTORY, LOST_DIRECTORY, NO_LEADER
 from kbroker.storage.errors import DiskError, DiskFull, StorageError
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.errors import ErrorCode
@@ -142,7 +142,7 @@ class Publisher:
                 failures += (topic_id, index) in self._awaiting_space
 
     def report_directories(self, image: MetadataImage) -> None:
-        """Bring back the working replicas that an earlier process left in the lost directory.
+        """Bring back the working replicas that an earlier process reported as lost or damaged.
 
         Their logs may have been opened before the metadata showed that.
         """
@@ -152,7 +152,7 @@ class Publisher:
                 continue
             state = topic.partitions[partition.index]
             if self._node_id in state.replicas and (
-                state.directory_of(self._node_id) == LOST_DIRECTORY
+                state.directory_of(self._node_id) in (LOST_DIRECTORY, DAMAGED_DIRECTORY)
             ):
                 directory_id = self._store.directory_id_of(partition.log)
                 self._assignments.assign(partition.topic_id, partition.index, directory_id)

@@ -21,7 +21,7 @@ from kbroker.controller.features import (
     METADATA_VERSION,
     levels_of,
 )
-from kbroker.controller.model import LOST_DIRECTORY
+from kbroker.controller.model import DAMAGED_DIRECTORY
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.broker_heartbeat import BrokerHeartbeatRequest, BrokerHeartbeatResponse
 from kbroker.wire.messages.broker_registration import (
@@ -129,7 +129,7 @@ class Registration:
         incarnation's session may still be alive.
 
         `damaged` has the directory ids of the replicas that have lost records since a clean stop.
-        They are in the lost directory while the broker registers, so that our controller takes
+        They are in DAMAGED_DIRECTORY while the broker registers, so that our controller takes
         only them out of the ISR and the ELR, as after a crash. Apache Kafka's keeps them eligible.
         """
         self._registration = request
@@ -140,7 +140,7 @@ class Registration:
             try:
                 if not is_registered:
                     if damaged and request.previous_broker_epoch >= 0:
-                        lost = dict.fromkeys(damaged, LOST_DIRECTORY)
+                        lost = dict.fromkeys(damaged, DAMAGED_DIRECTORY)
                         if not await self._assign(request.previous_broker_epoch, lost):
                             request.previous_broker_epoch = -1  # then all replicas are distrusted
                     await self._register(request)

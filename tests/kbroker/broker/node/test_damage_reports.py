@@ -2,7 +2,7 @@
 
 import pytest
 
-from kbroker.controller.model import LOST_DIRECTORY
+from kbroker.controller.model import DAMAGED_DIRECTORY
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.assign_replicas_to_dirs import (
     AssignReplicasToDirsRequest,
@@ -49,4 +49,8 @@ async def test_a_damaged_broker_claims_a_clean_stop_only_if_the_controller_knows
     controller = RecordingController(code)
     request = BrokerRegistrationRequest(broker_id=1, previous_broker_epoch=OLD_EPOCH)
     await registration(controller).register(request, 60_000, {(TOPIC_ID, 0): DIRECTORY_ID})
-    assert controller.told == [(OLD_EPOCH, LOST_DIRECTORY), clean_epoch, (NEW_EPOCH, DIRECTORY_ID)]
+    assert controller.told == [
+        (OLD_EPOCH, DAMAGED_DIRECTORY),
+        clean_epoch,
+        (NEW_EPOCH, DIRECTORY_ID),
+    ]

@@ -6,7 +6,7 @@ import trio
 from kbroker.client import log_dirs
 from kbroker.compat.kit import request_for
 from kbroker.config.keys.quotas import MOVE_RATE
-from kbroker.controller.model import LOST_DIRECTORY
+from kbroker.controller.model import DAMAGED_DIRECTORY, LOST_DIRECTORY
 from kbroker.storage.builder import NewRecord, build_batch, build_marker
 from kbroker.storage.checkpoints import RECOVERY_POINT_CHECKPOINT
 from kbroker.wire.codes import ResourceType
@@ -321,13 +321,13 @@ def test_damage_after_a_clean_stop_costs_only_that_partition_its_leader(damage):
     run(story)
 
 
-def test_a_replica_that_a_crash_left_in_the_lost_directory_is_assigned_to_its_own_again():
+def test_a_replica_that_a_crash_left_reported_as_damaged_is_assigned_to_its_own_again():
     async def story(cluster):
         await filled(cluster)
         await stop(cluster, B)
         delete_segments(cluster, B, 10)
         cluster.node(B).start()
-        await until(lambda: state(cluster).directory_of(B) == LOST_DIRECTORY)
+        await until(lambda: state(cluster).directory_of(B) == DAMAGED_DIRECTORY)
         cluster.node(B).kill()
         await start(cluster, B)
         await in_sync(cluster, A, 2)
@@ -445,5 +445,21 @@ def test_a_follower_that_has_compacted_a_marker_away_does_not_fetch_the_records_
         await in_sync(cluster, A, 2)
         await trio.sleep(2)
         assert latest_values(cluster.node(B))[b"03"] == b"v" * 130
+
+    run(story)
+
+
+def test_a_replica_whose_log_cannot_be_opened_stays_eligible_over_a_clean_restart():
+    """It has all records, so the partition waits for it rather than for a replica that crashed."""
+
+    async def story(cluster):
+        await filled(cluster)
+        await stop(cluster, B, A)
+        cluster.node(B).disk.open(f"{FOLDER}/partition.metadata").truncate(20)
+        for _ in range(2):
+            await start(cluster, B)
+            await until(lambda: state(cluster).directory_of(B) == LOST_DIRECTORY)
+            await stop(cluster, B)
+        assert sorted(state(cluster).elr) == [A, B]
 
     run(story)
