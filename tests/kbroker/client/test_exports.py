@@ -307,6 +307,16 @@ def test_the_advice_for_an_ambiguous_export_names_its_form(tmp_path, produce, sh
     assert (found.key, found.value) == (sent.key, sent.value) == (b"user", b"\x08\x96\x01")
 
 
+def test_a_records_own_encoding_wins_over_that_of_its_topic_or_the_option(
+    tmp_path, produce, shared
+):
+    export = kafkactl("CJYB", value_encoding="text")
+    line = {"topic": "t", "value_encoding": "base64"}
+    (found,) = read_seed(write(tmp_path, line, export)).records["t"]
+    assert produce(export, "--value-encoding=base64") == (0, "")
+    assert found.value == shared.records("t")[-1].value == b"CJYB"
+
+
 @pytest.mark.parametrize("key", ["CJYB", "\ufffd"])
 def test_a_key_that_produce_replaces_is_no_reason_to_refuse_a_record(produce, shared, key):
     assert produce(kafkactl("v", Key=key), "--key=new") == (0, "")

@@ -2,6 +2,7 @@
 
 import os
 import sys
+from pathlib import Path
 
 import pytest
 
@@ -52,6 +53,13 @@ def test_a_missing_or_old_client_is_installed_into_the_folder_once(provide, caps
     (install,) = provide(kafka, PIP)
     assert install.endswith(REQUIREMENT)
     assert capsys.readouterr().err.count("Installing kafka-python") == 1
+
+
+def test_a_folder_with_a_relative_path_gets_the_client(provide, tmp_path, monkeypatch):
+    provide(MISSING, PIP)
+    monkeypatch.chdir(tmp_path)
+    write_example(Path("other"))
+    assert (tmp_path / "other" / "kafka.py").exists()
 
 
 def test_a_failed_install_is_an_error_with_the_command(provide):

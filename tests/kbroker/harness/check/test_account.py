@@ -256,3 +256,11 @@ def test_the_summary_of_pytest_says_what_was_checked(tmp_path, selection, texts)
     with Session(tmp_path, TESTS).popen("--kafka-check", "-k", selection) as run:
         output = run.communicate(timeout=TIMEOUT_S)[0]
     assert (run.returncode, [each for each in texts if each not in output]) == (0, []), output
+
+
+@pytest.mark.slow
+def test_pytest_warns_if_the_variable_asks_for_a_check_and_no_test_has_a_broker(
+    tmp_path, monkeypatch
+):
+    monkeypatch.setenv("KBROKER_TEST_CHECK", "true")
+    assert f"{NOTHING} No test ran" in Session(tmp_path, TESTS).run("-k", "elsewhere")

@@ -51,7 +51,11 @@ def test_old_records_stay_as_long_as_new_ones(tmp_path):
 
 @pytest.mark.parametrize(
     "options",
-    [{"topics": ["old:1:retention.ms=604800000"]}, {"settings": {"log.retention.hours": 168}}],
+    [
+        {"topics": ["old:1:retention.ms=604800000"]},
+        {"settings": {"log.retention.hours": 168}},
+        {"settings": {"log.retention.minutes": 60}},
+    ],
 )
 def test_the_users_own_retention_is_kept_with_a_warning(tmp_path, caplog, options):
     with broker(seed=write_seed(tmp_path, aged("old", 8)), **options) as kafka:
