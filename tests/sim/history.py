@@ -142,6 +142,7 @@ class History:
         self._committed: dict[int, Record] = {}  # by offset
         self._latest: dict[bytes | None, Record] = {}  # by key
         self._leaders: dict[int, Replica] = {}  # by epoch
+        self._last_leader: Partition | None = None
         self._eligible: dict[int, frozenset[int]] = {}  # the last known, by leader epoch
         self._epoch = -1  # the latest, even if its nodes have all died
         self._rewinds: list[tuple[int, int]] = []  # epochs that began below the committed end
@@ -272,6 +273,8 @@ class History:
         for replica, partition in opened:
             if partition.is_leader:
                 self._check_leader(replica, partition)
+            elif partition is self._last_leader:  # it may have committed more before it resigned
+                self._commit(replica, min(partition.high_watermark, partition.log_end_offset))
             self._check_start(replica, partition)
         serving = [each for each in opened if _serves(*each)]
         for replica, partition in serving:
@@ -313,6 +316,8 @@ class History:
         if self._leaders[epoch].node is not replica.node:
             raise Violation(f"{self._leaders[epoch]} and {replica} lead {self.name} in {epoch}")
         self._count("an epoch has one leader")
+        if epoch == max(self._leaders):
+            self._last_leader = partition
         if self._rewinds and epoch < self._rewinds[-1][0]:
             return
         self._commit(replica, min(partition.high_watermark, partition.log_end_offset))
