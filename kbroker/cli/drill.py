@@ -79,7 +79,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         const=True,
         choices=["system"],
         help=f"write a small service with a bug to ./{example.SERVICE.folder}, or a system of "
-        f"three to ./{example.SYSTEM.folder}, and drill it; it needs kafka-python",
+        f"three to ./{example.SYSTEM.folder}, and drill it; if kafka-python is "
+        "missing, it is downloaded into that folder",
     )
     group.add_argument(
         "--options", metavar="FILE", help="read further options and the command from a TOML file"
