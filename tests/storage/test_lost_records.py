@@ -17,7 +17,11 @@ from kbroker.storage.closed_logs import SIZES_FILE
 from kbroker.storage.errors import DiskError
 from kbroker.storage.lost_records import Gap, copy_gap
 from kbroker.storage.retention import delete_old_segments
-from kbroker.storage.truncation import increment_log_start_offset, truncate_to
+from kbroker.storage.truncation import (
+    increment_log_start_offset,
+    truncate_fully_and_start_at,
+    truncate_to,
+)
 from tests.storage.log_dirs import ID, PAIRS, start
 from tests.storage.logs import DIRECTORY, NOW_MS, append, batch_of, new_disk, offsets, replicate
 
@@ -175,6 +179,15 @@ def test_a_truncation_keeps_the_part_of_a_gap_that_lies_below_it_also_after_a_re
     assert (readable(log), log.gaps) == ([0, 1, offset], gaps)
     log_dir.close(broker_epoch=EPOCH + 1)
     assert open_in(start(disk)).gaps == gaps
+
+
+@pytest.mark.parametrize("shorten", [truncate_to, truncate_fully_and_start_at])
+def test_a_gap_that_a_truncation_removed_is_not_remembered(shorten):
+    """Its offsets are written again, and compaction may leave a hole there."""
+    disk = stopped()
+    harm(disk, [2], "deleted")
+    shorten(open_in(start(disk)), 1, NOW_MS)
+    assert not disk.exists(GAPS)
 
 
 @pytest.mark.parametrize("ending", ["stop", "power loss"])
