@@ -1,4 +1,4 @@
-"""A gap with abort markers is filled, while the process ends or loses power at each disk call."""
+"""A filled gap restores aborts and leader epochs, also if the process ends or loses power."""
 
 from itertools import count
 from random import Random
@@ -6,6 +6,7 @@ from random import Random
 import pytest
 
 from kbroker.storage import names
+from kbroker.storage.checkpoints import LEADER_EPOCH_CHECKPOINT
 from kbroker.storage.formats import header_of
 from kbroker.storage.gap_filling import Filling
 from kbroker.storage.origin import Origin
@@ -81,3 +82,20 @@ def test_a_filling_that_ends_at_any_call_is_completed_with_all_aborts_after_a_st
             calls
         )
     assert calls > 40
+
+
+def test_an_epoch_that_was_rebuilt_without_the_gap_begins_at_its_first_record_after_the_filling():
+    disk = new_disk()
+    log_dir = start(disk)
+    log = open_in(log_dir)
+    for leader_epoch in (0, 0, 0, 1, 1, 1):
+        append(log, leader_epoch=leader_epoch)
+    batches = list(map(bytes, log.batches(0)))
+    log_dir.close(broker_epoch=1)
+    for name in (names.file_name(2, names.LOG), LEADER_EPOCH_CHECKPOINT):
+        disk.unlink(f"{DIRECTORY}/{name}")
+    log = open_in(start(disk))
+    log.verify_tail()
+    assert log.epochs.entries == [(0, 0), (1, 4)]
+    fill(log, batches)
+    assert log.epochs.entries == [(0, 0), (1, 3)]

@@ -154,6 +154,34 @@ def test_a_diverged_follower_truncates_before_it_fills_a_gap_with_the_new_leader
     run(story)
 
 
+def test_a_follower_with_an_epoch_that_its_leader_lacks_never_mixes_the_records_of_both():
+    """It could be elected at any moment, and would then serve a log that no leader has written."""
+
+    async def story(cluster):
+        await filled(cluster, {"min.insync.replicas": "1"})
+        await stop(cluster, B)
+        for _ in range(3):
+            await write(cluster, b"of A", b"a" * 900)
+        await stop(cluster, A)
+        await configure(cluster, {"unclean.leader.election.enable": "true"})
+        await start(cluster, B)
+        await led(cluster, B, by=B)
+        for _ in range(3):
+            await write(cluster, b"of B", b"b" * 900, leader=B)
+        await stop(cluster, B)
+        delete_segments(cluster, B, 41)
+        await start(cluster, A)
+        await led(cluster, A, by=A)
+        cluster.node(B).disk.sync_s = (0.02, 0.02)
+        cluster.node(B).start()
+        while B not in state(cluster).isr:
+            assert not {b"a" * 900, b"b" * 900} <= set(records_of(cluster.node(B)).values())
+            await trio.sleep(0.01)
+        assert log_of(cluster.node(B)) == log_of(cluster.node(A))
+
+    run(story)
+
+
 def test_a_gap_that_the_leader_has_partly_deleted_is_filled_from_its_log_start():
     async def story(cluster):
         await filled(cluster)
@@ -295,6 +323,28 @@ def test_the_records_that_fill_a_gap_in_the_compacted_part_are_compacted_again()
         await trio.sleep(2)
         assert latest_values(cluster.node(B)) == latest_values(cluster.node(A))
         assert 11 not in records_of(cluster.node(B))
+
+    run(story)
+
+
+def test_a_key_that_is_written_and_deleted_within_a_gap_stays_deleted_after_the_repair():
+    async def story(cluster):
+        await cleaner_off(cluster, A)
+        await filled(cluster, COMPACTED | {"delete.retention.ms": "1"})
+        await write(cluster, b"gone")  # 40
+        await write(cluster, b"gone", None)
+        await write(cluster, b"kept", b"v" * 500)
+        for key in (b"a", b"b"):
+            await write(cluster, key, BIG)
+            await trio.sleep(2)
+        await stop(cluster, B)
+        delete_segments(cluster, B, 40)
+        await start(cluster, B)
+        await in_sync(cluster, A, 2)
+        for key in (b"c", b"d"):
+            await write(cluster, key, BIG)
+            await trio.sleep(2)
+        assert records_of(cluster.node(B)).keys() & range(40, 43) == {42}
 
     run(story)
 
