@@ -91,5 +91,5 @@ def test_the_tables_of_an_options_file_are_taken_as_dictionaries(options_of_dril
 def test_the_report_has_no_password_of_the_environment(monkeypatch):
     monkeypatch.setenv("DB_PASSWORD", "hunter2")
     got = drill([sys.executable, "-c", "import sys; sys.exit(sys.argv[1])", "hunter2"])
-    assert got.bugs[0].example.output.strip() == "[hidden]"
+    assert got.drills[0].output.strip() == "[hidden]"
     assert "hunter2" not in repr(got)
