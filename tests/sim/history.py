@@ -502,8 +502,9 @@ class History:
         for node_id, replica in self.replicas.items() if state else ():
             if node_id not in state.isr:
                 replica.has_left_isr = True
-            elif replica.partition and _serves(replica, replica.partition):
-                replica.is_suspect = False
+            elif (partition := replica.partition) and _serves(replica, partition):
+                # Its election is judged only once it has applied it.
+                replica.is_suspect &= partition.leader_epoch < state.leader_epoch
             if node_id == state.leader:
                 replica.has_left_isr = False
 
