@@ -7,8 +7,8 @@ from textwrap import indent
 import pytest
 
 from kbroker.compat.kit.ports import free_ports
+from kbroker.drills.accepting.tables import REASON
 from kbroker.drills.example import FOLDER, write_example
-from kbroker.drills.options.known import REASON
 from tests.kit.signals import needs_posix
 from tests.tutorial import ROOT, commands, first_bug, shell, with_fix
 

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.common.inputs import UserError
 from kbroker.common.text_files import read_text
+from kbroker.drills.accepting.tables import TABLES, read_accepted, read_kept
 from kbroker.drills.options import DECLARED
-from kbroker.drills.options.known import TABLES, read_accepted, read_kept
 from kbroker.drills.options.reading import SERVICE_KEYS, names_in, service_texts
 from kbroker.drills.options.tables import command_of, flat, text_of
 from kbroker.harness.control.errors import unknown

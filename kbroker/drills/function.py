@@ -84,8 +84,8 @@ def drill(
 
     from kbroker.local.temporary import make_temporary_directory
 
+    from .accepting.tables import read_accepted, read_kept
     from .options.declaring import option_words
-    from .options.known import read_accepted, read_kept
     from .options.reading import names_in, read_options
     from .options.values import read_templates
     from .reports.passwords import Passwords

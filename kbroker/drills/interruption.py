@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import trio
 
 from .catalogue import CALM
-from .judging import repeat_command
+from .commands import repeat_command
 from .results import DrillResult
 
 if TYPE_CHECKING:

@@ -13,13 +13,13 @@ from kbroker.harness.control.link import plain_nursery
 
 from .catalogue import CALM, NAMED
 from .interruption import Interruption
-from .judging import CALM_IS_NEEDED
 from .listing import bugs_in
 from .reports.passwords import Passwords
 from .results import DrillReport
-from .suite.judging import not_run, why_impossible
+from .suite.outcome import not_run, why_impossible
 from .suite.plans import DRILLS, find_drill
 from .suite.runs import Suite
+from .wording import CALM_IS_NEEDED
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence

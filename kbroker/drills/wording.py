@@ -18,10 +18,10 @@ if TYPE_CHECKING:
 CALM: Final = "calm"
 COMMAND_FAILED: Final = "command-failed"
 INVARIANT: Final = "--invariant"  # the source of a failed invariant
-OWN_RULES: Final = (
-    *(COMMAND_FAILED, "lost", "wrong", "repeated", "reordered"),
-    *("stuck", "uncommitted", "set-aside"),
-)
+OWN_HARMS: Final = ("lost", "wrong", "repeated", "reordered", "stuck", "uncommitted")
+OWN_RULES: Final = (COMMAND_FAILED, *OWN_HARMS, "set-aside")
+CALM_IS_NEEDED: Final = "The calm run cannot be skipped: the drills are compared with it."
+TROUBLES_MAX: Final = 50  # that the result of a drill lists
 SENTENCE_CHARACTERS_MAX: Final = 600
 RESULT_CHARACTERS_MAX: Final = 160
 NAMES_MAX: Final = 4

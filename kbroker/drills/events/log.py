@@ -8,8 +8,9 @@ waits listen to it, and stories are told from the steps that it keeps.
 from __future__ import annotations
 
 from collections import deque
+from hashlib import blake2b
 from itertools import islice
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.drills.troubles.events import (
     Aborted,
@@ -31,13 +32,20 @@ from kbroker.harness.check import events
 from .shares import ShareSteps
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection
+    from collections.abc import Callable, Collection, Sequence
 
     from kbroker.client.cluster import TopicPartition
     from kbroker.drills.troubles.events import DrillEvent, Event
 
 STEPS_MAX: Final = 50_000  # older ones are forgotten
 RECORDS_MAX: Final = 1000  # marks are kept for only so many records of a batch
+
+
+class Steps(NamedTuple):
+    """The steps that a log has kept, in order of time."""
+
+    steps: Sequence[Step] = ()
+    forgotten_s: float = float("-inf")  # steps up to this time may be missing
 
 
 class EventLog:
@@ -59,6 +67,9 @@ class EventLog:
     def steps(self) -> list[Step]:
         """Return the steps sorted by time, since those of the brokers arrive late."""
         return sorted(self._steps, key=lambda each: each.time_s)
+
+    def kept(self) -> Steps:
+        return Steps(self.steps(), self.forgotten_s)
 
     def last_start_or(self, kind: type[Step]) -> Step | None:
         """Return the latest step that is a start of the service, or of this kind."""
@@ -178,4 +189,6 @@ class EventLog:
 
 def mark_of(key: bytes | None, value: bytes | None) -> int:
     """Return the mark of a record, which ties a write to a result even without an id."""
-    return hash((key, value))
+    # Unlike hash(), this is the same in the process that replays a recorded round.
+    parts = (b"-" if each is None else b"%d:%b" % (len(each), each) for each in (key, value))
+    return int.from_bytes(blake2b(b"".join(parts), digest_size=7).digest())

@@ -1,10 +1,11 @@
-"""The record of one round. The judge needs only this and the round's results."""
+"""Describes one round as it was observed. The judge needs only this, the results and the steps."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Final, Literal, NamedTuple, TypeAlias
 
+from kbroker.drills.options.services import UNNAMED
 from kbroker.drills.troubles.cells import Cell
 
 from .summary import RoundSummary
@@ -20,22 +21,17 @@ End: TypeAlias = Literal[
 ]
 # How an instance failed to stop cleanly at SIGTERM. "unclosed": it did not leave its group.
 Stopping: TypeAlias = Literal["ignored", "unhandled", "unclosed"]
-# The fields of `Played` that each service of a system has for itself.
-_OWN: Final = (
-    *("service", "is_consumed", "behind", "has_group", "has_members", "is_polling", "summary"),
-    *("findings", "exit", "has_skipped", "has_new_group", "errors", "missing_topics", "output"),
-)
 
 
 class Violation(NamedTuple):
     """A failure of the command of --invariant."""
 
-    failure: str  # a clause
+    failure: str  # a clause, such as "exited with status 1"
     lines: Sequence[str]  # that it has printed
 
 
 class Waited(NamedTuple):
-    """What a service held back while one input topic was quiet, and did once that had records."""
+    """Work that a service held back until a quiet input topic had new records."""
 
     topic: str
     results: Sequence[str]  # without any, it held back only its commit
@@ -46,68 +42,99 @@ class Waited(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Played:
-    """In a system, the fields on a service are those of the one that was hit. See `of`."""
+class ServiceRound:
+    """What one service did during a round, and where it stood at the end."""
 
-    service: str = ""
-    services: Mapping[str, Played] = field(default_factory=dict)  # with only those fields
-    number: int = 1  # within its start of the service
-    cell: Cell = field(default_factory=Cell)
-    earlier: Sequence[Cell] = ()  # the cells of the rounds before it on this start
-    unreached: str | None = None  # a clause: why the round cannot count as ok
-    is_void: bool = False  # a step of kbroker's has failed, so nothing counts against the service
-    end: End = "finished"
-    limit_s: float = 0.0  # the patience, or the timeout if that has ended the round
-    is_consumed: bool = True  # it has committed its input, or fetched it if it never commits
-    behind: Sequence[tuple[str, TopicPartition, int]] = ()  # as `Reading.behind` returns them
-    has_group: bool = True  # it was a member of one in the calm run
-    has_members: bool = True
-    is_polling: bool = True  # it still sent fetch requests at the end
-    started_s: float = 0.0  # of time.monotonic(), when its start of the service began
-    began_s: float = 0.0
-    ended_s: float = float("inf")
+    name: str = UNNAMED
     summary: RoundSummary = field(default_factory=lambda: RoundSummary(()))
-    findings: Sequence[DrillFinding] = ()  # of the checker
-    exit: str | None = None  # how the service last ended by itself, as a clause
-    stopping: Stopping | None = None
+    findings: Sequence[DrillFinding] = ()  # of the checker, about this service's requests
+    errors: Sequence[tuple[str, str]] = ()  # each API and error that Kafka returned, oldest first
+    missing_topics: Sequence[str] = ()  # that it has asked for, but not at its start
+
+    has_caught_up: bool = True  # with its own input; only a system's services are judged by it
+    behind: Sequence[tuple[str, TopicPartition, int]] = ()  # group, partition and committed offset
+    has_group: bool = True  # it was a member of one in the calm run
+    has_members: bool = True  # its group still has one
+    is_polling: bool = True  # it still sent fetch requests at the end
     has_skipped: bool = False  # it has resumed at the end of its input, beyond any commit
     has_new_group: bool = False  # a later start has read the input in another group
     shares_no_group: bool = False  # two instances have read the input without a group
-    feed_failure: str | None = None  # of a record that was never acknowledged
-    results_failures: Mapping[str, str] = field(default_factory=dict)  # by the source of the lines
-    violation: Violation | None = None
-    errors: Sequence[tuple[str, str]] = ()  # each API and error that Kafka returned, oldest first
-    missing_topics: Sequence[str] = ()  # that the service has asked for, but not at its start
-    # By copy of the seed, the positions of the records that were given until the troubles were
-    # over, and of those that a trouble has stored twice.
-    given: Mapping[int, Collection[int]] = field(default_factory=dict)
-    doubled: Mapping[int, Collection[int]] = field(default_factory=dict)
-    waits: Sequence[Waited] = ()
 
-    # These are only for the report.
+    exit: str | None = None  # how it last ended by itself, as a clause
+    stopping: Stopping | None = None
+    output: str = ""  # the end of what it has printed
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Transcript:
+    """The details of a round that reports show. No verdict depends on them."""
+
     troubles: Sequence[str] = ()
     unchecked: Sequence[str] = ()
     timeline: Sequence[Moment] = ()
     moments_left_out: int = 0
-    output: str = ""
     seconds: float = 0.0
     records_per_second: float | None = None
 
-    def of(self, service: str) -> Played:
-        """Return the round as a service of the system has met it."""
-        if (own := self.services.get(service)) is None:
-            return self
-        fields = {name: getattr(own, name) for name in _OWN}
-        if service != self.service:
-            fields |= {"stopping": None, "shares_no_group": False, "waits": ()}
-        return replace(self, services={}, **fields)
+
+_ONLY_SERVICE: Final = ServiceRound()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Played:
+    """One round of all services."""
+
+    number: int = 1  # within its start of the services
+    cell: Cell = field(default_factory=Cell)
+    earlier: Sequence[Cell] = ()  # the cells of the rounds before it on this start
+    services: Mapping[str, ServiceRound] = field(default_factory=lambda: {UNNAMED: _ONLY_SERVICE})
+    target: str = UNNAMED  # the service that was hit, or the one that takes the input if all were
+
+    started_s: float = 0.0  # when the services were started
+    began_s: float = 0.0
+    ended_s: float = float("inf")
+    end: End = "finished"
+    limit_s: float = 0.0  # the patience, or the timeout if that has ended the round
+    is_consumed: bool = True  # the input is committed, or fetched if the service never commits
+    unreached: str | None = None  # a clause: why the round cannot count as ok
+    is_void: bool = False  # a step of kbroker's has failed, so nothing counts against a service
+
+    feed_failure: str | None = None  # of a record that was never acknowledged
+    results_failures: Mapping[str, str] = field(default_factory=dict)  # by the source of the lines
+    violation: Violation | None = None
+    waits: Sequence[Waited] = ()
+    # By copy of the seed, the positions of the records that were given until the troubles were
+    # over, and of those that a trouble has stored twice.
+    given: Mapping[int, Collection[int]] = field(default_factory=dict)
+    doubled: Mapping[int, Collection[int]] = field(default_factory=dict)
+
+    transcript: Transcript = field(default_factory=Transcript)
 
     @property
-    def views(self) -> list[Played]:
-        """The round as each service has met it."""
-        return [self.of(each) for each in self.services] or [self]
+    def is_system(self) -> bool:
+        return UNNAMED not in self.services
+
+    @property
+    def hit(self) -> ServiceRound:
+        """The round of the target, whose summary has the evidence of the troubles."""
+        return self.services[self.target]
+
+    def of(self, service: str) -> ServiceRound:
+        """Return the round of a service, or of the target if a finding names no service."""
+        return self.services[service or self.target]
+
+    def with_service(self, changed: ServiceRound) -> Played:
+        return replace(self, services={**self.services, changed.name: changed})
+
+    def with_unchecked(self, sentences: Sequence[str]) -> Played:
+        """Return the round with further sentences on what it could not check."""
+        unchecked = [*self.transcript.unchecked, *sentences]
+        return replace(self, transcript=replace(self.transcript, unchecked=unchecked))
+
+    def with_seconds(self, seconds: float) -> Played:
+        return replace(self, transcript=replace(self.transcript, seconds=seconds))
 
     @property
     def age_s(self) -> float:
-        """How long its start had lasted at the end of the round."""
+        """How long the services had been running at the end of the round."""
         return self.ended_s - self.started_s

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Literal, TypeAlias
+from typing import TYPE_CHECKING, Final, Literal, TypeAlias
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
     from .templates import FileTemplate
 
+# The name of the only service of options without [services]. Reports and cells then name none.
+UNNAMED: Final = ""
 Expectation: TypeAlias = Literal["at-least-once", "exactly-once"]
 # A server's address, or the name of the service whose {port} is meant.
 LinkTarget: TypeAlias = tuple[str, int] | str
@@ -19,7 +21,7 @@ LinkTarget: TypeAlias = tuple[str, int] | str
 class ServiceOptions:
     """Its fields mean what those of `Options` do."""
 
-    name: str = ""  # empty for the only service of options without [services]
+    name: str = UNNAMED
     command: Sequence[str] = ()
     directory: str | None = None  # of its command and its scripts
     env: Mapping[str, str] = field(default_factory=dict)

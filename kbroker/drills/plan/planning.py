@@ -5,7 +5,6 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.drills.catalogue import CALM, NAMED, drill_named, drill_of
-from kbroker.drills.judging import CALM_IS_NEEDED
 from kbroker.drills.troubles.cells import Cell, why_illegal
 from kbroker.drills.troubles.definitions import TROUBLES
 from kbroker.drills.troubles.moments import LOOKUPS, OF_ADMINS, CallMoment, Link, Phase, Site
@@ -16,6 +15,7 @@ from kbroker.drills.troubles.names import (
     why_unknown_service,
 )
 from kbroker.drills.troubles.trouble import Does, Nodes, Pairing, Spread, Target
+from kbroker.drills.wording import CALM_IS_NEEDED
 from kbroker.harness.control.errors import InvalidArgument, unknown
 from kbroker.harness.control.triggers.steps import CLUSTER_NODES_MIN
 

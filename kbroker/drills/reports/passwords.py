@@ -14,7 +14,7 @@ from dataclasses import fields, is_dataclass, replace
 from typing import TYPE_CHECKING, Final, TypeVar, cast
 from urllib.parse import quote, unquote
 
-from kbroker.drills.judging import shell_text
+from kbroker.drills.commands import shell_text
 from kbroker.system import commands
 from kbroker.system.processes import HAS_FORKS_AND_SIGNALS
 

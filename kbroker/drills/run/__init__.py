@@ -7,7 +7,7 @@
    It runs the trouble's action, and then restores the service.
 3. `play` writes the last portion, and waits for the results. Each wait goes through `Progress`,
    which has the `Watch` read the brokers and enter new results into the ledger.
-4. `recording.py` sums up the round as a `Played`. The judge gets that and the ledger's pages.
+4. `observing.py` sums up the round as a `Played`. The judge gets that and the ledger's pages.
 
 After the last cell of a start, `rounds.conclude` waits for late results and stops the service.
 """

@@ -15,10 +15,9 @@ from kbroker.system.processes import SIGKILL
 from .instances import FIRST
 
 if TYPE_CHECKING:
-    from kbroker.drills.judge.system import System
-
     from .live_service import LiveService
     from .progress import Progress
+    from .system import System
 
 EXITS_MIN: Final = 2  # one may be due to a cluster that has only just started
 ONE_ADDRESS: Final = (

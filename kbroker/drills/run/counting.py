@@ -9,7 +9,7 @@ from kbroker.drills.plan.waiting import timeout_of
 from .progress import ResultCount
 
 if TYPE_CHECKING:
-    from kbroker.drills.judge.ledger import Page
+    from kbroker.drills.judge.compare.ledger import Page
     from kbroker.drills.troubles.cells import Cell
 
     from .live_system import LiveSystem
@@ -48,7 +48,7 @@ class Counting:
         size = self._live.baseline.size
         if not page.is_judged:
             return ResultCount(min(len(page.outputs), self._copies * size), is_complete=False)
-        harm = self._live.harm_in(page)
+        harm = self._live.differences_in(page)
         # Other results are progress too, but an endless writer must be stuck in the end.
         others = min(len(harm.wrong) + len(harm.additional), size)
         return ResultCount(size - len(harm.missing) + others, not harm.missing)

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
     from kbroker.client.json_records import GivenRecord
     from kbroker.drills.events.log import EventLog
-    from kbroker.drills.judge.ledger import Page
+    from kbroker.drills.judge.compare.ledger import Page
     from kbroker.drills.seed.inputs import Input
     from kbroker.harness.control.entries import Entry
     from kbroker.harness.control.hub import Hub

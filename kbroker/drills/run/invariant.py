@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from kbroker.drills.events.played import Violation
-from kbroker.drills.judge.outputs import parse_lines
+from kbroker.drills.judge.compare.outputs import parse_lines
 from kbroker.drills.processes import run_shell
 
 from .lines import RESULTS_S

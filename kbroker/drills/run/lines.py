@@ -7,15 +7,15 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 import trio
 
 from kbroker.common.text import split_byte_order_mark
-from kbroker.drills.judge.comparison import without
-from kbroker.drills.judge.outputs import parse_lines
+from kbroker.drills.judge.compare.expected import without
+from kbroker.drills.judge.compare.outputs import parse_lines
 from kbroker.drills.processes import run_shell
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from kbroker.drills.judge.ledger import Ledger
-    from kbroker.drills.judge.outputs import Output
+    from kbroker.drills.judge.compare.ledger import Ledger
+    from kbroker.drills.judge.compare.outputs import Output
 
 RESULTS_S: Final = 60.0  # for a command, after the services have stopped
 # While one runs, a frozen instance may hold a lock that the command waits for.

@@ -17,12 +17,12 @@ if TYPE_CHECKING:
 
     import trio
 
-    from kbroker.drills.judge.system import System
     from kbroker.drills.sandbox import Sandbox
     from kbroker.drills.troubles.moments import Callee
 
     from .interceptor import Interceptor
     from .surroundings import Surroundings
+    from .system import System
 
 PROBE_S: Final = 0.05  # on loopback, a connection is accepted or refused at once
 

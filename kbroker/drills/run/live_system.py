@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING, Final
 from kbroker.drills.events.log import EventLog
 from kbroker.drills.events.readings import Readings
 from kbroker.drills.events.summary import RoundSummary
-from kbroker.drills.judge.ledger import Ledger, Page
-from kbroker.drills.judge.outputs import lines_of
+from kbroker.drills.judge.compare.ledger import Ledger, Page
+from kbroker.drills.judge.compare.outputs import lines_of
 from kbroker.drills.plan.waiting import EXITS_MAX, has_paused
 from kbroker.drills.troubles.aims import OF_GROUPS
 from kbroker.drills.troubles.cells import Cell
@@ -33,8 +33,8 @@ if TYPE_CHECKING:
     import trio
 
     from kbroker.drills.events.reading import Reading
-    from kbroker.drills.judge.baseline import Baseline, Harm
-    from kbroker.drills.judge.system import System
+    from kbroker.drills.judge.compare.baseline import Baseline
+    from kbroker.drills.judge.compare.differences import Differences
     from kbroker.drills.plan.waiting import Limits
     from kbroker.drills.sandbox import Sandbox
     from kbroker.drills.seed.inputs import Input
@@ -49,6 +49,7 @@ if TYPE_CHECKING:
     from .interceptor import Interceptor
     from .live_service import LiveService
     from .surroundings import Surroundings
+    from .system import System
 
 GRACE_S: Final = 30.0  # between SIGTERM and SIGKILL, as in Kubernetes
 HURRY_S: Final = 2.0  # replaces GRACE_S if waiting longer would show nothing
@@ -163,8 +164,7 @@ class LiveSystem:
 
     @property
     def baseline(self) -> Baseline:
-        assert self.system.baseline is not None, "the calm run has succeeded"
-        return self.system.baseline
+        return self.system.reference.baseline
 
     @property
     def exit_count(self) -> int:
@@ -224,8 +224,8 @@ class LiveSystem:
         """Go on with what the calm run has found out so far."""
         self.system = replace(self.system, profile=profile)
 
-    def harm_in(self, page: Page) -> Harm:
-        return self.baseline.harm_in(page, page.outputs, self.readings.read_topics)
+    def differences_in(self, page: Page) -> Differences:
+        return self.baseline.differences_in(page, page.outputs, self.readings.read_topics)
 
     def open_page(
         self, *, is_judged: bool = True, is_aborted: bool = False, is_extra: bool = False

@@ -32,10 +32,10 @@ from .usage import Sampler
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Collection, Mapping
 
-    from kbroker.drills.judge.system import System
     from kbroker.drills.options.services import ServiceOptions
     from kbroker.drills.plan.waiting import Limits
 
+    from .system import System
     from .usage import Usage
 
 SETUP_S: Final = 600.0

@@ -32,7 +32,7 @@ if TYPE_CHECKING:
 
     from kbroker.drills.events.played import End
     from kbroker.drills.events.readings import Readings
-    from kbroker.drills.judge.ledger import Ledger
+    from kbroker.drills.judge.compare.ledger import Ledger
     from kbroker.drills.sandbox import Sandbox
     from kbroker.drills.troubles.events import Event
 

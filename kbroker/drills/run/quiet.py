@@ -20,6 +20,7 @@ from kbroker.drills.troubles.profile import TIMER_S
 from kbroker.drills.troubles.scene import Unreached
 
 from .counting import follow_results
+from .observing import with_stop
 from .readiness import wait_ready_for_more
 from .scene.feed import RoundFeed
 from .scene.scene import RoundScene
@@ -28,7 +29,7 @@ if TYPE_CHECKING:
     from collections.abc import Collection
 
     from kbroker.drills.events.played import End, Played
-    from kbroker.drills.judge.ledger import Page
+    from kbroker.drills.judge.compare.ledger import Page
     from kbroker.drills.plan.waiting import State
 
     from .live_system import LiveSystem
@@ -98,12 +99,8 @@ class QuietTurns:
         live = self._live
         scene = RoundScene(live, self._cell, RoundFeed(live, page, Portions([], [], [], [])))
         reason = await scene.play()
-        self._played = replace(
-            self._played,
-            unreached=self._played.unreached or reason,
-            stopping=scene.processes.stopping,
-            shares_no_group=scene.processes.shares_no_group,
-        )
+        played = with_stop(self._played, scene.processes)
+        self._played = replace(played, unreached=played.unreached or reason)
         await wait_ready_for_more(live)
 
     async def _wait(
@@ -114,7 +111,7 @@ class QuietTurns:
         topics = {at: each.topic for each in page.copy.inputs for at in each.positions}
         sources = {
             each: None if (at := live.baseline.owner_in(page, each)) is None else topics[at]
-            for each in live.baseline.harm_in(page, []).missing
+            for each in live.baseline.differences_in(page, []).missing
         }
         has_state = any(live.profile_of(each).has_state for each in live.services)
         is_separate = {*sources.values()} == {*self._topics} and not has_state
@@ -123,7 +120,11 @@ class QuietTurns:
         limit_s = limits.stuck_s if is_patient else limits.lost_s + live.pace.commit_lag_s
 
         def lacking() -> list[str]:
-            return [str(each) for each in live.harm_in(page).missing if sources.get(each) in others]
+            return [
+                str(each)
+                for each in live.differences_in(page).missing
+                if sources.get(each) in others
+            ]
 
         def is_done(state: State) -> bool:
             return not lacking() and (state.is_committed or not needs_commit)
@@ -143,7 +144,7 @@ class QuietTurns:
         live, pace, limits = self._live, self._live.pace, self._live.round.limits
 
         def decide(state: State) -> End | None:
-            if not live.harm_in(page).missing and self._has_paused(state):
+            if not live.differences_in(page).missing and self._has_paused(state):
                 return "finished"
             return round_end(state, pace, limits, needs_commit=False)
 
@@ -151,9 +152,9 @@ class QuietTurns:
             raise Unreached(UNFINISHED)
         live.progress.resume()
         await live.progress.allow(
-            lambda _: not live.harm_in(page).missing, limits.lost_s, lines=True
+            lambda _: not live.differences_in(page).missing, limits.lost_s, lines=True
         )
-        if (harm := live.harm_in(page)).missing or harm.additional:
+        if (harm := live.differences_in(page)).missing or harm.additional:
             raise Unreached(OTHER_RESULTS)  # its state may differ too, and so may later results
 
     def _has_paused(self, state: State) -> bool:

@@ -10,9 +10,7 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from kbroker.client.errors import ClientError
-from kbroker.drills.events.played import Played
-from kbroker.drills.judge.proof import INHERITED, why_not_happened
-from kbroker.drills.judge.verdict import is_fit_to_go_on
+from kbroker.drills.events.proof import INHERITED, why_not_happened
 from kbroker.drills.plan.waiting import WARNED_STUCK_S, Limits, last_end, round_end
 from kbroker.drills.seed.inputs import Portions, portions_of
 from kbroker.drills.troubles.events import Remarked, StrictModeRefused
@@ -25,9 +23,9 @@ from kbroker.harness.control.errors import ControlError
 from .backlog import records_per_second, wait_drained, write_backlog
 from .counting import Counting, follow_results
 from .invariant import violation_of
+from .observing import end_round, new_round, with_end, with_processes, with_rate, with_stop
 from .quiet import QuietTurns
 from .readiness import wait_ready_for_more
-from .recording import end_round, with_end, with_processes
 from .scene.feed import RoundFeed
 from .scene.load import RoundLoad
 from .scene.scene import RoundScene
@@ -36,9 +34,9 @@ from .streaming import streamed
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from kbroker.drills.events.played import End
-    from kbroker.drills.judge.baseline import Harm
-    from kbroker.drills.judge.ledger import Page
+    from kbroker.drills.events.played import End, Played
+    from kbroker.drills.judge.compare.differences import Differences
+    from kbroker.drills.judge.compare.ledger import Page
     from kbroker.drills.plan.waiting import State
     from kbroker.drills.troubles.cells import Cell
 
@@ -57,7 +55,7 @@ async def play(live: LiveSystem, cell: Cell, cut_s: float = float("inf")) -> Pla
     for each in cell.troubles:
         if each.broker_settings:  # it has no action that would put it into the story
             live.log.add(Remarked(time.monotonic(), each.story_clause))
-    played = Played(number=live.round.number, cell=cell)
+    played = new_round(live, cell)
     play_input = _play_quiet if cell.load.is_quiet else _play_copy
     played = await play_input(live, played) if live.has_read else _never_read(live, played)
     if live.progress.is_cut:
@@ -75,7 +73,7 @@ async def conclude(live: LiveSystem, rounds: Sequence[Played]) -> list[Played]:
     A trouble can break a service in a way that only later input shows. For all rounds but the last,
     the next one brings that input. The last gets another copy, whose harm counts as its own.
     """
-    lacks_results = bool(_harm_by_round(live)[rounds[-1].number].missing)
+    lacks_results = bool(_differences_by_round(live)[rounds[-1].number].missing)
     if lacks_results:
         rounds = await _wait_for_results(live, rounds)
     if has_passed := _has_passed_so_far(live, rounds[-1]):
@@ -85,6 +83,14 @@ async def conclude(live: LiveSystem, rounds: Sequence[Played]) -> list[Played]:
     may_come = _awaits_results(live, rounds[-1]) and not _counting(live)().is_complete
     await live.stop(may_hurry=not may_come)
     return [*rounds[:-1], replace(rounds[-1], results_failures=dict(live.lines.failures))]
+
+
+def is_fit_to_go_on(played: Played, differences: Differences) -> bool:
+    """Return False if the next round would inherit the trouble of this one."""
+    hit = played.hit
+    rereads = hit.has_new_group or (differences.repeats_start and not hit.summary.commits)
+    is_broken = played.end != "finished" or played.violation is not None
+    return not (is_broken or differences.lacks_end or differences.wrong or rereads)
 
 
 def _limits_for(live: LiveSystem, cell: Cell) -> Limits:
@@ -131,13 +137,8 @@ async def _play_copy(live: LiveSystem, played: Played) -> Played:
         end = await _probe(live)
     if end == "finished" and not progress.is_cut:
         played = replace(played, violation=await violation_of(live))
-    return replace(
-        with_end(live, played, end),
-        unreached=given_up,
-        stopping=scene.processes.stopping,
-        shares_no_group=scene.processes.shares_no_group,
-        records_per_second=rate,
-    )
+    played = with_stop(with_end(live, played, end), scene.processes)
+    return replace(with_rate(played, rate), unreached=given_up)
 
 
 async def _play_quiet(live: LiveSystem, played: Played) -> Played:
@@ -148,7 +149,7 @@ async def _play_quiet(live: LiveSystem, played: Played) -> Played:
         return _void(played, str(error))
     except (ClientError, ControlError) as error:
         return _void(played, f"a step of the drill failed: {error}")
-    last = await _play_copy(live, Played(number=played.number))
+    last = await _play_copy(live, new_round(live))
     return replace(
         with_end(live, played, last.end),
         unreached=played.unreached or last.unreached,
@@ -211,7 +212,7 @@ async def _stops_setting_aside(live: LiveSystem, page: Page) -> bool:
     """
     progress = live.progress
     deadline = trio.current_time() + live.round.limits.stuck_s
-    while live.harm_in(page).sets_end_aside:
+    while live.differences_in(page).sets_end_aside:
         if trio.current_time() >= deadline:
             return False
         progress.resume()
@@ -285,13 +286,13 @@ def _has_passed_so_far(live: LiveSystem, last: Played) -> bool:
     """Return True if a round would be ok, and the results of another copy can be judged."""
     if not live.ledger.separates_copies or last.unreached or why_not_happened(last):
         return False
-    harm = _harm_by_round(live)[last.number]
+    harm = _differences_by_round(live)[last.number]
     return is_fit_to_go_on(last, harm) and not harm.missing
 
 
 async def _with_another_copy(live: LiveSystem, last: Played) -> Played:
     """Extend a round by a copy that meets no trouble."""
-    ended = _checked_for_links(live, await _play_copy(live, Played(number=last.number)))
+    ended = _checked_for_links(live, await _play_copy(live, new_round(live)))
     return replace(
         with_processes(live, with_end(live, last, ended.end)),
         unreached=ended.unreached if ended.is_void else None,
@@ -311,23 +312,14 @@ async def _wait_for_results(live: LiveSystem, rounds: Sequence[Played]) -> Seque
     if progress.state.is_drained or progress.state.is_complete:
         return rounds
     # The missing results may still wait in a topic, such as one for retries.
-    left, harms = with_end(live, last, end), _harm_by_round(live)
+    left, harms = with_end(live, last, end), _differences_by_round(live)
 
     def unfinished(played: Played) -> Played:
         services = {
-            name: replace(each, is_consumed=now.is_consumed, behind=now.behind)
-            for name, each in played.services.items()
-            for now in [left.services[name]]
+            name: replace(played.of(name), has_caught_up=now.has_caught_up, behind=now.behind)
+            for name, now in left.services.items()
         }
-        behind = left.of(played.service).behind
-        return replace(
-            played,
-            end=end,
-            limit_s=left.limit_s,
-            is_consumed=False,
-            behind=behind,
-            services=services,
-        )
+        return replace(played, end=end, limit_s=left.limit_s, is_consumed=False, services=services)
 
     return [unfinished(each) if harms[each.number].missing else each for each in rounds]
 
@@ -340,6 +332,6 @@ def _counting(live: LiveSystem) -> Counting:
     return Counting(live, [each for each in live.ledger.pages.values() if each.is_judged])
 
 
-def _harm_by_round(live: LiveSystem) -> dict[int, Harm]:
+def _differences_by_round(live: LiveSystem) -> dict[int, Differences]:
     live.ledger.end_round(live.round.number)  # with the results that have come late
-    return live.baseline.harm_by_round(live.ledger.pages.values(), live.readings.read_topics)
+    return live.baseline.differences_by_round(live.ledger.pages.values(), live.readings.read_topics)

@@ -21,7 +21,7 @@ from .scene.feed import TRICKLE_S
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Sequence
 
-    from kbroker.drills.judge.ledger import Page
+    from kbroker.drills.judge.compare.ledger import Page
     from kbroker.drills.seed.inputs import Input
 
     from .live_system import LiveSystem

@@ -15,8 +15,8 @@ from kbroker.client.errors import ClientError
 from kbroker.client.groups import DESCRIBED_TYPES, SHARE_TYPE, describe_group, list_groups
 from kbroker.client.json_records import PARTS
 from kbroker.client.records import BEGINNING, Reader
-from kbroker.drills.explain.trail import Location
-from kbroker.drills.judge.outputs import ARCHIVED, REJECTED, Output
+from kbroker.drills.events.trail import Location
+from kbroker.drills.judge.compare.outputs import ARCHIVED, REJECTED, Output
 from kbroker.drills.troubles.events import Archived, Settled
 from kbroker.drills.troubles.trouble import Spread
 from kbroker.harness.check.libraries import is_inner_topic
@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from kbroker.client.json_records import GivenRecord
     from kbroker.client.records import ConsumedRecord
     from kbroker.drills.events.readings import Readings
-    from kbroker.drills.judge.ledger import Ledger
+    from kbroker.drills.judge.compare.ledger import Ledger
     from kbroker.drills.troubles.events import Event
     from kbroker.drills.troubles.trouble import Trouble
     from kbroker.harness.control.hub import Hub

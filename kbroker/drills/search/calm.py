@@ -13,30 +13,19 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 import trio
 
-from kbroker.drills.events.played import Played
-from kbroker.drills.judge.baseline import Baseline
-from kbroker.drills.judge.calm_services import exits_in, unchecked_services, unverifiable_promise
-from kbroker.drills.judge.calm_verdict import (
+from kbroker.drills.judge.calm.failures import (
     JOINS_LATE,
-    CalmRound,
-    calm_difference,
-    calm_failure,
-    lost_after_start,
-    tables_of,
-    unchecked_by,
-    unverifiable_order,
 )
-from kbroker.drills.judge.findings import reordered
-from kbroker.drills.judge.round import Round
-from kbroker.drills.judge.system import System
-from kbroker.drills.judge.verdict import Verdict, output_of, relevant
+from kbroker.drills.judge.calm.run import failed_round, judge_calm
+from kbroker.drills.judge.inputs import CalmRound, CalmRun
 from kbroker.drills.plan.waiting import AUTO_COMMIT_S, calm_end, limits_of
 from kbroker.drills.run.invariant import violation_of
 from kbroker.drills.run.live_system import START_MARGIN
+from kbroker.drills.run.observing import end_round, new_round, with_end, with_rate
 from kbroker.drills.run.opening import start_system
 from kbroker.drills.run.progress import ResultCount
 from kbroker.drills.run.readiness import wait_first_result
-from kbroker.drills.run.recording import end_round, with_end
+from kbroker.drills.run.system import System
 from kbroker.drills.run.usage import Usage
 from kbroker.drills.seed.inputs import portions_of
 from kbroker.drills.troubles.moments import Link, Phase
@@ -46,7 +35,7 @@ from kbroker.system.usage import this_machine
 
 from .jobs.choosing import choose, is_open
 from .placeholders import with_placeholders_left
-from .profiling import after_first_round, after_second_round, chain_of, in_phase, learn
+from .profiling import after_first_round, after_second_round, in_phase, learn, topology_of
 from .reaching import check_reached, has_started, is_silent
 from .worklog import Worklog
 
@@ -54,14 +43,13 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from kbroker.drills.events.played import End
-    from kbroker.drills.judge.chain import Promise
-    from kbroker.drills.judge.ledger import Page
+    from kbroker.drills.judge.compare.ledger import Page
     from kbroker.drills.options import Options
     from kbroker.drills.plan.waiting import Limits, State
-    from kbroker.drills.results import DrillFinding
     from kbroker.drills.run.live_service import LiveService
     from kbroker.drills.run.live_system import LiveSystem
     from kbroker.drills.seed.inputs import Template
+    from kbroker.drills.verdicts import Verdict
 
 # Results beyond so many for each record are no progress, or an endless writer would never be stuck.
 RESULTS_A_RECORD: Final = 10
@@ -92,13 +80,7 @@ async def calm_run(options: Options, template: Template) -> Calm:
         count, sentence = choose(options, usage, this_machine())
         options.on_long_work(sentence)
         calm = calm._replace(system=replace(calm.system, options=replace(options, jobs=count)))
-    played = calm.verdict.played
-    played = replace(
-        played,
-        unchecked=[*played.unchecked, *remarks],
-        seconds=time.monotonic() - began_s,
-        output=output_of(played, calm.verdict.findings),
-    )
+    played = calm.verdict.played.with_unchecked(remarks).with_seconds(time.monotonic() - began_s)
     findings = [with_placeholders_left(options, each) for each in calm.verdict.findings]
     return calm._replace(verdict=replace(calm.verdict, played=played, findings=findings))
 
@@ -115,13 +97,13 @@ async def _attempt(system: System, usage: Usage | None) -> tuple[Calm, list[str]
 
 async def control_run(system: System) -> None:
     """Play one more calm round, and mask what differs by now, such as the minute of a time."""
-    assert system.baseline is not None, "the calm run has succeeded"
+    baseline = system.reference.baseline
     limits = limits_of(system.profile.pace, system.options.patience_s, is_thorough=True)
     # Alone, or a field that another job has spoiled would be masked for good.
     async with system.turns.alone(), start_system(system, limits) as live:
-        played = await _at_once(live, len(system.baseline.expected.outputs))
+        played = await _at_once(live, len(baseline.expected.outputs))
         await live.stop(may_hurry=True)
-    system.baseline.learn(played.page)
+    baseline.learn(played.page)
 
 
 async def _on_one_start(system: System, usage: Usage | None) -> tuple[Calm | None, str]:
@@ -137,13 +119,11 @@ async def _on_one_start(system: System, usage: Usage | None) -> tuple[Calm | Non
         rounds = await _stop(live, rounds)
     if (stray := live.ledger.stray) is not None:
         return None, f"the result {stray} has no id"
-    if not has_results and (lost := lost_after_start(first, rounds[-1])):
-        return Calm(Verdict(first.played, [lost]), live.system), ""
-    if failed := _failed(live.system, rounds):
-        return failed, ""
+    if failed := failed_round(system.options, _observed(live, rounds)):
+        return Calm(failed, live.system), ""
     if len(rounds) == 1 or not has_results:
         return None, "its results could be read only when the service had stopped"
-    calm = _compared(live.system, *rounds)
+    calm = _judged(live, rounds)
     if calm.system.baseline is None:
         return None, "two rounds on one start had different results"
     return calm, ""
@@ -152,13 +132,35 @@ async def _on_one_start(system: System, usage: Usage | None) -> tuple[Calm | Non
 async def _on_two_starts(system: System, usage: Usage | None) -> Calm:
     async with start_system(system, _first_limits(system), usage=usage) as live:
         (first,) = await _stop(live, [await _at_once(live)])
-    if failed := _failed(live.system, [first]):
-        return failed
+    if failed := failed_round(system.options, _observed(live, [first])):
+        return Calm(failed, live.system)
     limits = limits_of(live.system.profile.pace, system.options.patience_s, is_thorough=True)
     async with start_system(live.system, limits) as live:
         (second,) = await _stop(live, [await _in_portions(live, first)])
     rounds = [first, replace(second, unstarted=())]  # it has shown that it can start
-    return _failed(live.system, rounds) or _compared(live.system, *rounds)
+    return _judged(live, rounds)
+
+
+def _observed(live: LiveSystem, rounds: Sequence[CalmRound]) -> CalmRun:
+    system = live.system
+    return CalmRun(
+        rounds=rounds,
+        is_on_one_start=system.is_continuing,
+        profile=system.profile,
+        topology=system.topology,
+        ids=system.template.ids,
+        input_topics=system.template.topics,
+        compacted_topics=system.template.compacted,
+    )
+
+
+def _judged(live: LiveSystem, rounds: Sequence[CalmRound]) -> Calm:
+    verdict, reference = judge_calm(live.system.options, _observed(live, rounds))
+    if reference is None:
+        return Calm(verdict, live.system)
+    return Calm(
+        verdict, replace(live.system, profile=reference.profile, baseline=reference.baseline)
+    )
 
 
 def _first_limits(system: System) -> Limits:
@@ -184,8 +186,8 @@ async def _at_once(live: LiveSystem, wanted: int | None = None) -> CalmRound:
     # Without commits, nothing but silence shows that a fed service has finished.
     found = await _finish(live, page, start_s, AUTO_COMMIT_S if is_fed else TIMER_S)
     learn(live, lambda each, profile: after_first_round(live, page, early[each], each, profile))
-    live.system = replace(live.system, chain=chain_of(live, page))
-    return replace(found, has_state=live.system.profile.has_state)
+    live.system = replace(live.system, topology=topology_of(live, page))
+    return found
 
 
 async def _in_portions(live: LiveSystem, first: CalmRound) -> CalmRound:
@@ -250,7 +252,7 @@ async def _finish(live: LiveSystem, page: Page, start_s: float, silence_s: float
         is_early = state.stalled_s < AUTO_COMMIT_S  # such a group may never be quiet for so long
         return None if end == "finished" and may_commit and is_early else end
 
-    played = with_end(live, Played(number=live.round.number), await progress.decide(decide))
+    played = with_end(live, new_round(live), await progress.decide(decide))
     if played.end == "finished":
         played = replace(played, violation=await violation_of(live))
     if readings.committed and not progress.state.is_committed:
@@ -258,13 +260,12 @@ async def _finish(live: LiveSystem, page: Page, start_s: float, silence_s: float
     seconds = progress.measure().work_s
     rate = len(page.copy.records) / seconds if seconds else None
     return CalmRound(
-        played=await end_round(live, replace(played, records_per_second=rate)),
+        played=await end_round(live, with_rate(played, rate)),
         page=page,
         has_read=live.has_read,
         fetched_topics=sorted({topic for topic, _ in _positions(live)}),
         skipped_topics=sorted(readings.skipped_topics),
         lines_before=len(live.lines.before),
-        has_state=live.system.profile.has_state,
         is_committed=progress.state.is_committed,
         is_writing=bool(page.outputs) and progress.state.quiet_s < played.limit_s / 2,
         have_left=[n for n, e in readings.by_service.items() if e.is_rebalancing and not e.members],
@@ -292,91 +293,3 @@ async def _stop(live: LiveSystem, rounds: Sequence[CalmRound]) -> list[CalmRound
     return [
         replace(each, played=replace(each.played, results_failures=failures)) for each in rounds
     ]
-
-
-def _checked(system: System, calm: CalmRound) -> list[DrillFinding]:
-    """Return the checker's findings that matter for the promise of each service."""
-    found = []
-    for own in calm.played.views:
-        promise = _promise_of(system, own.service, calm)
-        found += relevant(promise, system.profile.of(own.service), own.findings)
-    return found
-
-
-def _promise_of(system: System, service: str, calm: CalmRound) -> Promise:
-    sources = system.chain.sources_of(service, (each.source for each in calm.outputs))
-    return system.chain.promise_of(system.options, service, sources)
-
-
-def _failed(system: System, rounds: Sequence[CalmRound]) -> Calm | None:
-    """Return the outcome if a round has failed by itself."""
-    for each in rounds:
-        failure = calm_failure(system.options, each, ", ".join(system.template.topics))
-        verdict = Verdict(each.played, [*filter(None, [failure]), *_checked(system, each)])
-        if verdict.errors:
-            return Calm(verdict, system)
-    return None
-
-
-def _compared(system: System, first: CalmRound, second: CalmRound) -> Calm:
-    options, profile = system.options, system.profile
-    tables = tables_of(options, first)
-    baseline = Baseline(
-        first.page,
-        system.template.ids,
-        options.identify,
-        tables,
-        may_differ=options.invariant is not None,
-    )
-    baseline.learn(second.page)
-    if first.has_state:
-        baseline.add_tables({each.source for each in baseline.difference(second.page).unexpected})
-        baseline.learn(second.page)
-    findings = _each_once(
-        [f for each in (first, second) for f in (*_checked(system, each), *exits_in(each.played))]
-    )
-    if (difference := calm_difference(baseline, second)) is not None:
-        return Calm(Verdict(second.played, [difference, *findings]), system)
-    harm = baseline.harm_in(second.page, second.outputs)
-    chain, late = system.chain, {each.late.source for each in harm.overtakings}
-    services = {
-        name: replace(each, is_parallel=any(name in chain.writers_of(e) for e in late))
-        for name, each in profile.services.items()
-    }
-    profile = replace(profile, is_parallel=bool(late), services=services)
-    # The second round can have the results of each key in one partition by chance.
-    harm = replace(harm, scattered=harm.scattered or baseline.ordering.scattered(first.outputs))
-    disorder = _disorder(system, first, Round(second.played, profile, harm))
-    unverifiable = (
-        None if disorder else unverifiable_order(options, baseline),
-        unverifiable_promise(options, chain, baseline.sources),
-    )
-    findings = [*disorder, *filter(None, unverifiable), *findings]
-    unchecked = [
-        *first.played.unchecked,
-        *unchecked_by(baseline, profile),
-        *unchecked_services(system, baseline.sources),
-    ]
-    verdict = Verdict(replace(first.played, unchecked=unchecked), findings)
-    return Calm(verdict, replace(system, profile=profile, baseline=baseline))
-
-
-def _disorder(system: System, first: CalmRound, judged: Round) -> list[DrillFinding]:
-    """Return the findings on the order of results, in the places where it is promised."""
-    harm, found = judged.harm, []
-    for name in system.chain.nodes:
-        options, _, places = _promise_of(system, name, first)
-        own = replace(
-            harm,
-            overtakings=[each for each in harm.overtakings if each.late.source in places],
-            scattered=[each for each in harm.scattered if each.source in places],
-        )
-        found += [replace(e, service=name) for e in reordered(options, replace(judged, harm=own))]
-    return found
-
-
-def _each_once(findings: Sequence[DrillFinding]) -> list[DrillFinding]:
-    first: dict[object, DrillFinding] = {}
-    for each in reversed(findings):
-        first[each.rule, each.level, each.topic, each.service] = each
-    return list(reversed(first.values()))

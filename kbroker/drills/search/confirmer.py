@@ -12,27 +12,27 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from kbroker.drills.judge.bugs import bug_of
+from kbroker.drills.bug_keys import bug_of
 from kbroker.drills.plan.planning import why_impossible
 from kbroker.drills.plan.ranking import is_long_wait
 from kbroker.drills.troubles.cells import why_illegal
 
-from .confirming import confirm, confirm_history, recurs, repeats_of, unconfirmed
 from .reducing import smallest
+from .reproducing import confirm, confirm_history, recurs, repeats_of, unconfirmed
 from .suspicions import Ruling
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
 
-    from kbroker.drills.judge.bugs import BugKey
-    from kbroker.drills.judge.system import System
-    from kbroker.drills.judge.verdict import Verdict
+    from kbroker.drills.bug_keys import BugKey
     from kbroker.drills.results import DrillFinding
+    from kbroker.drills.run.system import System
     from kbroker.drills.troubles.cells import Cell
+    from kbroker.drills.verdicts import Verdict
 
     from .budget import Budget
-    from .confirming import Repeat, Repeated
     from .player import Player
+    from .reproducing import Repeat, Repeated
     from .suspicions import Suspicions
     from .worklog import Worklog
 

@@ -9,12 +9,17 @@ from typing import TYPE_CHECKING, Final, TypeAlias
 
 import trio
 
+from kbroker.drills.accepting.suggesting import with_advice
 from kbroker.drills.catalogue import NAMED, drill_of
-from kbroker.drills.judge.calm_services import service_results
-from kbroker.drills.judge.known_failures import with_advice, with_known
-from kbroker.drills.judge.never_hit import never_hit
-from kbroker.drills.judge.outcomes import calm_result, drill_result, essential_results, part_results
 from kbroker.drills.listing import bugs_in
+from kbroker.drills.outcomes.bugs import with_bugs
+from kbroker.drills.outcomes.coverage import (
+    essential_results,
+    never_hit,
+    part_results,
+    service_results,
+)
+from kbroker.drills.outcomes.drills import calm_result, drill_result
 from kbroker.drills.plan.fixed import kept_cells
 from kbroker.drills.plan.planning import Planned, chosen_drills
 from kbroker.drills.plan.schedule import schedule_of
@@ -25,8 +30,8 @@ from kbroker.system.usage import slowdown_meter
 from kbroker.testing import launcher
 
 from .calm import calm_run
-from .control import run_control
 from .search import Search
+from .untroubled import run_control
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -65,10 +70,14 @@ async def drill_service(
             command=options.command, is_service=True, drills=[calm], interrupted_by=interruption.by
         )
     system = replace(system, slowdown=slowdown())
-    calm = with_advice(calm_result(system, verdict))
+    reference = None if system.baseline is None else system.reference
+    calm = with_advice(calm_result(system.options, reference, verdict))
     on_result(calm)
     report = DrillReport(
-        command=options.command, is_service=True, drills=[calm], services=service_results(system)
+        command=options.command,
+        is_service=True,
+        drills=[calm],
+        services=service_results(options, system.profile),
     )
     if verdict.errors:
         return replace(report, bugs=bugs_in([calm]))
@@ -86,7 +95,8 @@ async def drill_service(
 
     def show(planned: Planned) -> DrillResult:
         result = drill_result(
-            system,
+            system.options,
+            system.reference,
             planned,
             search.verdicts,
             verdict.findings,
@@ -139,7 +149,7 @@ async def drill_service(
         shard=None if options.shard is None else str(options.shard),
         interrupted_by=interruption.by,
     )
-    return with_known(report, options, search.verdicts)
+    return with_bugs(report, options, search.verdicts)
 
 
 async def _follow(search: Search, schedule: Schedule, on_progress: OnProgress) -> None:

@@ -8,27 +8,26 @@ from contextlib import asynccontextmanager
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
-from kbroker.drills.judge.blame import Blame
-from kbroker.drills.judge.crossing import OUTSIDE, Crossing, ServiceTrails
-from kbroker.drills.judge.round import Round
-from kbroker.drills.judge.subjects import Trails
-from kbroker.drills.judge.verdict import Verdict, is_fit_to_go_on, judge_round
+from kbroker.drills.judge.attribute.blame import Blame
+from kbroker.drills.judge.inputs import Start
+from kbroker.drills.judge.rounds import judge_round, judge_start
 from kbroker.drills.plan.waiting import Limits, limits_of
 from kbroker.drills.run.opening import start_system
-from kbroker.drills.run.rounds import conclude, play
+from kbroker.drills.run.rounds import conclude, is_fit_to_go_on, play
+from kbroker.drills.verdicts import Verdict
 from kbroker.harness.control.triggers.steps import CLUSTER_NODES_MIN
 
 from .calm import control_run
-from .confirming import Repeated
+from .reproducing import Repeated
 
 if TYPE_CHECKING:
-    from collections.abc import AsyncIterator, Collection, Sequence
+    from collections.abc import AsyncIterator, Collection, Iterable, Sequence
 
     from kbroker.drills.events.played import Played
-    from kbroker.drills.judge.baseline import Harm
-    from kbroker.drills.judge.ledger import Page
-    from kbroker.drills.judge.system import System
+    from kbroker.drills.judge.compare.differences import Differences
+    from kbroker.drills.judge.compare.ledger import Page
     from kbroker.drills.run.live_system import LiveSystem
+    from kbroker.drills.run.system import System
     from kbroker.drills.troubles.cells import Cell
 
 CONTROLS_MAX: Final = 3  # calm rounds that show whether a wrong field is only a time
@@ -43,8 +42,7 @@ class Rounds:
     """
 
     def __init__(self, system: System, live: LiveSystem, detailed: Collection[Cell]) -> None:
-        assert system.baseline is not None, "the calm run has succeeded"
-        self._system, self._baseline, self._live = system, system.baseline, live
+        self._system, self._reference, self._live = system, system.reference, live
         self._detailed = detailed
         self._played: list[Played] = []
         self._lacking: set[int] = set()  # the rounds that ended without all their results
@@ -64,12 +62,14 @@ class Rounds:
     async def play(self, cell: Cell, cut_s: float = math.inf) -> Verdict:
         """Play a round, and judge it by the results so far. Raises UserError or ClientError."""
         played = replace(await play(self._live, cell, cut_s), earlier=self.cells)
-        harm = self._harms(self._live.ledger.last_changed)[played.number]
-        verdict = self._slimmed(self._judge(played, harm, self._blame()))
+        options = self._system.options
+        differences = self._differences(self._live.ledger.last_changed)[played.number]
+        blame = Blame(options, self._reference, self._observed([*self._played, played]))
+        verdict = self._slimmed(judge_round(options, played, differences, blame))
         self._played.append(verdict.played)
-        if harm.missing:
+        if differences.missing:
             self._lacking.add(played.number)
-        is_fit = self._system.is_continuing and is_fit_to_go_on(played, harm)
+        is_fit = self._system.is_continuing and is_fit_to_go_on(played, differences)
         self.can_go_on = is_fit and not cell.is_last
         return verdict
 
@@ -78,34 +78,29 @@ class Rounds:
         self._stopped_s = time.monotonic()
 
     def has_wrong_results(self) -> bool:
-        return any(each.wrong for each in self._all_harms().values())
+        return any(
+            each.wrong for each in self._differences(self._live.ledger.pages.values()).values()
+        )
 
     def judge_finally(self) -> None:
-        blame, harms = self._blame(), self._all_harms()
-        self.has_late_results = any(not harms[each].missing for each in self._lacking)
-        self.verdicts = [self._judge(each, harms[each.number], blame) for each in self._played]
+        differences = self._differences(self._live.ledger.pages.values())
+        self.has_late_results = any(not differences[each].missing for each in self._lacking)
+        start = self._observed(self._played)
+        self.verdicts = judge_start(self._system.options, self._reference, start)
 
-    def _all_harms(self) -> dict[int, Harm]:
-        return self._harms(list(self._live.ledger.pages.values()))
+    def _differences(self, pages: Iterable[Page]) -> dict[int, Differences]:
+        return self._reference.baseline.differences_by_round(pages, self._live.readings.read_topics)
 
-    def _harms(self, pages: Sequence[Page]) -> dict[int, Harm]:
-        return self._baseline.harm_by_round(pages, self._live.readings.read_topics)
-
-    def _blame(self) -> Blame:
-        live, now_s, chain = self._live, self._stopped_s or time.monotonic(), self._system.chain
-        logs = {OUTSIDE: live.outside} | {each.name: each.log for each in live.services}
-        crossing, count = Crossing(chain, logs, live.ledger, self._baseline), live.round.number
-        trails = {
-            name: ServiceTrails(crossing, name, count, now_s)
-            if name
-            else Trails(logs[name], live.ledger, self._baseline, count, now_s)
-            for name in chain.nodes
-        }
-        return Blame(self._system.options, crossing, trails)
-
-    def _judge(self, played: Played, harm: Harm, blame: Blame) -> Verdict:
-        whole = Round(played, self._system.profile, harm, blame.trails[played.service])
-        return judge_round(self._system.options, whole, blame)
+    def _observed(self, rounds: Sequence[Played]) -> Start:
+        live = self._live
+        return Start(
+            rounds=rounds,
+            ledger=live.ledger,
+            steps={each.name: each.log.kept() for each in live.services},
+            outside=live.outside.kept(),
+            read_topics=live.readings.read_topics,
+            observed_s=self._stopped_s or time.monotonic(),
+        )
 
     def _slimmed(self, verdict: Verdict) -> Verdict:
         """Drop what no report will show, so that memory follows only the results."""
@@ -113,10 +108,11 @@ class Rounds:
         has_finding = any(each.level != "note" for each in verdict.findings)
         if played.cell in self._detailed or has_finding or played.is_void:
             return verdict
-        left_out = played.moments_left_out + len(played.timeline)
+        told = played.transcript
+        left_out = told.moments_left_out + len(told.timeline)
+        transcript = replace(told, timeline=(), moments_left_out=left_out)
         services = {name: replace(each, output="") for name, each in played.services.items()}
-        slim = replace(played, timeline=(), moments_left_out=left_out, output="", services=services)
-        return replace(verdict, played=slim)
+        return replace(verdict, played=replace(played, services=services, transcript=transcript))
 
 
 class Player:

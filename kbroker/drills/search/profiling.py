@@ -9,7 +9,8 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.client.groups import CONSUMER_TYPE, STREAMS_TYPE
 from kbroker.drills.events.log import mark_of
-from kbroker.drills.judge.chain import Chain, Node, Write
+from kbroker.drills.judge.topology import Connections, Topology, Write
+from kbroker.drills.options.services import UNNAMED
 from kbroker.drills.run.readiness import partitions_to_await
 from kbroker.drills.run.watch import is_internal
 from kbroker.drills.troubles import aims
@@ -22,7 +23,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Mapping
 
     from kbroker.drills.events.summary import RoundSummary
-    from kbroker.drills.judge.ledger import Page
+    from kbroker.drills.judge.compare.ledger import Page
     from kbroker.drills.run.live_service import LiveService
     from kbroker.drills.run.live_system import LiveSystem
     from kbroker.drills.troubles.moments import Callee
@@ -34,7 +35,7 @@ CHANGELOG: Final = "-changelog"
 def learn(live: LiveSystem, change: Callable[[LiveService, Profile], Profile]) -> None:
     """Change the profile of each service, and derive that of a system from them."""
     profiles = {each.name: change(each, live.profile_of(each)) for each in live.services}
-    live.learn(profiles[""] if "" in profiles else _of_system(profiles))
+    live.learn(profiles[UNNAMED] if UNNAMED in profiles else _of_system(profiles))
 
 
 def _of_system(profiles: Mapping[str, Profile]) -> Profile:
@@ -214,11 +215,11 @@ def _with_aims(
     )
 
 
-def chain_of(live: LiveSystem, page: Page) -> Chain:
+def topology_of(live: LiveSystem, page: Page) -> Topology:
     """Return how the services have handed on the records of the first round, which is `page`."""
     if not live.system.options.named_services:
-        return Chain()
-    nodes, writes = {}, dict[tuple[str, int], Write]()
+        return Topology()
+    services, writes = {}, dict[tuple[str, int], Write]()
     for service in live.services:
         steps, profile = service.log.steps(), live.profile_of(service)
         callees = service.options.callees
@@ -227,11 +228,11 @@ def chain_of(live: LiveSystem, page: Page) -> Chain:
             made = (each for each in steps if isinstance(each, Called) and each.link.name == link)
             counts = Counter(mark for each in made for mark in each.marks)
             calls[link] = median_high(counts.values()) if counts else 1
-        nodes[service.name] = Node(profile.reads, profile.writes, callees, calls)
+        services[service.name] = Connections(profile.reads, profile.writes, callees, calls)
         for each in (e for e in reversed(steps) if isinstance(e, Wrote)):
             writes |= {(each.where[0], m): Write(each.sent_s, service.name) for m in each.marks}
     keys = {each: (each.source, mark_of(each.key, each.value)) for each in page.records}
-    return Chain(nodes, {each: writes[key] for each, key in keys.items() if key in writes})
+    return Topology(services, {each: writes[key] for each, key in keys.items() if key in writes})
 
 
 def in_phase(phase: Phase, counts: Mapping[Callee, int]) -> dict[tuple[Phase, Callee], int]:

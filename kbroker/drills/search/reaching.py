@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from kbroker.common.inputs import UserError, address_text
 
 if TYPE_CHECKING:
-    from kbroker.drills.judge.calm_verdict import CalmRound
+    from kbroker.drills.judge.inputs import CalmRound
     from kbroker.drills.run.live_service import LiveService
     from kbroker.drills.run.live_system import LiveSystem
 

@@ -13,25 +13,26 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
-from kbroker.drills.judge.accepting import spoils
-from kbroker.drills.judge.verdicts import Verdicts
+from kbroker.drills.accepting.matching import spoils
+from kbroker.drills.accepting.rechecking import cells_to_recheck
+from kbroker.drills.verdicts import FinalVerdicts
 from kbroker.harness.control.link import plain_nursery
 
 from .agenda import Agenda
 from .budget import Budget
 from .confirmer import Confirmer
 from .player import Player
-from .rechecking import recheck_accepted
+from .reproducing import unconfirmed
 from .suspicions import Suspicions
 from .worklog import Worklog
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Sequence
 
-    from kbroker.drills.judge.system import System
-    from kbroker.drills.judge.verdict import Verdict
     from kbroker.drills.plan.schedule import Schedule
+    from kbroker.drills.run.system import System
     from kbroker.drills.troubles.cells import Cell
+    from kbroker.drills.verdicts import Verdict
 
     from .player import Rounds
 
@@ -49,7 +50,7 @@ class Search:
         on_verdict: Callable[[Cell], None],
     ) -> None:
         """Prepare to try the cells of a schedule in order. `detailed` is for the `Player`."""
-        self.verdicts = Verdicts()  # an error in them is confirmed
+        self.verdicts = FinalVerdicts()  # an error in them is confirmed
         # The kept ones that have not happened, with a clause on why once they have been tried.
         self.missed_histories = {tuple(each): "" for each in schedule.histories}
         self._system, self._on_verdict = system, on_verdict
@@ -88,12 +89,24 @@ class Search:
                 async with plain_nursery() as jobs:
                     for _ in range(options.jobs):
                         jobs.start_soon(self._work)
-                await recheck_accepted(
-                    options, self.verdicts, self._player.repeat, self._worklog, self._on_verdict
-                )
+                await self._recheck_accepted()
         finally:
             for (cell, *earlier), verdict in list(self._unsettled.items()):
                 self._settle(cell, earlier, self._confirmer.without_repeats(verdict))
+
+    async def _recheck_accepted(self) -> None:
+        """Play the cells of accepted failures that seem to be fixed, since one pass may be luck."""
+        options, worklog = self._system.options, self._worklog
+        for number in range(1, len(options.accepted) + 1):
+            for cells in cells_to_recheck(options, number, self.verdicts):
+                last = cells[-1]
+                worklog.begin(last, f"checking that the accepted failure in {last} is gone")
+                verdict = (await self._player.repeat(*cells, is_thorough=False)).verdict
+                worklog.end()
+                if verdict.played.cell != last:  # an earlier round has ended the start
+                    break
+                self.verdicts.add_repeat(last, unconfirmed(verdict), worklog.seconds(last))
+                self._on_verdict(last)
 
     def _progress(self) -> str:
         tried = {*self.verdicts, *(each[0] for each in self._unsettled)}

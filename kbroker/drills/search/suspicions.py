@@ -14,15 +14,15 @@ from collections import Counter
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from kbroker.drills.judge.bugs import bug_of
+from kbroker.drills.bug_keys import bug_of
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping
 
-    from kbroker.drills.judge.bugs import BugKey
-    from kbroker.drills.judge.verdict import Verdict
+    from kbroker.drills.bug_keys import BugKey
     from kbroker.drills.results import DrillFinding
     from kbroker.drills.troubles.cells import Cell
+    from kbroker.drills.verdicts import Verdict
 
 CONFIRMATIONS_MAX: Final = 8  # in the search; further suspicions stay warnings
 REDUCTION_S: Final = 60.0  # for the sizes of the first failure, if the budget has less left

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from kbroker.common.clock import monotonic_s
-from kbroker.drills.judging import own_finding
+from kbroker.drills.findings import own_finding
 from kbroker.drills.sandbox import open_sandbox
 from kbroker.harness.control.link import plain_nursery
 from kbroker.local.temporary import make_temporary_directory
@@ -24,7 +24,7 @@ from kbroker.testing.defaults import DRILL_DIR_KEY, DRILL_KEY, VARIABLES
 
 from .command import run_command
 from .drilling import Drilling
-from .judging import checker_findings, judge
+from .outcome import checker_findings, judge
 from .plans import CALM
 
 if TYPE_CHECKING:

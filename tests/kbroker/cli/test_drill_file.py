@@ -6,7 +6,7 @@ from kbroker.cli.drill import add_arguments
 from kbroker.cli.drill_file import with_file
 from kbroker.cli.shared.arguments import Parser
 from kbroker.common.inputs import UserError
-from kbroker.drills.options.known import REASON, accept_text, keep_text
+from kbroker.drills.accepting.tables import REASON, accept_text, keep_text
 from kbroker.drills.results import Accepted
 
 FILE = """

@@ -11,7 +11,7 @@ from kbroker.cli import drill as command
 from kbroker.cli.shared.arguments import Parser
 from kbroker.common.inputs import UserError
 from kbroker.drills import example, runner
-from kbroker.drills.judging import repeat_command
+from kbroker.drills.commands import repeat_command
 from kbroker.drills.options.reading import SERVICES_MAX
 from kbroker.drills.options.services import ServiceOptions
 from kbroker.drills.options.templates import FileTemplate

@@ -7,15 +7,21 @@ from functools import cache
 from itertools import product
 
 from kbroker.client.json_records import GivenRecord
-from kbroker.drills.events.played import Played
+from kbroker.drills.events.log import Steps
+from kbroker.drills.events.played import Played, ServiceRound, Transcript
 from kbroker.drills.events.summary import RoundSummary
-from kbroker.drills.judge.baseline import Baseline
-from kbroker.drills.judge.comparison import Expected
-from kbroker.drills.judge.ledger import Ledger, Page
-from kbroker.drills.judge.outputs import LINES, Identifier, Output
-from kbroker.drills.judging import own_finding
+from kbroker.drills.findings import own_finding
+from kbroker.drills.judge.attribute.blame import Blame
+from kbroker.drills.judge.compare.baseline import Baseline
+from kbroker.drills.judge.compare.differences import Differences
+from kbroker.drills.judge.compare.expected import Expected
+from kbroker.drills.judge.compare.ledger import Ledger, Page
+from kbroker.drills.judge.compare.outputs import LINES, Identifier, Output
+from kbroker.drills.judge.inputs import Reference, Start
+from kbroker.drills.judge.rounds import judge_round
+from kbroker.drills.judge.topology import Topology
 from kbroker.drills.options import Options
-from kbroker.drills.options.services import ServiceOptions
+from kbroker.drills.options.services import UNNAMED, ServiceOptions
 from kbroker.drills.seed.ids import Ids
 from kbroker.drills.seed.inputs import Copy, Input
 from kbroker.drills.troubles.cells import Cell, why_illegal
@@ -83,7 +89,26 @@ def played(name="work.30+sigkill", **fields):
     found = cell(name)
     proved = {(trouble, proof): 1.0 for trouble in found.troubles for proof in trouble.evidence}
     summary = replace(fields.pop("summary", RoundSummary(())), proved=proved, input_s=2.0)
-    return Played(cell=found, summary=summary, **fields)
+    return round_with(cell=found, summary=summary, **fields)
+
+
+def round_with(**fields):
+    """Return a round of a single service, given any fields of its three classes."""
+
+    def taken(kind):
+        return kind(**{name: fields.pop(name) for name in kind.__slots__ if name in fields})
+
+    return Played(services={UNNAMED: taken(ServiceRound)}, transcript=taken(Transcript), **fields)
+
+
+def verdict_on(asked, round_, differences=None, its_profile=None, books=None, steps=()):
+    """Judge a round of a single service. Its findings have a story only if there are `steps`."""
+    books = books or Books()
+    reference = Reference(
+        baseline=books.baseline, profile=its_profile or profile(), topology=Topology()
+    )
+    start = Start(rounds=[round_], ledger=books.ledger, steps={UNNAMED: Steps(steps)})
+    return judge_round(asked, round_, differences or Differences(), Blame(asked, reference, start))
 
 
 @cache

@@ -5,15 +5,15 @@ from dataclasses import replace
 
 import pytest
 
-from kbroker.drills.judge.verdict import Verdict
-from kbroker.drills.judging import own_finding
+from kbroker.drills.findings import own_finding
 from kbroker.drills.listing import RULES, bugs_in
 from kbroker.drills.reports.questions import HARMS
 from kbroker.drills.reports.text import brief
 from kbroker.drills.results import StoryLine
+from kbroker.drills.verdicts import Verdict
 from kbroker.drills.wording import bug_title
 
-from .judge.failures import EARLY, LOST, failure, report_on
+from .failures import EARLY, LOST, failure, report_on
 from .reports.outcomes import drill, finding, report
 from .samples import checked, played
 

@@ -2,7 +2,7 @@
 
 from functools import partial
 
-from kbroker.drills.explain.trail import EVER, Location, Subject, Trail, is_shared, steps_of
+from kbroker.drills.events.trail import EVER, Location, Subject, Trail, is_shared, steps_of
 from kbroker.drills.troubles import events
 from kbroker.drills.troubles.definitions.calls import DELAYED
 from kbroker.drills.troubles.events import LinkEffect, ProcessChange

@@ -14,7 +14,7 @@ from kbroker.client.group_offsets import commit_offsets
 from kbroker.client.groups import committed_offsets
 from kbroker.client.records import END, offsets_for
 from kbroker.client.transactional_producer import fence_producer
-from kbroker.drills.judge.outputs import is_of_lines
+from kbroker.drills.judge.compare.outputs import is_of_lines
 from kbroker.drills.plan.waiting import AUTO_COMMIT_S, GAPS, is_consumed
 from kbroker.drills.run import leftovers
 from kbroker.drills.run.errors import is_of

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from kbroker.client.json_records import GivenRecord
-    from kbroker.drills.judge.ledger import Page
+    from kbroker.drills.judge.compare.ledger import Page
     from kbroker.drills.run.backlog import Change
     from kbroker.drills.run.live_system import LiveSystem
     from kbroker.drills.seed.inputs import Input

@@ -27,7 +27,7 @@ from .processes import RoundProcesses
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from kbroker.drills.judge.ledger import Page
+    from kbroker.drills.judge.compare.ledger import Page
     from kbroker.drills.run.interceptor import Call, Trap
     from kbroker.drills.run.live_system import LiveSystem
     from kbroker.drills.seed.inputs import Input

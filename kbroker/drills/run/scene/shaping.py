@@ -12,7 +12,7 @@ from kbroker.drills.troubles.scene import Extra, Run, Unreached
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
 
-    from kbroker.drills.judge.ledger import Page
+    from kbroker.drills.judge.compare.ledger import Page
     from kbroker.drills.run.live_system import LiveSystem
     from kbroker.harness.control.entries import Entry
 

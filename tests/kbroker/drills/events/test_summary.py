@@ -1,8 +1,8 @@
 from kbroker.compat.kit.batches import batch
 from kbroker.drills.events.log import EventLog
 from kbroker.drills.events.played import Played
+from kbroker.drills.events.proof import why_not_happened
 from kbroker.drills.events.summary import RoundSummary
-from kbroker.drills.judge.proof import why_not_happened
 from kbroker.drills.troubles.events import ProcessChange, ProcessChanged, SecondInstanceJoined
 from kbroker.harness.check.events import (
     Failed,

@@ -6,11 +6,11 @@ from dataclasses import replace
 
 import pytest
 
-from kbroker.drills.judge.outcomes import essential_results
-from kbroker.drills.judge.verdict import Verdict
 from kbroker.drills.options.values import Shard
+from kbroker.drills.outcomes.coverage import essential_results
 from kbroker.drills.troubles.moments import Link, Site
 from kbroker.drills.troubles.profile import Pace
+from kbroker.drills.verdicts import Verdict
 from kbroker.harness.control.errors import InvalidArgument
 from tests.kbroker.drills.samples import DB, cell, played, profile, working
 

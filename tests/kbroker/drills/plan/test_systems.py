@@ -6,9 +6,9 @@ from functools import cache
 
 import pytest
 
-from kbroker.drills.judge.never_hit import never_hit
 from kbroker.drills.options.services import ServiceOptions
 from kbroker.drills.options.values import Shard
+from kbroker.drills.outcomes.coverage import never_hit
 from kbroker.drills.plan.dealing import in_fair_order
 from kbroker.drills.plan.planning import chosen_drills, why_impossible
 from kbroker.drills.plan.schedule import schedule_of

@@ -6,7 +6,7 @@ import pytest
 
 from kbroker.common.inputs import UserError, parse_topic
 from kbroker.common.text import cut
-from kbroker.drills.judging import repeat_command
+from kbroker.drills.commands import repeat_command
 from kbroker.drills.options import Options
 from kbroker.drills.reports.files import json_text, junit_text
 from kbroker.drills.reports.page import html_text

@@ -6,7 +6,7 @@ from kbroker.drills.reports.files import junit_text
 from kbroker.drills.reports.page import html_text
 from kbroker.drills.reports.text import MORE, brief, details, line
 from kbroker.drills.results import StoryLine
-from kbroker.drills.suite.judging import NO_LAST_ACCOUNT
+from kbroker.drills.suite.outcome import NO_LAST_ACCOUNT
 from kbroker.drills.suite.plans import DRILLS
 
 from .outcomes import AWKWARD, drill, finding, missed, report, report_with

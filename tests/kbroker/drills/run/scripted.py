@@ -5,8 +5,8 @@ from dataclasses import replace
 
 import trio
 
-from kbroker.drills.judge.baseline import Baseline
-from kbroker.drills.judge.ledger import Page
+from kbroker.drills.judge.compare.baseline import Baseline
+from kbroker.drills.judge.compare.ledger import Page
 from kbroker.drills.run.scene.feed import BAD_KEY
 from kbroker.drills.seed.inputs import visible
 from kbroker.drills.troubles.events import Fetched

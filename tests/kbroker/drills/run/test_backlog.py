@@ -6,7 +6,7 @@ import pytest
 import trio
 
 from kbroker.client.producer import BATCH_BYTES
-from kbroker.drills.judge.ledger import Ledger
+from kbroker.drills.judge.compare.ledger import Ledger
 from kbroker.drills.plan.waiting import Limits
 from kbroker.drills.run import backlog, counting
 from kbroker.drills.run.backlog import (

@@ -11,10 +11,10 @@ from itertools import count, filterfalse
 import pytest
 
 from kbroker.drills.events.summary import RoundSummary
-from kbroker.drills.judge.baseline import Harm
-from kbroker.drills.judge.outcomes import drill_result
-from kbroker.drills.judge.round import Round
-from kbroker.drills.judge.verdict import judge_round
+from kbroker.drills.judge.attribute.part import Round
+from kbroker.drills.judge.compare.differences import Differences
+from kbroker.drills.judge.rounds import judge_round
+from kbroker.drills.outcomes.drills import drill_result
 from kbroker.drills.plan.planning import plan, why_impossible
 from kbroker.drills.run import rounds
 from kbroker.drills.troubles.definitions import TROUBLES, calls
@@ -103,7 +103,7 @@ def test_no_cell_is_ok_without_any_one_of_its_proofs_or_without_work_afterwards(
     def judged(round_):
         return judge_round(asked, Round(round_, seen, harm)).played.unreached
 
-    asked, seen, harm = options(), profile(), Harm()
+    asked, seen, harm = options(), profile(), Differences()
     assert len(legal_cells()) > 1000
     for each in legal_cells():
         whole = played(str(each))

@@ -5,7 +5,7 @@ import trio
 
 from kbroker.compat.kit.waiting import until_async
 from kbroker.drills.events.log import EventLog
-from kbroker.drills.judge.ledger import Page
+from kbroker.drills.judge.compare.ledger import Page
 from kbroker.drills.processes import Ran
 from kbroker.drills.run import feeding
 from kbroker.drills.run.feeding import CommandFeeder, TopicFeeder

@@ -2,7 +2,7 @@
 
 import pytest
 
-from kbroker.drills.judge.ledger import Ledger
+from kbroker.drills.judge.compare.ledger import Ledger
 from kbroker.drills.run import lines as module
 from kbroker.drills.run.lines import Lines, Script
 from tests.kbroker.drills.samples import page_with

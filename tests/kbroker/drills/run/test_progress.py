@@ -8,7 +8,7 @@ import trio
 
 from kbroker.drills.events.reading import Reading
 from kbroker.drills.events.readings import Readings
-from kbroker.drills.judge.ledger import Ledger
+from kbroker.drills.judge.compare.ledger import Ledger
 from kbroker.drills.run import leftovers
 from kbroker.drills.run.progress import LOOK_S_MIN, Progress, ResultCount
 from kbroker.drills.troubles.events import CallArrived, Fetched

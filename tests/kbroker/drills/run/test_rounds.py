@@ -7,8 +7,8 @@ from itertools import count
 import pytest
 import trio
 
-from kbroker.drills.judge.round import Round
-from kbroker.drills.judge.verdict import judge_round
+from kbroker.drills.judge.attribute.part import Round
+from kbroker.drills.judge.rounds import judge_round
 from kbroker.drills.plan.waiting import LOST_S, SUSPECT_LOST_S, Limits, limits_of
 from kbroker.drills.run import leftovers, recording, rounds
 from kbroker.drills.run.feeding import TopicFeeder
@@ -46,7 +46,7 @@ async def verdict_on(system, name):
         nursery.start_soon(call_for_ever, live.interceptor)
         played = await rounds.play(live, cell(name))
         nursery.cancel_scope.cancel()
-    harm = live.system.baseline.harm_by_round(live.ledger.pages.values(), ())[played.number]
+    harm = live.system.baseline.differences_by_round(live.ledger.pages.values(), ())[played.number]
     return judge_round(live.system.options, Round(played, live.system.profile, harm))
 
 

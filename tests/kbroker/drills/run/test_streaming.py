@@ -6,7 +6,7 @@ from itertools import pairwise
 import pytest
 import trio
 
-from kbroker.drills.judge.ledger import Ledger
+from kbroker.drills.judge.compare.ledger import Ledger
 from kbroker.drills.run import streaming
 from kbroker.drills.run.feeding import TopicFeeder
 from kbroker.drills.run.scene.feed import RoundFeed

@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from kbroker.drills.events.reading import Reading
 from kbroker.drills.events.readings import Readings
-from kbroker.drills.judge.ledger import Ledger, Page
+from kbroker.drills.judge.compare.ledger import Ledger, Page
 from kbroker.drills.run.lines import Lines, Script
 from kbroker.drills.run.watch import Watch
 from kbroker.drills.sandbox import open_sandbox

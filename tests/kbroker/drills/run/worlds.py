@@ -6,8 +6,8 @@ from dataclasses import replace
 
 import trio
 
-from kbroker.drills.judge.round import Round
-from kbroker.drills.judge.verdict import judge_round
+from kbroker.drills.judge.attribute.part import Round
+from kbroker.drills.judge.rounds import judge_round
 from kbroker.drills.run import leftovers, rounds
 from kbroker.drills.run.scene import brokers
 from kbroker.drills.troubles.definitions import shares
@@ -93,7 +93,7 @@ class World(Scripted):
                 nursery.start_soon(self._call, Site.COMMIT if callee is Site.DUE_COMMIT else callee)
             ended = await rounds.play(live, tried, cut_s)
             nursery.cancel_scope.cancel()
-        harm = live.system.baseline.harm_by_round(live.ledger.pages.values(), ())[1]
+        harm = live.system.baseline.differences_by_round(live.ledger.pages.values(), ())[1]
         return judge_round(live.system.options, Round(ended, live.system.profile, harm))
 
     async def _call(self, callee):

@@ -6,19 +6,20 @@ from dataclasses import replace
 
 import pytest
 
+from kbroker.drills.accepting.suggesting import with_known
+from kbroker.drills.accepting.tables import REASON, read_accepted
 from kbroker.drills.catalogue import drill_of
-from kbroker.drills.judge.known_failures import with_known
-from kbroker.drills.judge.outcomes import calm_result, drill_result, essential_results
-from kbroker.drills.judge.proof import INHERITED
-from kbroker.drills.judge.system import System
-from kbroker.drills.judge.verdict import Verdict
-from kbroker.drills.options.known import REASON, read_accepted
+from kbroker.drills.events.proof import INHERITED
+from kbroker.drills.outcomes.coverage import essential_results
+from kbroker.drills.outcomes.drills import calm_result, drill_result
 from kbroker.drills.plan.fixed import Fixed
 from kbroker.drills.plan.planning import Planned
 from kbroker.drills.plan.schedule import Schedule
 from kbroker.drills.reports.text import brief, details
 from kbroker.drills.results import Accepted, DrillReport
+from kbroker.drills.run.system import System
 from kbroker.drills.search import player
+from kbroker.drills.verdicts import Verdict
 from tests.kbroker.drills.samples import STALLED, cell, checked, options, played
 
 from .searches import World

@@ -8,8 +8,8 @@ import trio
 
 from kbroker.drills.events.played import Played
 from kbroker.drills.events.summary import RoundSummary
-from kbroker.drills.judge.calm_verdict import CalmRound
-from kbroker.drills.judge.ledger import Ledger, Page
+from kbroker.drills.judge.compare.ledger import Ledger, Page
+from kbroker.drills.judge.inputs import CalmRound
 from kbroker.drills.plan.fixed import fixed_part
 from kbroker.drills.search import calm
 from kbroker.drills.seed.inputs import Template

@@ -2,7 +2,7 @@
 
 import pytest
 
-from kbroker.drills.judging import own_finding
+from kbroker.drills.findings import own_finding
 from kbroker.drills.options import Options
 from kbroker.drills.options.services import ServiceOptions
 from kbroker.drills.search.placeholders import with_placeholders_left

@@ -9,8 +9,8 @@ import pytest
 
 from kbroker.drills.events.reading import Reading
 from kbroker.drills.events.readings import Readings
-from kbroker.drills.judge.ledger import Ledger, Page
-from kbroker.drills.judge.outputs import Identifier, fields_of
+from kbroker.drills.judge.compare.ledger import Ledger, Page
+from kbroker.drills.judge.compare.outputs import Identifier, fields_of
 from kbroker.drills.run.lines import Lines
 from kbroker.drills.run.watch import Watch
 from kbroker.drills.sandbox import open_sandbox

@@ -7,7 +7,7 @@ from itertools import pairwise
 import pytest
 import trio
 
-from kbroker.drills.judge.subjects import Trails
+from kbroker.drills.judge.attribute.tracing import Trails
 from kbroker.drills.search import player
 from kbroker.drills.search.search import GIVING_WAY_S
 from kbroker.drills.search.suspicions import CONFIRMATIONS_MAX

@@ -13,7 +13,7 @@ import pytest
 
 from kbroker.compat.kit.ports import free_ports
 from kbroker.compat.kit.waiting import until
-from kbroker.drills.options.known import REASON
+from kbroker.drills.accepting.tables import REASON
 from kbroker.testing import BrokerFailed, drill
 from tests.kbroker.drills.samples import POST
 

@@ -13,14 +13,14 @@ from kbroker.compat.raw import RawClient
 from kbroker.drills.events.log import EventLog
 from kbroker.drills.events.reading import IDLE_POLLS, Reading
 from kbroker.drills.events.readings import Readings
-from kbroker.drills.explain.diagnosis.evidence import Evidence
-from kbroker.drills.explain.diagnosis.losses import why_lost
-from kbroker.drills.explain.diagnosis.order import why_reordered
-from kbroker.drills.explain.diagnosis.repeats import why_repeated
-from kbroker.drills.explain.story import story_of
-from kbroker.drills.judge.ledger import Ledger
-from kbroker.drills.judge.round import Round
-from kbroker.drills.judge.verdict import judge_round
+from kbroker.drills.judge.attribute.evidence import Evidence
+from kbroker.drills.judge.attribute.part import Round
+from kbroker.drills.judge.compare.ledger import Ledger
+from kbroker.drills.judge.explain.diagnosis.losses import why_lost
+from kbroker.drills.judge.explain.diagnosis.order import why_reordered
+from kbroker.drills.judge.explain.diagnosis.repeats import why_repeated
+from kbroker.drills.judge.explain.story import story_of
+from kbroker.drills.judge.rounds import judge_round
 from kbroker.drills.plan.planning import plan, why_impossible
 from kbroker.drills.run.lines import Lines
 from kbroker.drills.run.watch import Watch
@@ -76,7 +76,9 @@ class Followed:
     async def findings(self):
         """Judge the round as if only the first record had a result."""
         await self.watch.look_at_brokers()
-        harm = baseline_of(records(1, 2, 3)).harm_in(self.page, records(1) + self.page.outputs)
+        harm = baseline_of(records(1, 2, 3)).differences_in(
+            self.page, records(1) + self.page.outputs
+        )
         found = judge_round(options(), Round(played(), SHARED, harm)).findings
         return [(each.rule, each.level, each.message.partition(":")[0]) for each in found]
 

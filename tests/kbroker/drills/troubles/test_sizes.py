@@ -3,7 +3,7 @@ from dataclasses import replace
 
 import pytest
 
-from kbroker.drills.options.known import read_accepted, read_kept
+from kbroker.drills.accepting.tables import read_accepted, read_kept
 from kbroker.drills.plan.planning import cell_named, chosen_drills
 from kbroker.drills.troubles.cells import why_illegal
 from kbroker.drills.troubles.definitions import TROUBLES

@@ -1,0 +1,107 @@
+"""Proposes the entries that would accept the failures of a run, and says why some cannot."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from kbroker.drills import wording
+
+from .matching import entries_covering, entries_for, is_named
+from .near_misses import near_misses
+from .tables import HARMS
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator, Sequence
+
+    from kbroker.drills.events.played import Played
+    from kbroker.drills.options import Options
+    from kbroker.drills.results import Accepted, DrillFinding, DrillResult
+    from kbroker.drills.verdicts import Verdict
+
+_WITHOUT_RESULTS: Final = (
+    "A failure of --results cannot be accepted, since it would hide every harm. Fix that command, "
+    "or leave out the cell with --skip {}."
+)
+_OF_CALM: Final = (
+    "A failure of the calm run cannot be accepted, since the drills are compared with that run."
+)
+
+
+class Error(NamedTuple):
+    verdict: Verdict  # the final one
+    played: Played  # the round that had the error
+    finding: DrillFinding
+    frequency: str = ""
+
+
+def with_advice(calm: DrillResult) -> DrillResult:
+    """Say of a calm run that has failed what to do in place of accepting that."""
+    if calm.result != "failed" or any(each.is_of_setup for each in calm.findings):
+        return calm
+    rules = dict.fromkeys(each.rule for each in wording.errors_in(calm))
+    allowed = " ".join(f"--allow {each}" for each in rules if each not in wording.OWN_RULES)
+    advice = f"Fix it, or pass {allowed}." if allowed else "Fix it first."
+    return replace(calm, on_accepting=[f"{_OF_CALM} {advice}"])
+
+
+def confirmed_error(verdict: Verdict, finding: DrillFinding) -> Error:
+    """Return an error with the count of the repeats that had its harm, if there were any."""
+    if not verdict.failures or all(each.rule != finding.rule for each in verdict.errors):
+        return Error(verdict, verdict.played, finding)
+    repeats = verdict.other_rounds[: verdict.failures - 1]
+    without = sum(all(e.rule != finding.rule for e in each.errors) for each in repeats)
+    frequency = f"{verdict.failures - without} of {verdict.repeats}"
+    return Error(verdict, verdict.played, finding, frequency)
+
+
+def unconfirmed_errors(verdict: Verdict) -> Iterator[Error]:
+    """Yield the errors of a cell's rounds that this run has not confirmed, but the next one may."""
+    for each in verdict.suspected:
+        yield Error(verdict, verdict.played, each)
+    for other in verdict.other_rounds:
+        for each in other.errors:
+            yield Error(verdict, other.played, each)
+
+
+def entries_to_accept(known: Sequence[Accepted], errors: Sequence[Error]) -> list[Accepted]:
+    """Return the fewest entries that accept these errors, together with the `known` ones."""
+    entries: list[Accepted] = []
+    in_order = sorted(errors, key=lambda e: (not e.frequency, len(e.played.cell.troubles)))
+    for verdict, played, finding, frequency in in_order:
+        # The verdict on a history is filed under its first cell, which did not have the error.
+        is_of_other_cell = verdict.history and played is verdict.played
+        so_far = [*known, *entries]
+        if is_of_other_cell or not entries_covering(so_far, played, finding):
+            new = entries_for(so_far, played, finding, verdict.history)
+            entries += [replace(each, frequency=frequency) for each in new]
+    return merged(entries)
+
+
+def remarks_on(
+    options: Options,
+    errors: Sequence[Error],
+    entries: Sequence[Accepted],
+    doubts: Sequence[Accepted],
+) -> Iterator[str]:
+    for each in [each for each in errors if each.finding.rule not in HARMS][:1]:
+        yield _WITHOUT_RESULTS.format(each.played.cell)
+    for entry in entries:
+        yield from near_misses(options.accepted, entry)
+    for entry in doubts:
+        if all(each.harm != entry.harm for each in entries):
+            yield f"A round of {entry.cells[0]} also showed {entry.harm}, which a run may confirm."
+
+
+def merged(entries: Iterable[Accepted]) -> list[Accepted]:
+    """Return one entry for each bug. A named one needs only its first cell."""
+    found: dict[tuple[str, ...], Accepted] = {}
+    for each in entries:
+        first = found.setdefault(key := (each.harm, each.service, each.cause, each.symptom), each)
+        cells = first.cells if is_named(each) else _union(first.cells, each.cells)
+        found[key] = replace(first, cells=cells, where=_union(first.where, each.where))
+    return list(found.values())
+
+
+def _union(ones: Sequence[str], others: Sequence[str]) -> list[str]:
+    return list(dict.fromkeys([*ones, *others]))

@@ -1,0 +1,172 @@
+"""The failures that a team accepts or keeps: reads their tables, and writes the lines to paste.
+
+Both are arrays of tables in TOML, since only a table's header is valid at the end of any file.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Final, TypeVar
+
+from kbroker.common.text import suggestion
+from kbroker.config.allowances import RULE_NAMES
+from kbroker.drills.catalogue import drill_named
+from kbroker.drills.results import Accepted
+from kbroker.drills.troubles.cells import why_illegal
+from kbroker.drills.troubles.names import parse_cell, why_misspelled, why_unknown_service
+from kbroker.drills.wording import OWN_HARMS
+from kbroker.harness.control.errors import InvalidArgument, unknown
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Collection, Iterable, Sequence
+
+T = TypeVar("T")
+
+TABLES: Final = ("accept", "keep")
+# Not `command-failed`: such a round has no results, so accepting it would hide every harm.
+HARMS: Final = (*OWN_HARMS, *RULE_NAMES)
+REASON: Final = "TODO: say why this is accepted"
+_ACCEPT_KEYS: Final = (
+    "reason",
+    "harm",
+    "service",
+    "cause",
+    "symptom",
+    "where",
+    "cells",
+    "frequency",
+)
+_KEEP_KEYS: Final = ("cells", "reason")
+_FREQUENCY: Final = re.compile(r"([1-9][0-9]{0,5}) of ([1-9][0-9]{0,5})")
+
+
+def read_accepted(
+    tables: object, links: Collection[str], services: Collection[str] = ()
+) -> list[Accepted]:
+    """Check and convert the tables named accept. Raises InvalidArgument."""
+
+    def read(table: Mapping[str, object]) -> Accepted:
+        reason, harm = _text(table, "reason"), _text(table, "harm")
+        if REASON in reason:
+            raise InvalidArgument(f'Replace "{REASON}" with your reason, such as a ticket.')
+        if harm not in HARMS:
+            raise unknown("harm", harm, HARMS)
+        service = _text(table, "service") if "service" in table else ""
+        if service and not services:
+            raise InvalidArgument("The key service needs [services]. Leave it out.")
+        if service and service not in services:
+            raise unknown("service", service, services)
+        names = {key: _text(table, key) for key in ("cause", "symptom") if key in table}
+        if names and harm not in OWN_HARMS:
+            raise InvalidArgument(f"{harm} is a cause itself. Leave out the key {min(names)}.")
+        if len(names) > 1:
+            raise InvalidArgument("Give cause and symptom an entry each.")
+        frequency = _text(table, "frequency") if "frequency" in table else ""
+        if frequency and counts_in(frequency) is None:
+            raise InvalidArgument('frequency must count failed repeats, as in "2 of 3".')
+        return Accepted(
+            reason=reason,
+            harm=harm,
+            service=service,
+            cause=names.get("cause", ""),
+            symptom=names.get("symptom", ""),
+            where=_texts(table, "where") if "where" in table else [],
+            cells=_cells(table, links, services),
+            frequency=frequency,
+        )
+
+    return _read_each("accept", tables, _ACCEPT_KEYS, read)
+
+
+def counts_in(frequency: str) -> tuple[int, int] | None:
+    """Return the failures and the repeats of an entry's frequency, or None if it has none."""
+    found = _FREQUENCY.fullmatch(frequency)
+    return (int(found[1]), int(found[2])) if found and int(found[1]) <= int(found[2]) else None
+
+
+def read_kept(tables: object, links: Collection[str], services: Collection[str] = ()) -> list[str]:
+    """Check the tables named keep, and return their cells. Raises InvalidArgument."""
+    found = _read_each("keep", tables, _KEEP_KEYS, lambda table: _cells(table, links, services))
+    return list(dict.fromkeys(name for each in found for name in each))
+
+
+def accept_text(entries: Iterable[Accepted]) -> str:
+    """Return the tables for these entries, to be appended to an options file."""
+    return "".join(
+        _table_text("accept", {key: getattr(each, key) for key in _ACCEPT_KEYS}) for each in entries
+    )
+
+
+def keep_text(name: str) -> str:
+    """Return the table that keeps a cell or a history, to be appended to an options file."""
+    return _table_text("keep", {"cells": [name]})
+
+
+def _table_text(name: str, values: Mapping[str, object]) -> str:
+    # JSON's strings and arrays are also TOML's. The file may lack its last line feed.
+    lines = (f"{k} = {json.dumps(v, ensure_ascii=False)}\n" for k, v in values.items() if v)
+    return f"\n[[{name}]]\n{''.join(lines)}"
+
+
+def _read_each(
+    name: str, tables: object, keys: Sequence[str], read: Callable[[Mapping[str, object]], T]
+) -> list[T]:
+    if not isinstance(tables, list | tuple) or not all(isinstance(e, Mapping) for e in tables):
+        raise InvalidArgument(f"{name} must be a list of tables with the keys {', '.join(keys)}.")
+    found = []
+    for number, table in enumerate(tables, 1):
+        try:
+            for key in (str(each) for each in table if each not in keys):
+                raise InvalidArgument(f"Unknown key {key[:200]!r}.{suggestion(key, keys)}")
+            found.append(read(table))
+        except InvalidArgument as error:
+            raise InvalidArgument(f"[[{name}]] number {number}: {error}") from error
+    return found
+
+
+def _text(table: Mapping[str, object], key: str) -> str:
+    if key not in table:
+        raise InvalidArgument(f"The key {key} is missing.")
+    value = table[key]
+    if not isinstance(value, str) or not value.strip():
+        raise InvalidArgument(f"{key} must be a text that is not empty.")
+    return " ".join(value.split())  # a long one may be wrapped
+
+
+def _texts(table: Mapping[str, object], key: str) -> list[str]:
+    if key not in table:
+        raise InvalidArgument(f"The key {key} is missing.")
+    value = table[key]
+    values = value if isinstance(value, list | tuple) else [value]
+    if not values or not all(isinstance(each, str) and each.strip() for each in values):
+        raise InvalidArgument(f"{key} must be a list of texts that is not empty.")
+    return [str(each).strip() for each in values]
+
+
+def _cells(
+    table: Mapping[str, object], links: Collection[str], services: Collection[str]
+) -> list[str]:
+    texts = _texts(table, "cells")
+    return [
+        ",".join(_cell(name.strip(), links, services) for name in each.split(",")) for each in texts
+    ]
+
+
+def _cell(name: str, links: Collection[str], services: Collection[str]) -> str:
+    """Return a cell's name as reports spell it."""
+    if reason := why_unknown_service(name, services):
+        raise InvalidArgument(reason)
+    if drill := drill_named(name):
+        example = drill.cells[0].in_service(drill.service)
+        raise InvalidArgument(f"{name} is a drill. Name one of its cells, such as {example}.")
+    if (cell := parse_cell(name, links)) is None:
+        raise InvalidArgument(
+            why_misspelled(name, links)
+            or f"Unknown cell {name[:200]!r}. A cell is a moment and a trouble, such as "
+            "commit+sigkill."
+        )
+    if reason := why_illegal(cell):
+        raise InvalidArgument(f"The parts of the cell {name} do not go together: {reason}.")
+    return str(cell)

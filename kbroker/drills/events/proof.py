@@ -1,0 +1,32 @@
+"""Decides whether a round without any harm counts as `ok`. It does no I/O.
+
+It does only if the log shows that each of its troubles happened, and that the service worked
+afterwards. Whatever the code that played the round believes, only events count here.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+if TYPE_CHECKING:
+    from .played import Played
+
+INHERITED: Final = "the service had not recovered from the round before"
+
+
+def why_not_happened(played: Played) -> str | None:
+    """Return a clause on the first trouble whose evidence is missing, or None."""
+    if played.hit.summary.survivors.is_seen:
+        return (
+            "a process of the service escaped the signal and kept fetching. If it runs in a "
+            "container or as a daemon, pass a --signal-command"
+        )
+    needed = ((trouble, proof) for trouble in played.cell.troubles for proof in trouble.evidence)
+    return next((each[1].missing for each in needed if each not in played.hit.summary.proved), None)
+
+
+def why_not_recovered(played: Played) -> str | None:
+    """Return a clause unless the service has taken input after the troubles, and finished it."""
+    if not played.hit.summary.has_input_since_troubles:
+        return "the service took no input after the trouble"
+    return None if played.end == "finished" else "the service did not finish after the trouble"

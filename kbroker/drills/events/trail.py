@@ -1,0 +1,292 @@
+"""The trail of one input: the steps of the log that concern it, with queries on them. No I/O."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field, replace
+from itertools import islice
+from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias, TypeVar
+
+from kbroker.drills.troubles.events import (
+    Aborted,
+    Acknowledged,
+    Answered,
+    Archived,
+    Called,
+    Committed,
+    Fed,
+    Fetched,
+    Held,
+    Joined,
+    ProcessChange,
+    ProcessChanged,
+    Remarked,
+    Restored,
+    Settled,
+    Skipped,
+    Step,
+    Truncated,
+    UnusualInputWritten,
+    Wrote,
+)
+from kbroker.drills.troubles.moments import Site
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterable, Iterator, Sequence
+
+    from kbroker.client.cluster import TopicPartition
+
+S = TypeVar("S", bound=Step)
+EVER: Final = float("inf")
+LOCATIONS_MAX: Final = 100  # of one input, which may circle between retry topics for ever
+_GroupPartition: TypeAlias = "tuple[str, TopicPartition]"
+
+
+@dataclass(frozen=True, slots=True, order=True)
+class Location:
+    where: TopicPartition
+    offset: int
+    seen_s: float = field(default=-EVER, compare=False)  # a time at which the record lay there
+
+    def holds_at(self, time_s: float, truncations: Iterable[Truncated]) -> bool:
+        """Return False if at that time the offset is not yet this record's, or no longer."""
+        first_s, last_s = sorted((self.seen_s, time_s))
+        return not any(
+            each.where == self.where and each.end <= self.offset and first_s < each.time_s < last_s
+            for each in truncations
+        )
+
+
+class Subject(NamedTuple):
+    """The input that a trail follows."""
+
+    name: str = ""  # empty if the result in question names no single input
+    location: Location | None = None
+    record: tuple[int, int] | None = None  # as `Fed` has it
+    marks: frozenset[int] = frozenset()  # its ids, and the marks of its results
+    is_exact: bool = True  # False if it only has the key of the result
+    is_aborted: bool = False  # it was in an aborted transaction, so it should have no result
+    has_aborted_twin: bool = False  # an equal record came in an aborted transaction
+    arrivals: tuple[Location, ...] = ()  # besides `location`, where other services have put it
+
+
+class UpstreamRepeat(NamedTuple):
+    """An earlier service of a system has passed on a record twice."""
+
+    service: str
+    topic: str | None = None  # None if it has made a call again
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Trail:
+    """The steps of one input, among the troubles of its round."""
+
+    subject: Subject = field(default_factory=Subject)
+    steps: Sequence[Step] = ()
+    locations: Sequence[Location] = ()  # its own, and then those in topics that it went through
+    has_blind_calls: bool = False  # the service makes calls on links, and none shows an id
+    # Several groups read it. A fetch names no group, and nothing says which one owes the result.
+    is_shared: bool = False
+    # Its partition has records that were never fetched, although others were fetched since.
+    is_passed_over: bool = False
+    committed: Collection[TopicPartition] = ()  # the partitions with a commit before the round
+    waited_s: float = 0.0  # since its last step
+    later_rounds: int = 0
+    # The rest is only for a system.
+    service: str = ""
+    upstream_repeat: UpstreamRepeat | None = None
+    unanswered_link: str | None = None  # to a service, on which no call for the input has succeeded
+    hops: Sequence[Trail] = ()  # for its story: all its steps, in this and in earlier services
+
+    def of(self, kind: type[S], after_s: float = -EVER, before_s: float = EVER) -> list[S]:
+        return [e for e in self.steps if isinstance(e, kind) and after_s < e.time_s < before_s]
+
+    def changes(
+        self, *changes: ProcessChange, after_s: float = -EVER, before_s: float = EVER
+    ) -> list[ProcessChanged]:
+        return [e for e in self.of(ProcessChanged, after_s, before_s) if e.change in changes]
+
+    def is_own(self, step: Called | Wrote | Held) -> bool:
+        """Return True if the trace ties a call or a write to the input."""
+        if isinstance(step, Held) and step.callee is Site.WRITE:
+            return any(each.sent_s <= step.time_s <= each.time_s for each in self.of(Wrote))
+        return not self.subject.marks.isdisjoint(step.marks)
+
+    def own_calls(self, after_s: float = -EVER, before_s: float = EVER) -> list[Called]:
+        return [each for each in self.of(Called, after_s, before_s) if self.is_own(each)]
+
+    def failed_calls(self, after_s: float, before_s: float) -> list[Called]:
+        """Return the calls that have failed in a time, or have begun an outage that reaches it."""
+        return [
+            each
+            for each in self.of(Called, before_s=before_s)
+            if each.has_failed
+            if each.time_s > after_s
+            or (each.effect.is_down and not self.of(Restored, each.time_s, after_s))
+        ]
+
+    @property
+    def deliveries(self) -> list[Step]:
+        """The times that the service was given the input, from the last topic that it was in."""
+        if not self.locations:
+            return [*self.of(Fed)]
+        last = self.locations[-1]
+        return [e for e in self.of(Fetched) if e.where == last.where and last.offset in e.offsets]
+
+    @property
+    def is_in_share_group(self) -> bool:
+        return any(each.delivery_count for each in self.of(Fetched))
+
+    def until_redelivery(self) -> Trail | None:
+        """Return the trail up to the first location from which the input came twice to one reader.
+
+        Two fetches with nothing between them that would explain it may be those of two readers.
+        """
+        if self.is_shared:
+            return None
+        for count in range(1, len(self.locations) + 1) if self.locations else [0]:
+            shorter = replace(self, locations=self.locations[:count])
+            times = [each.time_s for each in shorter.deliveries]
+            if times[1:] and any(map(_may_rewind, self.of(Step, times[0], times[-1]))):
+                return shorter
+        return None
+
+    def has_reason_to_rewind(self, after_s: float, before_s: float) -> bool:
+        """Return True if the service has met more than a trouble that its client should hide."""
+        steps = self.of(Step, after_s, before_s)
+        hidden = (Remarked, UnusualInputWritten, Held)
+        return any(_may_rewind(each) for each in steps if not isinstance(each, hidden))
+
+    @property
+    def release(self) -> Committed | Acknowledged | None:
+        """The commit or acknowledgement after which the input would not be delivered again."""
+        if not self.locations:
+            return next((each for each in self.of(Acknowledged) if not each.failure), None)
+        last = self.locations[-1]
+        stored = (e for e in self.of(Committed) if e.where == last.where and not e.failure)
+        return next((each for each in stored if each.passes(last.offset)), None)
+
+    @property
+    def released_s(self) -> float:
+        """When the service sent the release. A held commit is stored later, unless it fails."""
+        if (release := self.release) is None:
+            return EVER
+        for last in self.locations[-1:]:
+            where, commits = last.where, self.of(Committed, before_s=release.time_s)
+            failed_s = max((e.time_s for e in commits if e.failure and e.where == where), default=0)
+            for each in self.of(Held, failed_s, release.time_s):
+                if each.offered.get(where, 0) > last.offset:
+                    return each.time_s
+        return release.time_s
+
+    @property
+    def delivered_s(self) -> float | None:
+        """When the service last got the input before its release."""
+        released_s = self.released_s
+        return max((e.time_s for e in self.deliveries if e.time_s < released_s), default=None)
+
+    @property
+    def has_joined_since_start(self) -> bool:
+        """True if the instance that was started last has reached its group."""
+        started_s = max((e.time_s for e in self.changes(ProcessChange.START)), default=-EVER)
+        return bool(self.of(Joined, started_s))
+
+    @property
+    def is_beside_bad_record(self) -> bool:
+        """True if a bad record was put into the partition of the input."""
+        partitions = {each.where for each in self.locations}
+        return any(each.where in partitions for each in self.of(UnusualInputWritten))
+
+    @property
+    def has_met_trouble(self) -> bool:
+        calls = (each for each in self.own_calls() if each.trouble or each.has_failed)
+        held = (each for each in self.of(Held) if self.is_own(each))
+        return any((*calls, *held)) or any(each.failure for each in self.of(Wrote))
+
+
+def steps_of(
+    subject: Subject, steps: Sequence[Step], began_s: float, ended_s: float
+) -> tuple[list[Step], list[Location]]:
+    """Return the steps of an input and the troubles between two times, and where the input lay."""
+    locations = list(islice(_locations(subject, steps), LOCATIONS_MAX))
+    passed: set[_GroupPartition] = set()  # where the stored offset is beyond the input
+    chosen: list[Step] = []
+    truncations = truncations_in(steps)
+
+    def offsets_at(step: Fetched | Archived | Skipped | Committed) -> list[int]:
+        there = (each for each in locations if each.where == step.where)
+        return [each.offset for each in there if each.holds_at(step.time_s, truncations)]
+
+    for step in steps:
+        is_in_round = began_s <= step.time_s <= ended_s
+        match step:
+            case Fetched() | Settled() | Archived():
+                is_wanted = any(each in step.offsets for each in offsets_at(step))
+            case Skipped():
+                is_ahead = any(each < step.offset for each in offsets_at(step))
+                is_wanted = is_ahead and all(where != step.where for _, where in passed)
+            case Committed():
+                is_wanted = _crosses_input(step, offsets_at(step), passed)
+            case Truncated():
+                is_wanted = False  # a remark tells of its trouble
+            case Fed() | Acknowledged():
+                is_wanted = step.record == subject.record
+            case Wrote():
+                is_wanted = not subject.marks.isdisjoint(step.marks)
+            case Aborted():
+                is_wanted = any(not subject.marks.isdisjoint(e.marks) for e in step.writes)
+            case Answered():
+                is_wanted = not subject.marks.isdisjoint(step.marks)
+            case Called():
+                is_own = not subject.marks.isdisjoint(step.marks)
+                is_wanted = is_own or (is_in_round and step.has_failed)
+            case _:
+                is_wanted = is_in_round
+        if is_wanted:
+            chosen.append(step)
+    return chosen, locations
+
+
+def truncations_in(steps: Iterable[Step]) -> list[Truncated]:
+    return [each for each in steps if isinstance(each, Truncated)]
+
+
+def is_shared(locations: Sequence[Location], steps: Sequence[Step]) -> bool:
+    """Return True if several groups have committed in the topic of one of the locations."""
+    topics = {each.where[0] for each in locations}
+    commits = (each for each in steps if isinstance(each, Committed))
+    readers = {(each.where[0], each.group) for each in commits if each.where[0] in topics}
+    return len(readers) > len({topic for topic, _ in readers})
+
+
+def _may_rewind(step: Step) -> bool:
+    match step:
+        case Called():
+            return step.has_failed
+        case Wrote() | Committed():
+            return step.failure is not None
+    return not isinstance(step, Fetched | Answered)
+
+
+def _locations(subject: Subject, steps: Sequence[Step]) -> Iterator[Location]:
+    """Follow an input through the topics that the service writes and reads, such as for retries."""
+    if subject.location is not None:
+        yield subject.location
+    yield from subject.arrivals
+    committed = {e.where[0] for e in steps if isinstance(e, Committed)}
+    for step in steps:
+        if isinstance(step, Wrote) and step.where[0] in committed and not step.is_void:
+            positions = [step.marks[each] for each in subject.marks if each in step.marks]
+            if positions and step.offset is not None:
+                yield Location(step.where, step.offset + positions[0], step.time_s)
+
+
+def _crosses_input(commit: Committed, offsets: Sequence[int], passed: set[_GroupPartition]) -> bool:
+    """Return True if a commit passes the input's last offset, fails to, or goes back before it."""
+    if not offsets:
+        return False
+    passes, key = commit.offset > offsets[-1], (commit.group, commit.where)
+    if passes == (key in passed) or (commit.failure and not passes):
+        return False
+    if not commit.failure:
+        passed.symmetric_difference_update([key])
+    return True

@@ -1,0 +1,33 @@
+"""Makes and sorts the findings that test suites and services have in common."""
+
+from __future__ import annotations
+
+from typing import Any, get_args
+
+from kbroker.harness.check.findings import LEVELS
+
+from .listing import harm_of
+from .results import DrillFinding, Harm
+from .wording import COMMAND_FAILED, OWN_RULES
+
+
+def own_finding(rule: str, message: str, **fields: Any) -> DrillFinding:
+    """Return a finding of the drill itself. It is an error unless `judge/grade` lowers it."""
+    texts = dict.fromkeys(("cause", "fix", "client_id", "software"), "")
+    place = dict.fromkeys(("topic", "partition", "group"))
+    rest = {"level": "error", "offsets": [], "provoked_by": [], "count": 1}
+    return DrillFinding(rule=rule, message=message, **{**texts, **place, **rest, **fields})
+
+
+def worst_first(finding: DrillFinding) -> tuple[int, int, int]:
+    """Return a sort key: by level, then harm that was done before a mere risk, and then by harm."""
+    is_risk = finding.rule not in OWN_RULES
+    return LEVELS.index(finding.level), is_risk, get_args(Harm).index(harm_of(finding))
+
+
+def clause_of(finding: DrillFinding) -> str:
+    """Return a finding as the clause with which a drill's line gives its reason."""
+    message = finding.message.removesuffix(".")
+    if finding.rule == COMMAND_FAILED:
+        return message[:1].lower() + message[1:]
+    return f"{finding.rule}: {message}"

@@ -1,0 +1,1 @@
+"""Divides the differences of a round among its services, and names each harm with its facts."""

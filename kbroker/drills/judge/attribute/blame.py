@@ -1,0 +1,294 @@
+"""Divides the differences of a round among the services of a system.
+
+A loss belongs to the first service on a record's way whose result is missing, since the results
+that later services lack follow from it. A repeat belongs to the service that wrote it. The only
+service of a drill without [services] gets everything.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING, Final
+
+from .habits import habits_of
+from .handovers import Handovers
+from .part import Part
+from .system_tracing import SystemTrails
+from .tracing import Trails
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterable, Sequence
+
+    from kbroker.drills.events.played import Played
+    from kbroker.drills.judge.compare.differences import Differences
+    from kbroker.drills.judge.compare.ordering import Overtaking
+    from kbroker.drills.judge.compare.outputs import Output
+    from kbroker.drills.judge.inputs import Reference, Start
+    from kbroker.drills.options import Options
+
+    from .handovers import Record
+
+TRACED_MAX: Final = 100  # records of a round whose calls between services are followed
+
+
+class Blame:
+    """Divides any round of one start. It keeps the trails that it has followed."""
+
+    def __init__(self, options: Options, reference: Reference, start: Start) -> None:
+        self._options, self._reference, self._ledger = options, reference, start.ledger
+        self._topology, self._baseline = reference.topology, reference.baseline
+        self.handovers = Handovers(reference, start)
+        self._trails = {
+            name: SystemTrails(self.handovers, start, name)
+            if self._topology.is_system
+            else Trails(reference.baseline, start, name)
+            for name in self._topology.services
+        }
+
+    def whole(self, played: Played, differences: Differences) -> Part:
+        """Return a round with all its differences, for the findings that blame no service."""
+        return Part(
+            played=played,
+            service=played.hit,
+            habits=habits_of(self._reference.profile),
+            differences=differences,
+            trails=self._trails[played.target],
+        )
+
+    def parts(self, played: Played, whole: Differences) -> list[Part]:
+        """Return the part of each service, beginning with the one that the trouble has hit."""
+        missing = {played.target: list(whole.missing)}
+        if played.is_system:
+            lacking = [*whole.missing, *self._missing_beside_dead_letters(played, whole)]
+            missing = self._missing_by_service(played, lacking) if lacking else missing
+        names = sorted(self._topology.services, key=lambda each: each != played.target)
+        parts = [self._part(played, whole, name, missing.get(name, [])) for name in names]
+        if not played.is_system:
+            return parts
+        return [replace(e, played=self._with_own_end(played, e, missing.keys())) for e in parts]
+
+    def part_with(self, played: Played, whole: Differences, service: str, own: Differences) -> Part:
+        """Return a round as one service has met it, with `own` as that service's differences."""
+        repeats = [*whole.repeated, *whole.additional, *whole.other_extra]
+        topics = (each.source for each, _ in self._upstream_repeats(played, repeats, service))
+        return Part(
+            played=played,
+            service=played.of(service),
+            habits=habits_of(self._reference.profile.of(service)),
+            differences=own,
+            trails=self._trails[service],
+            repeated_in=[each for each in dict.fromkeys(topics) if each in self._baseline.sources],
+        )
+
+    def _part(
+        self, played: Played, whole: Differences, service: str, missing: list[Output]
+    ) -> Part:
+        def written(outputs: Iterable[Output]) -> list[Output]:
+            return [each for each in outputs if self.handovers.writer_of(played, each) == service]
+
+        surplus = [
+            *(repeated := written(whole.repeated)),
+            *(additional := written(whole.additional)),
+        ]
+        sources = self._topology.sources_of(service, self._baseline.sources)
+        promise = self._topology.promise_of(
+            self._options, service, sources | {each.source for each in surplus}
+        )
+        allowed = self._allowed(played, whole, service, surplus, promise.may_repeat_in)
+        overtakings = self._overtakings(played, whole).get(service, [])
+        lacking_in = {each.source for each in missing}
+        own = replace(
+            whole,
+            missing=missing,
+            wrong=[each for each in written(whole.wrong) if each.source in lacking_in],
+            repeated=[each for each in repeated if each not in allowed],
+            additional=[each for each in additional if each not in allowed],
+            set_aside=written(whole.set_aside),
+            overtakings=overtakings,
+            scattered=[e for e in written(whole.scattered) if e.source in promise.ordered_in],
+        )
+        return replace(
+            self.part_with(played, whole, service, own),
+            # The order may have been promised by a later service, which this one has let down.
+            promise=promise._replace(is_ordered=promise.is_ordered or bool(overtakings)),
+            allowed_repeats=[each for each in surplus if each in allowed],
+        )
+
+    def _allowed(
+        self,
+        played: Played,
+        whole: Differences,
+        service: str,
+        surplus: Sequence[Output],
+        places: Collection[str],
+    ) -> set[Output]:
+        """Return those surplus results of a service that are not its fault.
+
+        They lie in one of the `places` without a promise, or an earlier service has caused them by
+        breaking its own promise or by passing on the input of an aborted transaction.
+        """
+        topology, handovers = self._topology, self.handovers
+        relied_on = {
+            handovers.record_of(each)
+            for each, writer in self._upstream_repeats(played, whole.repeated, service)
+            if topology.is_once(self._options, each.source, writer)
+            if service not in topology.upstream_of(writer)  # in a circle, both would be excused
+        }
+        of_aborted = {each for each in whole.additional if self._is_of_aborted(each)}
+        takers = {handovers.writer_of(played, each) for each in of_aborted}
+        is_misled = self._reference.profile.of(service).is_downstream and not takers.isdisjoint(
+            topology.upstream_of(service)
+        )
+
+        def is_allowed(output: Output) -> bool:
+            if output in of_aborted:
+                return is_misled
+            is_relied_on = bool(relied_on) and handovers.record_of(output) in relied_on
+            return is_relied_on or output.source in places
+
+        return {*filter(is_allowed, surplus)}
+
+    def _is_of_aborted(self, output: Output) -> bool:
+        page = self._ledger.page_of(output)
+        return page is not None and page.is_aborted
+
+    def _upstream_repeats(
+        self, played: Played, repeats: Iterable[Output], service: str
+    ) -> list[tuple[Output, str]]:
+        """Return the repeats that earlier services have passed on, each with its writer."""
+        upstream = self._topology.upstream_of(service)
+        return [
+            (each, writer)
+            for each in repeats
+            if (writer := self.handovers.writer_of(played, each)) in upstream
+            if self._topology.is_between(each.source, writer)
+        ]
+
+    def _overtakings(self, played: Played, whole: Differences) -> dict[str, list[Overtaking]]:
+        """Blame each broken promise of order on the first service that has reordered any result.
+
+        A service with `ordered = false` has promised nothing, so later ones must restore the order.
+        """
+        topology, options, found = self._topology, self._options, dict[str, "list[Overtaking]"]()
+        for each in whole.overtakings:
+            found.setdefault(self.handovers.writer_of(played, each.late), []).append(each)
+        blamed: dict[str, list[Overtaking]] = {}
+        bound = found.keys() - {each.name for each in options.services if each.is_ordered is False}
+        for service, own in found.items():
+            if promised := [e for e in own if topology.is_ordered(options, e.late.source, service)]:
+                earlier = [each for each in topology.upstream_of(service) if each in bound]
+                blamed |= {earlier[-1]: found[earlier[-1]]} if earlier else {service: promised}
+        return blamed
+
+    def _with_own_end(self, played: Played, part: Part, losing: Collection[str]) -> Played:
+        """Return the round with an end for which only this service of a system is responsible."""
+        name, own = part.service.name, replace(played, is_consumed=part.service.has_caught_up)
+        if played.end == "finished":
+            return own
+        if played.end == "unrecovered":
+            is_own = part.differences.set_aside
+            return own if is_own else replace(own, end="finished", is_consumed=True)
+        if name in self._unfinished(played):
+            return replace(own, is_consumed=False)
+        has_loss = name in losing and played.end in ("stuck", "exits")
+        return replace(own, end="stuck" if has_loss else "finished", feed_failure=None)
+
+    def _unfinished(self, played: Played) -> list[str]:
+        """Return the services that have kept a round from finishing."""
+        services = played.services.values()
+        exiting = [each.name for each in services if each.exit and played.end == "exits"]
+        waiting = [each.name for each in services if not each.has_caught_up]
+        # A service that waits for one which keeps exiting is not at fault.
+        callers = {name for each in exiting for name in self._topology.callers_of(each)}
+        found = [each for each in waiting if each in exiting or each not in callers]
+        return found or ([] if played.is_consumed else [played.target])
+
+    def _missing_beside_dead_letters(self, played: Played, whole: Differences) -> list[Output]:
+        """Return the missing results of records that only another branch has set aside."""
+        handovers, found = self.handovers, dict["Record | None", "list[Output]"]()
+        if played.end != "finished":
+            return []
+        for each in whole.given_up:
+            found.setdefault(handovers.record_of(each), []).append(each)
+        writes = {each: handovers.write_of(each) for each in whole.set_aside}
+        for letter, write in writes.items():
+            if (record := handovers.record_of(letter)) is not None and record in found:
+                own = found[record]
+                found[record] = (
+                    self._on_other_branch(played, write.service, record, own) if write else []
+                )
+        lettered = {handovers.record_of(each) for each in writes}
+        return [each for record in found.keys() & lettered for each in found[record]]
+
+    def _missing_by_service(
+        self, played: Played, missing: Sequence[Output]
+    ) -> dict[str, list[Output]]:
+        """Blame each missing result of a system on one service, or drop it as a consequence."""
+        handovers, by_record = self.handovers, dict["Record | None", "list[Output]"]()
+        for each in missing:
+            by_record.setdefault(handovers.record_of(each), []).append(each)
+        totals, found, withheld = by_record.pop(None, []), dict[str, "list[Output]"](), []
+        unfinished = [] if played.end == "finished" else self._unfinished(played)
+        traced: dict[str, str] = {}  # by writer, who was to blame for the last record followed
+        for number, (record, outputs) in enumerate(by_record.items()):
+            assert record is not None
+            if played.end != "finished" and not self._was_given(record):
+                withheld += outputs
+                continue
+            while outputs:
+                writer = handovers.first_writer(played, outputs)
+                if number < TRACED_MAX or writer not in traced:
+                    traced[writer] = self._where_it_stopped(played, writer, record, unfinished)
+                blamed = traced[writer]
+                own = (e for e in outputs if handovers.writer_of(played, e) in (writer, blamed))
+                found.setdefault(blamed, []).extend(own)
+                # In a round that has ended early, the other branches may only have been slower.
+                outputs = (
+                    [] if unfinished else self._on_other_branch(played, writer, record, outputs)
+                )
+        # Without this, a loss that is only a warning would hide that another service is stuck.
+        if withheld and found.keys().isdisjoint(unfinished):
+            found.setdefault(next(iter(unfinished), played.target), []).extend(withheld)
+        # A total depends on all records, so it is missing whichever of them was lost.
+        for name in list(found) or [handovers.first_writer(played, totals)]:
+            own = (each for each in totals if handovers.writer_of(played, each) == name)
+            found.setdefault(name, []).extend(own)
+        return found
+
+    def _on_other_branch(
+        self, played: Played, writer: str, record: Record, missing: Sequence[Output]
+    ) -> list[Output]:
+        """Return the missing results of services that got a record independently of `writer`."""
+        upstream_of = self._topology.upstream_of
+        return [
+            each
+            for each in missing
+            if (other := self.handovers.writer_of(played, each)) != writer
+            if writer not in upstream_of(other) and other not in upstream_of(writer)
+            if self.handovers.arrivals(other, record)
+        ]
+
+    def _was_given(self, record: Record) -> bool:
+        """Return True if the drill has passed a record to the system before the round ended."""
+        page = self._ledger.pages[record.copy]
+        # The further copies of a backlog do not count their records as they are written.
+        return record.position < page.given_count if page.given_count else bool(page.outputs)
+
+    def _where_it_stopped(
+        self, played: Played, service: str, record: Record, unfinished: Sequence[str]
+    ) -> str:
+        """Return a service if a record has reached it, or else the caller at which it stopped."""
+        handovers, topology = self.handovers, self._topology
+        for _ in topology.services:
+            if played.end == "exits" and played.of(service).exit:
+                break
+            callers = topology.callers_of(service)
+            answers = [handovers.was_answered(each, service, record) for each in callers]
+            if True in answers or handovers.arrivals(service, record):
+                break
+            if set(answers) != {False}:
+                # Its calls cannot be followed, and the record may still wait in a caller.
+                is_only_called = not topology.services[service].reads and service not in unfinished
+                return unfinished[0] if unfinished and is_only_called else service
+            service = next((e for e in callers if handovers.arrivals(e, record)), callers[0])
+        return service

@@ -1,0 +1,90 @@
+"""Gathers what is known about the harm to one input, from which its cause can be told."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+from kbroker.drills.events.trail import Trail
+from kbroker.drills.troubles.events import Acknowledged, Committed, ProcessChange, Skipped, Wrote
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from kbroker.drills.events.played import Played, ServiceRound
+
+    from .habits import Habits
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Evidence:
+    played: Played
+    service: ServiceRound
+    habits: Habits
+    trail: Trail = field(default_factory=Trail)
+    topic: str | None = None  # of the results concerned, unless they are lines of --results
+    rereads_all: bool = False  # after a start, it has handled its partitions from offset 0 again
+    is_of_surplus: bool = False  # the result concerned is there, and not missing
+    repeated_in: Sequence[str] = ()  # the topics in which earlier services have repeated records
+
+    @property
+    def bad_value(self) -> str | None:
+        """The kind of bad record that was put amid the input, if one was."""
+        return self.played.cell.bad_record if self.played.unreached is None else None
+
+    @property
+    def is_of_one_input(self) -> bool:
+        """True if the trail is certainly that of the input behind the harm, and of one reader."""
+        subject = self.trail.subject
+        return bool(subject.name) and subject.is_exact and not self.trail.is_shared
+
+    @property
+    def never_commits(self) -> bool:
+        return self.habits.never_commits and not self.habits.is_fed
+
+    @property
+    def has_failed_offset_fetch(self) -> bool:
+        return any(api == "OffsetFetch" for api, _ in self.service.errors)
+
+    @property
+    def has_started_over(self) -> bool:
+        """True if after a failed OffsetFetch, a committed input has come again from offset 0."""
+        trail, release = self.trail, self.trail.release
+        if not (self.has_failed_offset_fetch and trail.locations and release) or trail.is_shared:
+            return False
+        again_s = min(
+            (e.time_s for e in trail.deliveries if e.time_s > release.time_s), default=0.0
+        )
+        has_gone_back = trail.of(Committed, release.time_s, again_s)
+        is_from_start = self.service.summary.rewinds.get(trail.locations[-1].where) == 0
+        return bool(again_s) and is_from_start and not has_gone_back
+
+    @property
+    def has_ignored_offsets(self) -> bool:
+        """True if the service has gone to the end of a partition that had a committed offset."""
+        skipped = {each.where for each in self.trail.of(Skipped)}
+        return self.has_failed_offset_fetch and not skipped.isdisjoint(self.trail.committed)
+
+    @property
+    def stored(self) -> list[Wrote]:
+        """Those of `writes` that readers get."""
+        return [each for each in self.writes if each.offset is not None and not each.is_void]
+
+    @property
+    def writes(self) -> list[Wrote]:
+        """The writes of the result concerned."""
+        return [e for e in self.trail.of(Wrote) if e.where[0] == self.topic and not e.is_duplicate]
+
+    @property
+    def is_idempotent(self) -> bool:
+        """True if an idempotent producer has written the result concerned."""
+        return any(each.is_idempotent for each in self.writes)
+
+    def has_noticed(self, write: Wrote) -> bool:
+        """Return True if the service has exited after a write failed, and so checks its writes."""
+        return bool(write.failure and self.trail.changes(ProcessChange.EXIT, after_s=write.time_s))
+
+    @property
+    def is_acknowledged(self) -> bool:
+        """True if --feed has released the input, and it went to no topic that the service reads."""
+        return isinstance(self.trail.release, Acknowledged)

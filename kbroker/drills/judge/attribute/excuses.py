@@ -1,0 +1,83 @@
+"""Finds out what the troubles of a round excuse, and for which records."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from kbroker.drills.judge.grade.facts import Fact
+from kbroker.drills.troubles.events import Called
+from kbroker.drills.troubles.trouble import Concerns, Excuse
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from kbroker.drills.judge.compare.outputs import Output
+
+    from .part import Part
+
+TRACED_MAX: Final = 100  # results of a round whose trails are followed
+_FACTS: Final = {
+    Excuse.REPEATS: Fact.MAY_REPEAT,
+    Excuse.DISORDER: Fact.MAY_REORDER,
+    Excuse.WRONG_RESULTS: Fact.MAY_CHANGE_RESULTS,
+    Excuse.LOSS: Fact.MAY_DROP,
+    Excuse.STOPS: Fact.MAY_STOP,
+    Excuse.STALLS: Fact.MAY_STALL,
+    Excuse.EXITS: Fact.MAY_KEEP_EXITING,
+    Excuse.RESTARTS: Fact.MAY_RESTART,
+    Excuse.ABANDONED_WRITES: Fact.MAY_ABANDON_WRITES,
+    Excuse.COMMITS_GOING_BACK: Fact.MAY_COMMIT_BACKWARDS,
+}
+
+
+def excuses_in(part: Part) -> Fact:
+    """Return what the service may do after the round's troubles, to whichever records."""
+    cell, habits = part.played.cell, part.habits
+    found = Fact.of({fact: cell.excuses(excuse) for excuse, fact in _FACTS.items()})
+    shows_progress = habits.commits_all or habits.is_fed or part.service.has_skipped
+    return found | Fact.of(
+        {
+            # If two copies had the same results on one start, no result depends on an offset.
+            Fact.MAY_SHIFT: cell.excuses(Excuse.SHIFTS) and not habits.separates_copies,
+            Fact.MAY_STOP_UNSEEN: Fact.MAY_STOP in found and not shows_progress,
+        }
+    )
+
+
+def hit_by_trouble(part: Part, harm: Excuse, outputs: Sequence[Output]) -> set[Output]:
+    """Return the results of those records that a trouble may rightly lose or deliver again."""
+    tests = [
+        _test_of(part, each.concerns, outputs)
+        for each in part.played.cell.troubles
+        if outputs and harm in each.excuses
+    ]
+    return {each for each in outputs if any(is_hit(each) for is_hit in tests)}
+
+
+def _test_of(part: Part, concerns: Concerns, outputs: Sequence[Output]) -> Callable[[Output], bool]:
+    """Return a function that tells whether a result may belong to a record that was hit."""
+    played, trails = part.played, part.trails
+    if concerns is Concerns.ALL or trails is None:
+        return lambda _: True
+    if concerns is Concerns.CALL and (hit := _of_hit_calls(part, outputs)):
+        return hit.__contains__
+    positions = played.doubled if concerns is Concerns.DOUBLED else played.given
+
+    def is_hit(output: Output) -> bool:
+        # A result that names no record, such as a total of all, may depend on any.
+        records = trails.records_behind(output)
+        return not records or any(at in positions.get(copy, ()) for copy, at in records)
+
+    return is_hit
+
+
+def _of_hit_calls(part: Part, outputs: Sequence[Output]) -> set[Output]:
+    """Return the results of the records whose ids were seen in a call that met the trouble."""
+    if outputs[TRACED_MAX:]:  # the call may be that of a large batch
+        return set()
+    trails = ((each, part.evidence([each]).trail) for each in outputs)
+    return {
+        output
+        for output, trail in trails
+        if any(each.trouble and trail.is_own(each) for each in trail.of(Called))
+    }

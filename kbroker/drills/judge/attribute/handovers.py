@@ -1,0 +1,169 @@
+"""Follows a record from one service to the next, by the ids that their results keep."""
+
+from __future__ import annotations
+
+from collections import Counter
+from functools import cached_property
+from typing import TYPE_CHECKING, NamedTuple
+
+from kbroker.drills.events.log import mark_of
+from kbroker.drills.events.trail import EVER, LOCATIONS_MAX, Location, UpstreamRepeat
+from kbroker.drills.judge.compare.outputs import is_of_lines
+from kbroker.drills.judge.topology import Write
+from kbroker.drills.troubles.events import Answered, Called, Wrote
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from kbroker.drills.events.played import Played
+    from kbroker.drills.judge.compare.outputs import Output
+    from kbroker.drills.judge.inputs import Reference, Start
+
+
+class Record(NamedTuple):
+    """One record of the input."""
+
+    copy: int  # the number of its copy of the seed
+    position: int
+
+
+class Arrival(NamedTuple):
+    """A record in a topic that a service reads."""
+
+    location: Location
+    writer: str | None  # None for kbroker, and for a script of the user
+
+
+class Handovers:
+    """Tells who has written each result of a start, and where each service got a record from."""
+
+    def __init__(self, reference: Reference, start: Start) -> None:
+        self.topology, self.baseline, self._start = reference.topology, reference.baseline, start
+        self._results: dict[int, dict[int | None, list[Output]]] = {}  # by copy and position
+
+    @cached_property
+    def _stored(self) -> dict[int, list[tuple[Wrote, str | None]]]:
+        """The writes that readers get, with their services, by mark and in order of time."""
+        writes = [
+            (each, name)
+            for name, log in ((None, self._start.outside), *self._start.steps.items())
+            for each in log.steps
+            if isinstance(each, Wrote) and each.offset is not None and not each.is_void
+        ]
+        found: dict[int, list[tuple[Wrote, str | None]]] = {}
+        for each in sorted(writes, key=lambda each: each[0].time_s):
+            for mark in each[0].marks:
+                found.setdefault(mark, []).append(each)
+        return found
+
+    def record_of(self, output: Output) -> Record | None:
+        """Return the record that a result names, or None if it names none or several."""
+        if (page := self._start.ledger.page_of(output)) is None:
+            return None
+        position = self.baseline.owner_in(page, output)
+        return None if position is None else Record(page.copy.number, position)
+
+    def results_of(self, record: Record) -> Sequence[Output]:
+        """Return the results that name only this record."""
+        if record.copy not in self._results:
+            page, found = self._start.ledger.pages[record.copy], dict[int | None, "list[Output]"]()
+            for each in page.outputs:
+                found.setdefault(self.baseline.owner_in(page, each), []).append(each)
+            self._results[record.copy] = found
+        return self._results[record.copy].get(record.position, ())
+
+    def marks_of(self, record: Record) -> set[int]:
+        """Return the ids of a record, and the marks of its results in topics."""
+        ids, _ = self.baseline.marks_in(self._start.ledger.pages[record.copy], record.position)
+        written = (each for each in self.results_of(record) if not is_of_lines(each.source))
+        return {*ids, *(mark_of(each.key, each.value) for each in written)}
+
+    def is_usual(self, output: Output) -> bool:
+        """Return True if the calm run has this result too."""
+        return (calm := self._in_calm_run(output)) is not None and not (
+            self.baseline.expected.compare([calm]).unexpected
+        )
+
+    def write_of(self, output: Output) -> Write | None:
+        """Return the last time that a service of this start wrote a result."""
+        for write, name in reversed(self._stored.get(mark_of(output.key, output.value), ())):
+            if write.where[0] == output.source and name is not None:
+                return Write(write.time_s, name)
+        return None
+
+    def writer_of(self, played: Played, output: Output) -> str:
+        """Return the service that has made a result, or that should have made it."""
+        writers = self.topology.writers_of(output.source)
+        if len(writers) == 1:
+            return writers[0]
+        write = self.write_of(output) or self._calm_write(output)
+        return write.service if write else next(iter(writers), played.target)
+
+    def first_writer(self, played: Played, outputs: Sequence[Output]) -> str:
+        """Return the service that made the earliest of these results, preferably in the calm run.
+
+        Lines have no time. They count as the last, since a service may store them at any point.
+        """
+
+        def rank(output: Output) -> tuple[float, int, bool]:
+            write = self._calm_write(output) or self.write_of(output)
+            time_s, service = write or Write(EVER, self.writer_of(played, output))
+            return time_s, len(self.topology.upstream_of(service)), service != played.target
+
+        return self.writer_of(played, min(outputs, key=rank))
+
+    def _in_calm_run(self, output: Output) -> Output | None:
+        """Return a result with the ids that it would have had in the calm run."""
+        page = self._start.ledger.page_of(output)
+        return None if page is None else self.baseline.translated(page, [output])[0]
+
+    def _calm_write(self, output: Output) -> Write | None:
+        calm = self._in_calm_run(output)
+        return None if calm is None else self.topology.writes.get(calm)
+
+    def arrivals(self, service: str, record: Record) -> list[Arrival]:
+        """Return where others have put a record for a service to read, in order of time."""
+        written = {
+            Arrival(Location(write.where, (write.offset or 0) + at, write.time_s), name)
+            for mark in self.marks_of(record)
+            for write, name in self._stored.get(mark, ())
+            for at in [write.marks[mark]]
+            if name != service
+        }
+        found = sorted(written, key=lambda each: (each.location.seen_s, each.location))
+        if seeded := self._start.ledger.pages[record.copy].locations.get(record.position):
+            found.insert(0, Arrival(seeded, None))
+        reads = self.topology.services[service].reads
+        return [each for each in found if each.location.where[0] in reads][:LOCATIONS_MAX]
+
+    def was_answered(self, caller: str, callee: str, record: Record) -> bool | None:
+        """Return whether a call for a record has succeeded, or None if no call shows any id."""
+        callees, steps = self.topology.services[caller].callees, self._start.steps[caller].steps
+        answers = (
+            e for e in steps if isinstance(e, Answered) and callees.get(e.link.name) == callee
+        )
+        shown = {mark for each in answers for mark in each.marks}
+        return not shown.isdisjoint(self.marks_of(record)) if shown else None
+
+    def upstream_repeat(self, service: str, record: Record) -> UpstreamRepeat | None:
+        """Return the service that has passed a record to this one more often than usual, if any."""
+        usual = Counter(each.source for each in self.baseline.results_of(record.position))
+        writers: dict[str, list[str]] = {}
+        for location, writer in self.arrivals(service, record):
+            if writer is not None:
+                writers.setdefault(location.where[0], []).append(writer)
+        for topic, names in writers.items():
+            if len(names) > max(usual[topic], 1):
+                return UpstreamRepeat(names[-1], topic)
+        marks = self.marks_of(record)
+        for caller in self.topology.callers_of(service):
+            its = self.topology.services[caller]
+            made = Counter(
+                each.link.name
+                for each in self._start.steps[caller].steps
+                if isinstance(each, Called) and each.effect.is_carried_out
+                if its.callees.get(each.link.name) == service and not marks.isdisjoint(each.marks)
+            )
+            if any(count > its.calls.get(link, 1) for link, count in made.items()):
+                return UpstreamRepeat(caller)
+        return None

@@ -1,0 +1,131 @@
+"""Names each harm in one service's part of a round, with the facts that its level depends on."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from kbroker.drills.judge.compare.outputs import ARCHIVED, REJECTED
+from kbroker.drills.judge.grade.cases import Case, Kind
+from kbroker.drills.judge.grade.facts import Fact
+from kbroker.drills.troubles.trouble import Excuse
+
+from .excuses import excuses_in, hit_by_trouble
+from .missing import unfinished_work
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator
+
+    from kbroker.drills.events.played import Played
+
+    from .part import Part
+
+
+def cases_in(part: Part) -> list[Case]:
+    """Return all cases of one service in a round with troubles."""
+    played, summary, unfinished = part.played, part.service.summary, unfinished_work(part)
+    of_round = {
+        Fact.FINISHED: played.end == "finished",
+        Fact.KEEPS_EXITING: played.end == "exits",
+        Fact.STUCK: any(each.rule == "stuck" for each in unfinished),
+        Fact.NOTHING_MISSING: not part.differences.missing,
+        Fact.REQUEST_FAILED: summary.has_failures,
+        Fact.FETCHED_AGAIN: summary.rewinds,
+        Fact.BAD_RECORD: played.cell.bad_record is not None,
+    }
+    allowed = Case(Kind.REPEATED, part.allowed_repeats, Fact.NO_PROMISE_THERE)
+    cases = [
+        *unfinished,
+        *_repeats(part),
+        *disorder(part),
+        *_set_aside(part),
+        *checker_cases(part),
+        *([allowed] if allowed.outputs else []),
+    ]
+    return _with_facts(cases, _facts_of_service(part) | excuses_in(part) | Fact.of(of_round))
+
+
+def disorder(part: Part) -> list[Case]:
+    """Return the case of results that are out of order, if there is one."""
+    scattered, late = part.differences.scattered, [e.late for e in part.differences.overtakings]
+    case = Case(Kind.SCATTERED, scattered) if scattered else Case(Kind.OVERTAKEN, late)
+    return _with_facts([case] if case.outputs else [], _facts_of_service(part))
+
+
+def checker_cases(part: Part) -> list[Case]:
+    """Return a case for each finding that the checker has about the service's requests."""
+    cases = []
+    for each in part.service.findings:
+        facts = {
+            Fact.CHECKER_WARNS: each.level == "warning",
+            Fact.CHECKER_NOTES: each.level == "note",
+            Fact.NO_PROMISE_THERE: each.topic in part.promise.may_repeat_in,
+        }
+        cases.append(Case(each, facts=Fact.of(facts)))
+    return _with_facts(cases, _facts_of_service(part))
+
+
+def held_back(played: Played) -> Iterator[Case]:
+    """Yield a case for the work that waited for each quiet topic."""
+    for each in played.waits:
+        facts = {
+            Fact.HELD_BACK: True,
+            Fact.DID_NOT_WAIT_LATER: each.is_avoidable,
+            Fact.SEPARATE_TOPICS: each.is_separate,
+            Fact.HAS_STATE: each.has_state,
+        }
+        yield Case(each, facts=Fact.of(facts))
+
+
+def _facts_of_service(part: Part) -> Fact:
+    facts = {
+        Fact.EXACTLY_ONCE: part.promise.is_exactly_once,
+        Fact.ORDERED: part.promise.is_ordered,
+        Fact.COMMITS_ALL: part.habits.commits_all,
+        Fact.NOT_IDEMPOTENT: part.habits.has_refusable_writes,
+    }
+    return Fact.of(facts)
+
+
+def _with_facts(cases: Iterable[Case], facts: Fact) -> list[Case]:
+    return [replace(each, facts=each.facts | facts) for each in cases]
+
+
+def _repeats(part: Part) -> Iterator[Case]:
+    repeated, additional = part.differences.repeated, part.differences.additional
+    if not (repeated or additional):
+        return
+    unavoidable = Fact.of({Fact.UNAVOIDABLE: _is_unavoidable(part)})
+    of_aborted = Fact.of({Fact.OF_ABORTED_INPUT: part.played.cell.aborts_input})
+    for outputs, facts in ((repeated, Fact.NONE), (additional, Fact.ADDITIONAL | of_aborted)):
+        if outputs:
+            hit = hit_by_trouble(part, Excuse.REPLAYS, outputs)
+            yield Case(Kind.REPEATED, outputs, facts | unavoidable, hit)
+
+
+def _is_unavoidable(part: Part) -> bool:
+    """Return True if a service that promises at-least-once could not have avoided its repeats."""
+    cell, service, differences = part.played.cell, part.service, part.differences
+    if service.has_new_group or service.shares_no_group:
+        return False
+    # Without ids, a result for an aborted record looks like a repeat of its committed twin.
+    if cell.aborts_input and not part.habits.separates_copies:
+        return False
+    if part.habits.never_commits and part.rereads_all:
+        return False
+    if service.errors and part.evidence(differences.repeated).has_started_over:
+        return False
+    is_disturbed = service.summary.has_failures or service.exit is not None
+    if cell.excuses(Excuse.REPEATS) or is_disturbed or part.repeated_in:
+        return True
+    repeats = differences.repeated or differences.additional
+    return part.played.is_system and part.evidence(repeats).trail.upstream_repeat is not None
+
+
+def _set_aside(part: Part) -> Iterator[Case]:
+    set_aside = part.differences.set_aside
+    for source in (ARCHIVED, REJECTED):
+        if records := [each for each in set_aside if each.source == source]:
+            yield Case(Kind.GIVEN_UP, records, Fact.GIVEN_UP)
+    if letters := [each for each in set_aside if each.source not in (ARCHIVED, REJECTED)]:
+        yield Case(Kind.SET_ASIDE, letters)

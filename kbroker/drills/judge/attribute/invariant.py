@@ -1,0 +1,103 @@
+"""Looks for the service that has broken an invariant.
+
+The invariant only says that something is wrong. The way in which the round differs from the calm
+run often tells where: a record came to a service twice, or its way ended early.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final, Literal, NamedTuple
+
+from kbroker.drills.judge.compare.differences import Differences
+from kbroker.drills.judge.compare.outputs import LINES, Output, is_of_lines
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from kbroker.drills.events.played import Violation
+
+    from .blame import Blame
+    from .evidence import Evidence
+    from .handovers import Handovers
+    from .part import Part
+
+TRIED_MAX: Final = 5  # records whose results are searched for a mistake, since each takes long
+
+
+class Suspect(NamedTuple):
+    """A service at which one record's way differs from the calm run's."""
+
+    service: str
+    # "took another way" does not blame the service, since any later one may have failed the record.
+    sign: Literal["handled twice", "did not react", "has no result", "took another way"]
+    evidence: Evidence
+
+
+def suspect_of(violation: Violation, whole: Part, blame: Blame) -> Suspect | None:
+    """Return a suspect, preferably for a record that the invariant's command has printed."""
+    handovers, differences = blame.handovers, whole.differences
+    missing, extra = differences.other_missing, [*differences.other_extra, *differences.repeated]
+    printed = (Output(LINES, None, each.encode()) for each in violation.lines)
+    differing = dict.fromkeys(filter(None, map(handovers.record_of, [*extra, *missing])))
+    named = [each for each in map(handovers.record_of, printed) if each in differing]
+    for record in list(dict.fromkeys(named) or differing)[:TRIED_MAX]:
+        own = [[e for e in some if handovers.record_of(e) == record] for some in (missing, extra)]
+        if (suspect := _suspect_for_record(whole, blame, *own)) is not None:
+            return suspect
+    of_first = (each for each in extra if handovers.record_of(each) in named[:1])
+    unusual = [each for each in of_first if not handovers.is_usual(each)]
+    if not (unusual and whole.played.is_system):
+        return None
+    last = handovers.writer_of(whole.played, unusual[-1])
+    part = blame.part_with(whole.played, differences, last, Differences())
+    first = handovers.first_writer(whole.played, unusual)
+    return Suspect(first, "took another way", part.evidence(unusual[-1:]))
+
+
+def _suspect_for_record(
+    whole: Part, blame: Blame, missing: Sequence[Output], extra: Sequence[Output]
+) -> Suspect | None:
+    """Return the service that seems to have failed one record, given that record's differences."""
+    played, handovers = whole.played, blame.handovers
+
+    def evidence_of(service: str, outputs: Sequence[Output], own: Differences) -> Evidence:
+        return blame.part_with(played, whole.differences, service, own).evidence(outputs)
+
+    def is_passed_on(output: Output) -> bool:
+        return handovers.topology.is_between(output.source, handovers.writer_of(played, output))
+
+    for each in sorted(extra, key=lambda each: not is_of_lines(each.source)):
+        service = handovers.writer_of(played, each)
+        evidence = evidence_of(service, [each], Differences(repeated=[each]))
+        has_come_again = evidence.trail.upstream_repeat or evidence.trail.until_redelivery()
+        if has_come_again and _is_surplus(handovers, each) and not is_passed_on(each):
+            return Suspect(service, "handled twice", evidence)
+    unusual = [each for each in extra if not handovers.is_usual(each)]
+    if turns := [*filter(is_passed_on, unusual)]:
+        reacting = {handovers.writer_of(played, each) for each in unusual}
+        services = handovers.topology.services.items()
+        idle = [
+            name for name, e in services if turns[-1].source in e.reads and name not in reacting
+        ]
+        if len(idle) != 1:
+            return None
+        return Suspect(idle[0], "did not react", evidence_of(idle[0], turns[-1:], Differences()))
+    if not missing or not all(is_of_lines(each.source) for each in unusual):
+        return None  # its way has changed, but has not ended early
+    service = handovers.first_writer(played, missing)
+    own = [each for each in missing if handovers.writer_of(played, each) == service]
+    return Suspect(service, "has no result", evidence_of(service, own, Differences(missing=own)))
+
+
+def _is_surplus(handovers: Handovers, output: Output) -> bool:
+    """Return True if a result's record has more results in that place than in the calm run."""
+    if (record := handovers.record_of(output)) is None:
+        return False
+    now, usual = (
+        sum(each.source == output.source for each in results)
+        for results in (
+            handovers.results_of(record),
+            handovers.baseline.results_of(record.position),
+        )
+    )
+    return now > usual > 0

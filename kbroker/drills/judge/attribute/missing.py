@@ -1,0 +1,101 @@
+"""Decides whether missing results are lost, were replaced by wrong ones, or may still come."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from kbroker.drills.judge.compare.expected import replaced_by, without
+from kbroker.drills.judge.grade.cases import Case, Kind
+from kbroker.drills.judge.grade.facts import Fact
+from kbroker.drills.troubles.trouble import Excuse
+
+from .excuses import TRACED_MAX, excuses_in, hit_by_trouble
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from kbroker.drills.judge.compare.differences import Differences
+    from kbroker.drills.judge.compare.outputs import Output
+
+    from .part import Part
+
+UNFINISHED: Final = (Kind.LOST, Kind.WRONG, Kind.STUCK, Kind.UNRECOVERED, Kind.UNCOMMITTED)
+
+
+def unfinished_work(part: Part) -> list[Case]:
+    """Return the cases of a service that lacks results or commits at the end of a round."""
+    played, differences, missing = part.played, part.differences, part.differences.missing
+    if played.end == "uncommitted":
+        return [Case(Kind.UNCOMMITTED)]
+    if played.end == "unrecovered":
+        return [Case(Kind.UNRECOVERED, differences.set_aside)]
+    is_waiting = played.end != "finished" and not played.is_consumed
+    if not missing:
+        # Results of these inputs are not counted, so none is missing even if the service hangs.
+        is_uncounted = played.cell.backlog_copies or played.feed_failure is not None
+        return [Case(Kind.STUCK)] if is_waiting and is_uncounted else []
+    # Without commits, only the results of the last records show that the service is not hanging.
+    may_hang = differences.lacks_end and not (part.habits.commits_all or part.service.has_skipped)
+    if is_waiting or (may_hang and not differences.wrong):
+        return _stuck_or_lost(part, is_waiting=is_waiting)
+    if differences.wrong:
+        return [Case(Kind.WRONG, differences.wrong), *_lost(part, _behind_wrong_results(part))]
+    # One partition may have stopped alone, unless the service has gone on behind such a record.
+    if Fact.MAY_STOP_UNSEEN in excuses_in(part) and not any(map(part.is_overtaken, missing)):
+        return [Case(Kind.STUCK, missing)]
+    return _lost(part, missing)
+
+
+def _lost(part: Part, missing: Sequence[Output]) -> list[Case]:
+    hit = hit_by_trouble(part, Excuse.LOSS, missing)
+    return [Case(Kind.LOST, missing, hit=hit)] if missing else []
+
+
+def _behind_wrong_results(part: Part) -> list[Output]:
+    """Return the lost results that would go unreported because the wrong ones are excused."""
+    excuses = excuses_in(part)
+    if Fact.MAY_STOP_UNSEEN in excuses:
+        return [each for each in _unreplaced(part.differences) if _is_passed(part, each)]
+    is_excused = excuses & (Fact.MAY_CHANGE_RESULTS | Fact.MAY_SHIFT)
+    return _unreplaced(part.differences) if is_excused else []
+
+
+def _stuck_or_lost(part: Part, *, is_waiting: bool) -> list[Case]:
+    """Separate the missing results whose input still waits from those that will never come."""
+    # After the other ends, the service may still have been at work on what it has committed.
+    has_stopped = part.played.end in ("stuck", "exits", "finished")
+    missing = _unreplaced(part.differences) if has_stopped else []
+    # A backlog has too many to follow, and the first may all be in the partition that waits.
+    step = len(missing) // TRACED_MAX + 1
+    gone = [each for each in missing[::step] if _is_passed(part, each)]
+    left = without(part.differences.missing, gone)
+    is_stuck = is_waiting or (left and not (gone and step > 1))
+    return [*_lost(part, gone), *([Case(Kind.STUCK, left)] if is_stuck else [])]
+
+
+def _is_passed(part: Part, output: Output) -> bool:
+    """Return True if the service has moved past the input of a result, and keeps it nowhere."""
+    played, habits, trail = part.played, part.habits, part.evidence([output]).trail
+    if not (trail.subject.is_exact and trail.locations) or trail.is_shared:
+        return False
+    if habits.has_state:  # the input may wait in a store, as for the end of its window
+        return False
+    # It may wait in a topic to which it cannot be followed, such as one for repartitioning.
+    if any(topic != trail.locations[-1].where[0] for _, (topic, _), _ in part.service.behind):
+        return False
+    if any(not each.has_failed for each in trail.own_calls()) or trail.has_blind_calls:
+        return False  # it may wait in an outbox
+    if trail.release is not None and trail.release.time_s <= played.ended_s:
+        return True
+    is_in_order = played.end == "finished" and not habits.is_parallel
+    return is_in_order and not habits.commits_all and part.is_overtaken(output)
+
+
+def _unreplaced(differences: Differences) -> list[Output]:
+    """Return the missing results in whose place no wrong one has come."""
+    left = list(differences.missing)
+    for each in differences.wrong[: len(left)]:
+        left.remove(replaced_by(each, left) or left[0])
+    # A wrong total that happens to equal another right one is taken for a repeat.
+    is_coincidence = bool(differences.wrong) and len(left) <= len(differences.repeated)
+    return [] if is_coincidence else left

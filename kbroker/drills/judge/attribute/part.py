@@ -1,0 +1,81 @@
+"""Defines the part of a round for which one service is responsible."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+from kbroker.drills.events.trail import EVER, Trail
+from kbroker.drills.judge.compare.differences import Differences
+from kbroker.drills.judge.compare.outputs import is_of_lines
+from kbroker.drills.judge.topology import Promise
+
+from .evidence import Evidence
+from .habits import Habits
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from kbroker.drills.events.played import Played, ServiceRound
+    from kbroker.drills.judge.compare.outputs import Output
+
+    from .tracing import Trails
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Part:
+    """A round with only the differences of one service.
+
+    In a system, `played` has ended badly only if this service is to blame for that.
+    """
+
+    played: Played
+    service: ServiceRound
+    habits: Habits = field(default_factory=Habits)
+    promise: Promise = field(default_factory=Promise)
+    differences: Differences = field(default_factory=Differences)
+    trails: Trails | None = None  # the calm run has none, so its findings have no story
+    allowed_repeats: Sequence[Output] = ()  # in the places where it has promised nothing
+    repeated_in: Sequence[str] = ()  # the topics in which earlier services have repeated records
+
+    @property
+    def rereads_all(self) -> bool:
+        """True if the service has handled its partitions from offset 0 again.
+
+        A service that repeats only the last record of each may happen to be at offset 0 too.
+        """
+        rewinds, differences = self.service.summary.rewinds, self.differences
+        is_more = len(differences.repeated) > len(rewinds) > 0
+        return differences.repeats_start and is_more and not any(rewinds.values())
+
+    def is_overtaken(self, output: Output) -> bool:
+        """Return True if a later record of the same input partition already has its result."""
+        return self.trails is not None and self.trails.is_overtaken(output)
+
+    def evidence(self, outputs: Sequence[Output]) -> Evidence:
+        """Return the evidence on those of the results that are in the same place as the first."""
+        played, trails, trail = self.played, self.trails, Trail()
+        alike = [each for each in outputs if each.source == outputs[0].source]
+        is_missing = bool(alike) and alike[0] in self.differences.missing
+        if trails is not None and alike:
+            trail = trails.behind(played, alike, EVER if is_missing else trails.last_step_s(played))
+        topic = next((each.source for each in alike if not is_of_lines(each.source)), None)
+        return self._evidence(trail, topic, is_of_surplus=bool(alike) and not is_missing)
+
+    def evidence_on_waiting(self) -> Evidence:
+        """Return the evidence on the first record that is not committed. It may have a result."""
+        trails, behind = self.trails, self.service.behind
+        trail = trails.first_waiting(self.played, behind) if trails else Trail()
+        return self._evidence(trail, None, is_of_surplus=False)
+
+    def _evidence(self, trail: Trail, topic: str | None, *, is_of_surplus: bool) -> Evidence:
+        return Evidence(
+            played=self.played,
+            service=self.service,
+            habits=self.habits,
+            trail=trail,
+            topic=topic,
+            rereads_all=self.rereads_all,
+            is_of_surplus=is_of_surplus,
+            repeated_in=self.repeated_in,
+        )

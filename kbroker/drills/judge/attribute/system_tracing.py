@@ -1,0 +1,107 @@
+"""Finds the trail of an input in one service of a system, and in the services before it."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from kbroker.drills.events.trail import Location, Trail, steps_of
+from kbroker.drills.troubles.events import ProcessChanged, Remarked, Skipped
+
+from .handovers import Record
+from .tracing import Trails
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+
+    from kbroker.client.cluster import TopicPartition
+    from kbroker.drills.events.played import Played
+    from kbroker.drills.events.trail import Subject
+    from kbroker.drills.judge.compare.ledger import Page
+    from kbroker.drills.judge.compare.outputs import Output
+    from kbroker.drills.judge.inputs import Start
+
+    from .handovers import Handovers
+
+
+class SystemTrails(Trails):
+    """Finds trails that begin where another service has put the record, and not at the seed."""
+
+    def __init__(self, handovers: Handovers, start: Start, service: str) -> None:
+        super().__init__(handovers.baseline, start, service)
+        self._handovers, self._service = handovers, service
+
+    def at(self, played: Played, where: TopicPartition, offset: int) -> Trail:
+        location = Location(where, offset, played.ended_s)
+        for number, page in self._ledger.pages.items():
+            if not any(each.source == where[0] for each in page.records):
+                continue
+            for position in range(len(page.copy.records)):
+                arrivals = self._handovers.arrivals(self._service, Record(number, position))
+                if any(self._is_same(each.location, location) for each in arrivals):
+                    subject = self._subject(page, position, None)._replace(location=location)
+                    return self._trail(played, subject)
+        return super().at(played, where, offset)
+
+    def _subjects(self, output: Output) -> Iterator[Subject]:
+        for subject in super()._subjects(output):
+            if subject.record is None:
+                yield subject
+                continue
+            arrivals = self._handovers.arrivals(self._service, Record(*subject.record))
+            yield from (subject._replace(location=each.location) for each in reversed(arrivals))
+            yield from () if arrivals else [subject._replace(location=None)]
+
+    def _location_of(self, page: Page, output: Output) -> Location | None:
+        if (position := self._baseline.owner_in(page, output)) is None:
+            return None
+        found = self._handovers.arrivals(self._service, Record(page.copy.number, position))
+        return found[0].location if found else None
+
+    def _preference(self, trail: Trail) -> tuple[bool, ...]:
+        # Among the parts of a join, prefer one that was skipped, or whose process has ended.
+        delivered_s = trail.delivered_s
+        is_cut_off = delivered_s is not None and bool(trail.of(ProcessChanged, delivered_s))
+        is_skipped = delivered_s is None and bool(trail.of(Skipped))
+        came_twice = trail.upstream_repeat is not None
+        return (came_twice, *super()._preference(trail), is_skipped, is_cut_off)
+
+    def _traced(self, played: Played, subject: Subject, until_s: float) -> Trail:
+        trail = super()._traced(played, subject, until_s)
+        handovers, service = self._handovers, self._service
+        if subject.record is None or not trail.subject.name:
+            return replace(trail, service=service)
+        record, callees = Record(*subject.record), handovers.topology.services[service].callees
+        failed = (
+            n for n, to in callees.items() if handovers.was_answered(service, to, record) is False
+        )
+        return replace(
+            trail,
+            service=service,
+            upstream_repeat=handovers.upstream_repeat(service, record),
+            unanswered_link=next(failed, None),
+            hops=self._hops(played, subject, record, until_s),
+        )
+
+    def _hops(
+        self, played: Played, subject: Subject, record: Record, until_s: float
+    ) -> Sequence[Trail]:
+        """Return a record's trail in each service up to this one, and in the one that was hit."""
+        handovers = self._handovers
+        marks = frozenset({*subject.marks, *handovers.marks_of(record)})
+        on_way = [self._service, *handovers.topology.upstream_of(self._service)]
+        hops = []
+        for name in dict.fromkeys([*on_way, played.target]):
+            places = [each.location for each in handovers.arrivals(name, record)]
+            wide = subject._replace(location=None, arrivals=tuple(places), marks=marks)
+            if name not in on_way:  # only its troubles belong to the story
+                wide = subject._replace(location=None, marks=frozenset(), record=None)
+            known = [each for each in self._start.steps[name].steps if each.time_s <= until_s]
+            steps, locations = steps_of(wide, known, played.began_s, played.ended_s)
+            # A trouble of the brokers is in one service's log, but it has hit all of them.
+            remarks = [each for each in steps if isinstance(each, Remarked)]
+            if remarks and not played.cell.service:
+                hops.append(Trail(steps=remarks))
+                steps = [each for each in steps if not isinstance(each, Remarked)]
+            hops.append(Trail(service=name, subject=wide, steps=steps, locations=locations))
+        return hops

@@ -1,0 +1,210 @@
+"""Finds the input behind a harmed result, and its trail. It does no I/O."""
+
+from __future__ import annotations
+
+import re
+from functools import cached_property
+from itertools import islice
+from typing import TYPE_CHECKING, Final
+
+from kbroker.common.text import cut
+from kbroker.drills.events.log import mark_of
+from kbroker.drills.events.trail import (
+    EVER,
+    Location,
+    Subject,
+    Trail,
+    is_shared,
+    steps_of,
+    truncations_in,
+)
+from kbroker.drills.judge.compare.outputs import is_of_lines, readable
+from kbroker.drills.troubles.events import Called, Committed, Fetched
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+
+    from kbroker.client.cluster import TopicPartition
+    from kbroker.drills.events.played import Played
+    from kbroker.drills.judge.compare.baseline import Baseline
+    from kbroker.drills.judge.compare.ledger import Page
+    from kbroker.drills.judge.compare.outputs import Output
+    from kbroker.drills.judge.inputs import Start
+    from kbroker.drills.troubles.events import Truncated
+
+CANDIDATES_MAX: Final = 30  # inputs among which the one with the clearest story is chosen
+NAME_MAX: Final = 60
+_WORD: Final = re.compile(rb"[\w-]+")
+
+
+class Trails:
+    """Tells the trails of the inputs of one start, as of one time."""
+
+    def __init__(self, baseline: Baseline, start: Start, service: str) -> None:
+        self._baseline, self._start, self._ledger = baseline, start, start.ledger
+        self._steps, self._forgotten_s = start.steps[service]
+        self._round_count = max((each.number for each in start.rounds), default=0)
+        self._known: dict[tuple[int, Subject, float], Trail] = {}
+
+    def behind(self, played: Played, outputs: Sequence[Output], until_s: float = EVER) -> Trail:
+        """Return the trail of an input behind these results, if possible one that met the trouble.
+
+        A total belongs to all inputs with its key. Of those, one that came twice is preferred.
+        Steps after `until_s` are left out.
+        """
+        found = (each for output in outputs[:CANDIDATES_MAX] for each in self._subjects(output))
+        subjects = [*islice(found, CANDIDATES_MAX)] or [Subject()]
+        if played.cell.aborts_input and not self._ledger.separates_copies:
+            subjects = [each._replace(has_aborted_twin=True) for each in subjects]
+        trails = [self._trail(played, each, until_s) for each in subjects]
+        return max(trails, key=self._preference)
+
+    def _preference(self, trail: Trail) -> tuple[bool, ...]:
+        return trail.is_beside_bad_record, trail.has_met_trouble, len(trail.deliveries) > 1
+
+    def first_waiting(
+        self, played: Played, behind: Sequence[tuple[str, TopicPartition, int]]
+    ) -> Trail:
+        """Return the trail of the first uncommitted record of a partition that is behind.
+
+        The partition of a bad record is chosen before others, which may only wait for it.
+        """
+        trails = (self.at(played, *each[1:]) for each in behind[:CANDIDATES_MAX])
+        return max(trails, key=lambda each: each.is_beside_bad_record, default=Trail())
+
+    def records_behind(self, output: Output) -> list[tuple[int, int]]:
+        """Return the copy and the position of each record that a result may come from."""
+        if (page := self._ledger.page_of(output)) is None or page.is_aborted:
+            return []
+        position = self._baseline.owner_in(page, output)
+        positions = _with_key_of(page, output) if position is None else [position]
+        return [(page.copy.number, each) for each in positions]
+
+    def is_overtaken(self, output: Output) -> bool:
+        """Return True if a record behind that of a result, in its partition, has its own."""
+        page = self._ledger.page_of(output)
+        location = None if page is None else self._location_of(page, output)
+        return location is not None and any(
+            each.offset > location.offset
+            and each.holds_at(location.seen_s, self._truncations)
+            and location.holds_at(each.seen_s, self._truncations)
+            for each in self._handled.get(location.where, ())
+        )
+
+    def _location_of(self, page: Page, output: Output) -> Location | None:
+        position = self._baseline.owner_in(page, output)
+        return None if position is None else page.locations.get(position)
+
+    @cached_property
+    def _handled(self) -> dict[TopicPartition, list[Location]]:
+        """The last inputs that have a result, by partition.
+
+        The last one stands for all that truncations affect alike, since a backlog has too many.
+        """
+        pages = self._ledger.pages.values()
+        found = (self._location_of(page, each) for page in pages for each in page.outputs)
+        last: dict[TopicPartition, dict[object, Location]] = {}
+        for each in sorted(filter(None, found), key=lambda each: each.offset):
+            own = (e for e in self._truncations if e.where == each.where)
+            fate = tuple((e.end <= each.offset, e.time_s < each.seen_s) for e in own)
+            last.setdefault(each.where, {})[fate] = each
+        return {where: [*each.values()] for where, each in last.items()}
+
+    def last_step_s(self, played: Played) -> float:
+        """Return the time after which no step can have made a result of a round."""
+        return played.ended_s if played.number < self._round_count else EVER
+
+    def at(self, played: Played, where: TopicPartition, offset: int) -> Trail:
+        """Return the trail of the record at an offset."""
+        location = Location(where, offset, played.ended_s)
+        for page in self._ledger.pages.values():
+            for position in (at for at, e in page.locations.items() if self._is_same(e, location)):
+                return self._trail(played, self._subject(page, position, None))
+        return self._trail(played, Subject(f"Offset {offset} of {where[0]}-{where[1]}", location))
+
+    def _is_same(self, one: Location, other: Location) -> bool:
+        return one == other and one.holds_at(other.seen_s, self._truncations)
+
+    @cached_property
+    def _truncations(self) -> list[Truncated]:
+        return truncations_in(self._steps)
+
+    @cached_property
+    def _passed_over(self) -> set[TopicPartition]:
+        """The partitions with input that was never fetched, although others were fetched since."""
+        fetches = [each for each in self._steps if isinstance(each, Fetched)]
+        last = {each.where: each for each in fetches}
+        locations = (
+            location for page in self._ledger.pages.values() for location in page.locations.values()
+        )
+        return {
+            each.where
+            for each in locations
+            if each.where in last and last[each.where] is not fetches[-1]
+            if each.offset >= last[each.where].offsets.stop
+            if each.holds_at(self._start.observed_s, self._truncations)
+        }
+
+    def _subjects(self, output: Output) -> Iterator[Subject]:
+        if (page := self._ledger.page_of(output)) is None:
+            return
+        if page.is_aborted:  # it has no records that a consumer should see
+            yield Subject(is_aborted=True)
+            return
+        if (position := self._baseline.owner_in(page, output)) is not None:
+            yield self._subject(page, position, output)
+            return
+        for position in _with_key_of(page, output):
+            yield self._subject(page, position, None)._replace(is_exact=False)
+
+    def _subject(self, page: Page, position: int, output: Output | None) -> Subject:
+        ids, words = self._baseline.marks_in(page, position)
+        record = page.copy.records[position]
+        content = b" ".join([record.value or b"", record.key or b""])
+        texts = [b"%d" % each for each in ids]
+        with_id = (word for word in _WORD.findall(content) if any(e in word for e in texts))
+        shown = output and [e for e in words if any(e in part for part in output.contents)]
+        name = next(iter([*with_id, *texts, *(shown or words)]), b"%d" % (position + 1))
+        text = cut(readable(name), NAME_MAX)
+        marks = {*ids}
+        if output is not None and not is_of_lines(output.source):
+            marks.add(mark_of(output.key, output.value))
+        return Subject(
+            f"Record {text}" if text.isdigit() else text,
+            page.locations.get(position),
+            (page.copy.number, position),
+            frozenset(marks),
+        )
+
+    def _trail(self, played: Played, subject: Subject, until_s: float = EVER) -> Trail:
+        if (key := (played.number, subject, until_s)) not in self._known:
+            self._known[key] = self._traced(played, subject, until_s)
+        return self._known[key]
+
+    def _traced(self, played: Played, subject: Subject, until_s: float) -> Trail:
+        if self._forgotten_s >= played.began_s:  # dropped steps would falsify the trail
+            return Trail()
+        known = [each for each in self._steps if each.time_s <= until_s]
+        steps, locations = steps_of(subject, known, played.began_s, played.ended_s)
+        calls = [each for each in self._steps if isinstance(each, Called)]
+        return Trail(
+            subject=subject,
+            steps=steps,
+            locations=locations,
+            has_blind_calls=bool(calls) and not any(each.marks for each in calls),
+            is_shared=is_shared(locations, self._steps),
+            is_passed_over=bool(locations) and locations[-1].where in self._passed_over,
+            committed={
+                each.where
+                for each in known
+                if isinstance(each, Committed) and not each.failure and each.time_s < played.began_s
+            },
+            waited_s=self._start.observed_s - (steps[-1].time_s if steps else played.began_s),
+            later_rounds=self._round_count - played.number,
+        )
+
+
+def _with_key_of(page: Page, output: Output) -> list[int]:
+    """Return the positions of the records whose key a result has or names."""
+    words = {*_WORD.findall(b" ".join(output.contents)), output.key} - {None}
+    return [at for at, each in enumerate(page.copy.records) if each.key in words]

@@ -1,0 +1,1 @@
+"""Judges the calm run, and makes the reference for all later rounds from it."""

@@ -1,0 +1,256 @@
+"""Finds the reason why the rounds of a calm run cannot serve as the reference."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+from typing import TYPE_CHECKING, Final
+
+from kbroker.common.text import count_text, suggestion
+from kbroker.drills.findings import own_finding
+from kbroker.drills.judge.attribute.part import Part
+from kbroker.drills.judge.compare.outputs import (
+    fields_of,
+    is_named,
+    is_of_lines,
+    lines_of,
+    short_name,
+)
+from kbroker.drills.judge.compare.varying import find_varying
+from kbroker.drills.judge.explain.findings import RESULTS_MAX, results_failed, stuck
+from kbroker.drills.judge.explain.invariant import violation_finding
+from kbroker.drills.wording import COMMAND_FAILED
+
+from .services import absent_service, exit_finding, failed_start
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from kbroker.drills.events.played import Played
+    from kbroker.drills.judge.compare.baseline import Baseline
+    from kbroker.drills.judge.compare.ledger import Page
+    from kbroker.drills.judge.compare.outputs import Output
+    from kbroker.drills.judge.inputs import CalmRound
+    from kbroker.drills.options import Options
+    from kbroker.drills.results import DrillFinding
+
+JOINS_LATE: Final = "A consumer starts at the latest offset, and joins after the input has begun."
+_SETUP_FIX: Final = "give a --setup that removes the results and the state of the run before"
+# How a shell and the usual interpreters say that a command has not run at all.
+_NOT_RUN: Final = re.compile(
+    r"^exited with status 12[67]\b|No module named|can't open file|Cannot find module"
+    r"|ClassNotFoundException|Unable to access jarfile"
+)
+
+
+def calm_failure(options: Options, calm: CalmRound, topic: str) -> DrillFinding | None:
+    """Return why a calm round on the input `topic` cannot serve as the baseline, or None."""
+    symptom = f"never read {topic}" if options.feed is None else "never took its input"
+    if failed := failed_start(calm.played, calm.unstarted, symptom):
+        return failed
+    if absent := absent_service(calm.played, calm.silent):
+        return absent
+    played = _with_slowest_as_target(calm.played)
+    found = _own_failure(options, replace(calm, played=played), topic)
+    if found is None and played.violation is not None:
+        if _NOT_RUN.search(played.violation.failure):
+            message = f"The command of --invariant {played.violation.failure}"
+            return replace(_failure(message, "", "correct that command"), is_of_setup=True)
+        return replace(
+            violation_finding(played.violation),
+            cause="It does not hold even without any trouble.",
+            fix="make its command exit with status 0 if all is well",
+        )
+    is_own = found is not None and not (found.service or played.is_consumed)
+    return replace(found, service=played.target) if found and is_own else found
+
+
+def _with_slowest_as_target(played: Played) -> Played:
+    """Let the first service of a system that has not caught up answer for the round."""
+    late = (name for name, each in played.services.items() if not each.has_caught_up)
+    name = next(late, None) if played.is_system else None
+    return played if name is None else replace(played, target=name, is_consumed=False)
+
+
+def _own_failure(options: Options, calm: CalmRound, topic: str) -> DrillFinding | None:
+    played = calm.played
+    if not calm.has_read:
+        return _never_read(calm, topic)
+    if played.results_failures:
+        return replace(results_failed(played.results_failures), is_of_setup=True)
+    if calm.skipped_topics:
+        return _failure(
+            f"The service began to read {', '.join(calm.skipped_topics)} at its end, and so "
+            "skipped records that were written before.",
+            JOINS_LATE,
+            "start that consumer before the service takes input or at the earliest offset, or "
+            "raise --patience",
+        )
+    is_done = played.end == "finished" or (played.end == "exits" and played.is_consumed)
+    if not is_done and played.is_consumed and calm.is_writing:
+        return _failure(
+            f"The service was still writing results after {played.limit_s:.0f} s, although it had "
+            "consumed the seed.",
+            "It writes by a timer, or reads its own output in a circle.",
+            "turn that off for the drills, or leave that topic out with --ignore",
+        )
+    if not is_done and (stopped := _stopped_fetching(calm)):
+        return stopped
+    if not is_done and (calm.outputs or not played.is_consumed):
+        finding = stuck(Part(played=played, service=played.hit), [])
+        return replace(
+            finding,
+            cause="The service cannot work through the seed, even without any trouble.",
+            fix="see its output, check that the seed has the format that it reads, or raise "
+            "--patience",
+        )
+    sources = {each.source for each in calm.outputs}
+    for each in options.services:
+        if each.results is not None and lines_of(each.name) not in sources:
+            return replace(_no_result(options, calm, topic, has_command=True), service=each.name)
+    if not sources:
+        return _no_result(options, calm, topic, has_command=False)
+    return _unknown_field(options.identify, calm.outputs)
+
+
+def _stopped_fetching(calm: CalmRound) -> DrillFinding | None:
+    """Return the finding on a process that lives on without its consumer's loop, or None."""
+    played = calm.played
+    if played.end != "stuck" or played.hit.exit is not None:
+        return None
+    if played.target in calm.have_left:
+        sign = "its consumer is no longer in its group"
+    elif calm.fetched_topics and not played.hit.is_polling:
+        sign = "it sends no more requests for records"
+    elif played.number > 1 and played.is_consumed and not (calm.outputs or calm.is_committed):
+        sign = "it had results at first, and now only its client library still fetches"
+    else:
+        return None
+    return own_finding(
+        "stuck",
+        f"The service has stopped fetching: {sign}. It made no progress for "
+        f"{played.limit_s:.0f} s.",
+        cause="Its consumer's loop has ended or hangs without any trouble, and the process lives "
+        "on.",
+        fix="see its output, keep polling, and exit the process if the loop ends; if it is only "
+        "slow, raise --patience",
+    )
+
+
+def lost_after_start(first: CalmRound, second: CalmRound) -> DrillFinding | None:
+    """Return the loss of a first round, if only the next one on its start has results."""
+    if first.outputs or not second.outputs:
+        return None
+    count = len(first.page.copy.records)
+    return own_finding(
+        "lost",
+        f"The service committed its first {count_text(count, 'record')} without any result. The "
+        f"next copy of the seed had {count_text(len(second.outputs), 'result')}.",
+        cause="The service skips the records that it gets first after a start.",
+        fix="handle the records of every poll, even of one that only waits for the assignment",
+        count=count,
+    )
+
+
+def calm_difference(baseline: Baseline, second: CalmRound) -> DrillFinding | None:
+    """Return how the second calm round differs from the first in spite of the masks, or None."""
+    expected, outputs = baseline.expected, baseline.translated(second.page, second.outputs)
+    difference = expected.compare(outputs)
+    odd = [*difference.missing, *difference.unexpected, *difference.repeated]
+    if not odd or (baseline.may_differ and not _has_harm(baseline, second.page)):
+        return None
+    sources = {each.source for each in odd}
+    ones, others = (
+        [each for each in expected.judged(of_round) if each.source in sources]
+        for of_round in (expected.outputs, outputs)
+    )
+    listed = [str(each) for each in odd[:RESULTS_MAX]]
+    varying = next(find_varying(ones, others, expected.identify), None)
+    if second.lines_before and any(map(is_of_lines, sources)) and varying is None:
+        message = f"Two calm runs had different results, and {_lines_before(second)}."
+        found = _failure(message, "The second run saw what the first had left.", _SETUP_FIX)
+    elif varying is not None:
+        found = _failure(
+            f"Two calm runs had different results: {varying}.",
+            "All that could identify a result is a time, a random id or a counter.",
+            "put {{id}} into the seed where it reaches the results, or name another field with "
+            "--identify",
+        )
+    else:
+        found = _failure(
+            f"Two calm runs had different results: {len(ones)} with the seed written at once, and "
+            f"{len(others)} with it written in portions.",
+            "The results depend on timing or on the run before, or the service loses or repeats "
+            "records without any trouble.",
+            f"{_SETUP_FIX}. If only the last record of each key counts, give its topic "
+            "cleanup.policy=compact in the seed",
+        )
+    return replace(found, results=listed, count=len(odd))
+
+
+def _has_harm(baseline: Baseline, page: Page) -> bool:
+    harm = baseline.differences_in(page, page.outputs)
+    return bool(harm.missing or harm.repeated)
+
+
+def _never_read(calm: CalmRound, topic: str) -> DrillFinding:
+    if calm.played.hit.exit is not None:
+        return exit_finding(f"The service never read {topic}.", calm.played.hit, has_started=True)
+    message = (
+        f"The service did not read all partitions of {topic} within {calm.played.limit_s:.0f} s."
+    )
+    if others := [each for each in calm.fetched_topics if each != topic]:
+        return _failure(
+            f"{message} It read {', '.join(others)}.",
+            "The topic with the most records in the seed is taken for the service's input.",
+            "name its input with --input",
+        )
+    return _failure(
+        message,
+        "It uses another broker or topic, or takes longer to start.",
+        "make it connect to KAFKA_BOOTSTRAP_SERVERS and read that topic, or raise --patience",
+    )
+
+
+def _no_result(options: Options, calm: CalmRound, topic: str, *, has_command: bool) -> DrillFinding:
+    took = f"read {topic}" if options.feed is None else "acknowledged its input"
+    message = f"The service {took} but had no result: it wrote no committed record"
+    if not has_command:
+        return _failure(
+            f"{message}.",
+            "Its results are elsewhere, or it ignores the records of the seed.",
+            "give --results a command that prints them, such as a query of its database",
+        )
+    opening = "The service wrote records, but" if calm.outputs else f"{message}, and"
+    if calm.lines_before:
+        return _failure(
+            f"{opening} {_lines_before(calm)} and no others after.",
+            "Results of an earlier run are still there.",
+            _SETUP_FIX,
+        )
+    return _failure(
+        f"{opening} --results printed nothing.",
+        "The command looks in another place, or the service ignores the records of the seed.",
+        "check --results, and that the seed has the format that the service reads",
+    )
+
+
+def _unknown_field(names: Sequence[str], outputs: Sequence[Output]) -> DrillFinding | None:
+    fields = dict.fromkeys(field for each in outputs for field in fields_of(each)) if names else {}
+    for name in names:
+        if not any(is_named(field, name) for field in fields):
+            hint = suggestion(name, [short_name(each) for each in fields])
+            return _failure(
+                f"No result has the field {name!r} of --identify.{hint}",
+                "",
+                "name a member of the JSON value, the number of a column, key or value",
+            )
+    return None
+
+
+def _lines_before(calm: CalmRound) -> str:
+    return f"--results printed {count_text(calm.lines_before, 'line')} before the service started"
+
+
+def _failure(message: str, cause: str, fix: str) -> DrillFinding:
+    return own_finding(COMMAND_FAILED, message, cause=cause, fix=fix)

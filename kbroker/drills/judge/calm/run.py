@@ -1,0 +1,135 @@
+"""Takes the calm run through the judge's steps."""
+
+from __future__ import annotations
+
+from collections import Counter
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from kbroker.drills.judge.attribute.habits import habits_of
+from kbroker.drills.judge.attribute.harms import checker_cases, disorder
+from kbroker.drills.judge.attribute.part import Part
+from kbroker.drills.judge.compare.baseline import Baseline
+from kbroker.drills.judge.compare.outputs import is_of_lines
+from kbroker.drills.judge.explain.findings import explain
+from kbroker.drills.judge.grade.cases import graded
+from kbroker.drills.judge.inputs import Reference
+from kbroker.drills.verdicts import Verdict
+
+from .failures import calm_difference, calm_failure, lost_after_start
+from .services import exits_in
+from .unchecked import unchecked_by, unverifiable_order, unverifiable_promise
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+
+    from kbroker.drills.judge.compare.differences import Differences
+    from kbroker.drills.judge.inputs import CalmRound, CalmRun
+    from kbroker.drills.judge.topology import Promise
+    from kbroker.drills.options import Options
+    from kbroker.drills.results import DrillFinding
+
+
+def judge_calm(options: Options, run: CalmRun) -> tuple[Verdict, Reference | None]:
+    """Return the verdict on the calm run, and a reference if its two rounds have equal results."""
+    if failed := failed_round(options, run):
+        return failed, None
+    first, second = run.rounds
+    baseline = _baseline_of(options, run)
+    found = (f for e in run.rounds for f in (*_of_checker(options, run, e), *exits_in(e.played)))
+    findings = _each_once([*found])
+    if difference := calm_difference(baseline, second):
+        return Verdict(second.played, [difference, *findings]), None
+
+    differences = baseline.differences_in(second.page, second.outputs)
+    # The second round can have the results of each key in one partition by chance.
+    differences.scattered = differences.scattered or baseline.ordering.scattered(first.outputs)
+    reference = _reference_of(run, baseline, differences)
+    disordered = [*_disorder(options, run, reference, differences)]
+    unverifiable = (
+        None if disordered else unverifiable_order(options, baseline),
+        unverifiable_promise(options, reference),
+    )
+    played = first.played.with_unchecked(unchecked_by(options, reference))
+    return Verdict(played, [*disordered, *filter(None, unverifiable), *findings]), reference
+
+
+def failed_round(options: Options, run: CalmRun) -> Verdict | None:
+    """Return the verdict on the first calm round that has failed without being compared."""
+    if run.is_on_one_start and (lost := lost_after_start(run.rounds[0], run.rounds[-1])):
+        return Verdict(run.rounds[0].played, [lost])
+    for each in run.rounds:
+        failure = calm_failure(options, each, ", ".join(run.input_topics))
+        verdict = Verdict(each.played, [*filter(None, [failure]), *_of_checker(options, run, each)])
+        if verdict.errors:
+            return verdict
+    return None
+
+
+def _baseline_of(options: Options, run: CalmRun) -> Baseline:
+    """Take the right results from the first round, and the fields that vary from the second."""
+    (first, second), has_state = run.rounds, run.profile.has_state
+    tables = {*run.compacted_topics}
+    if has_state:
+        # Kafka Streams' cache merges the updates of a key between two commits.
+        counts = Counter(each.source for each in first.outputs if not is_of_lines(each.source))
+        tables |= {source for source, n in counts.items() if n < len(first.page.copy.records)}
+    may_differ = options.invariant is not None
+    baseline = Baseline(first.page, run.ids, options.identify, tables, may_differ=may_differ)
+    baseline.learn(second.page)
+    if has_state:
+        baseline.add_tables({each.source for each in baseline.compare(second.page).unexpected})
+        baseline.learn(second.page)
+    return baseline
+
+
+def _reference_of(run: CalmRun, baseline: Baseline, differences: Differences) -> Reference:
+    """Return the reference, in which a service that has reordered results counts as parallel."""
+    late = {each.late.source for each in differences.overtakings}
+    parallel = {name for each in late for name in run.topology.writers_of(each)}
+    services = {n: replace(e, is_parallel=n in parallel) for n, e in run.profile.services.items()}
+    profile = replace(run.profile, is_parallel=bool(late), services=services)
+    return Reference(baseline=baseline, profile=profile, topology=run.topology)
+
+
+def _promise_of(options: Options, run: CalmRun, service: str, calm: CalmRound) -> Promise:
+    sources = run.topology.sources_of(service, (each.source for each in calm.outputs))
+    return run.topology.promise_of(options, service, sources)
+
+
+def _of_checker(options: Options, run: CalmRun, calm: CalmRound) -> Iterator[DrillFinding]:
+    """Yield the checker's findings with the levels that each service's promise gives them."""
+    for name, service in calm.played.services.items():
+        part = Part(
+            played=calm.played,
+            service=service,
+            habits=habits_of(run.profile.of(name)),
+            promise=_promise_of(options, run, name, calm),
+        )
+        yield from (explain(part, *each) for each in graded(options, checker_cases(part)))
+
+
+def _disorder(
+    options: Options, run: CalmRun, reference: Reference, differences: Differences
+) -> Iterator[DrillFinding]:
+    """Yield the findings on the order of results, in the places where it is promised."""
+    first, second = run.rounds
+    for name, service in second.played.services.items():
+        promise = _promise_of(options, run, name, first)
+        own = replace(
+            differences,
+            overtakings=[e for e in differences.overtakings if e.late.source in promise.ordered_in],
+            scattered=[e for e in differences.scattered if e.source in promise.ordered_in],
+        )
+        habits = habits_of(reference.profile.of(name))
+        part = Part(
+            played=second.played, service=service, habits=habits, promise=promise, differences=own
+        )
+        yield from (explain(part, *each) for each in graded(options, disorder(part)))
+
+
+def _each_once(findings: Sequence[DrillFinding]) -> list[DrillFinding]:
+    first: dict[object, DrillFinding] = {}
+    for each in reversed(findings):
+        first[each.rule, each.level, each.topic, each.service] = each
+    return list(reversed(first.values()))

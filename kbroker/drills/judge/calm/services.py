@@ -1,0 +1,75 @@
+"""Judges whether each service of a system has taken part in the calm run. It does no I/O."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from kbroker.drills.findings import own_finding
+from kbroker.drills.judge.grade.facts import Fact
+from kbroker.drills.judge.grade.levels import regraded
+from kbroker.drills.wording import COMMAND_FAILED
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterator, Sequence
+
+    from kbroker.drills.events.played import Played, ServiceRound
+    from kbroker.drills.results import DrillFinding
+
+
+def exit_finding(message: str, service: ServiceRound, *, has_started: bool) -> DrillFinding:
+    """Return the error on a service that has exited by itself."""
+    if (service.exit or "").startswith("exited with status 0"):
+        cause = "It ends without an error, or goes into the background."
+        fix = "give a command that keeps running, and stays in the foreground"
+    elif has_started:
+        cause, fix = "It fails at its work, or when it is started again.", "see its output"
+    else:
+        cause = "It cannot start: a program, a module or a setting may be missing."
+        fix = "see its output, and try its command with `kbroker run -- COMMAND`"
+    return own_finding(
+        COMMAND_FAILED,
+        f"{message} It {service.exit}",
+        cause=cause,
+        fix=fix,
+        service=service.name,
+        is_of_setup=not has_started,
+    )
+
+
+def failed_start(played: Played, unstarted: Collection[str], symptom: str) -> DrillFinding | None:
+    """Return the error on a service that has exited, and has never done any work.
+
+    `symptom` says how that shows in a service that is not part of a system.
+    """
+    for own in (e for e in played.services.values() if e.exit is not None and e.name in unstarted):
+        what = f"{own.name} does not start." if played.is_system else f"The service {symptom}."
+        return exit_finding(what, own, has_started=False)
+    return None
+
+
+def absent_service(played: Played, silent: Sequence[str]) -> DrillFinding | None:
+    """Return the error on a service that keeps exiting, or is `silent` in Kafka and on links."""
+    if not played.is_system:
+        return None
+    for own in played.services.values():
+        if own.exit is not None and (played.end != "finished" or own.name in silent):
+            return exit_finding(f"{own.name} does not keep running.", own, has_started=True)
+    for name in silent:
+        return own_finding(
+            COMMAND_FAILED,
+            f"{name} never used Kafka, and no other service called it through a link.",
+            cause="It uses another broker, or takes longer to start.",
+            fix="make it connect to its own KAFKA_BOOTSTRAP_SERVERS, or raise --patience. If it "
+            "only responds to other services, give them a link to it",
+            service=name,
+        )
+    return None
+
+
+def exits_in(played: Played) -> Iterator[DrillFinding]:
+    """Yield a finding for each service of a system that has worked only after a restart."""
+    for name, each in played.services.items():
+        if played.is_system and each.exit is not None:
+            message = f"{name} was started again without any trouble. It {each.exit}"
+            found = own_finding(COMMAND_FAILED, message, fix="see its output", service=name)
+            yield regraded(found, Fact.WORKED_AFTER_RESTART)

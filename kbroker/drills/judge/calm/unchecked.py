@@ -1,0 +1,141 @@
+"""Says what the drills cannot check after a calm run, and fails a promise that is among that."""
+
+from __future__ import annotations
+
+from collections import Counter
+from typing import TYPE_CHECKING, Final
+
+from kbroker.common.text import suggestion
+from kbroker.drills.findings import own_finding
+from kbroker.drills.judge.compare.outputs import lines_of
+from kbroker.drills.judge.compare.varying import field_text
+from kbroker.drills.troubles.moments import Link, Phase, Site
+from kbroker.drills.wording import COMMAND_FAILED, names_text
+
+if TYPE_CHECKING:
+    from kbroker.drills.judge.compare.baseline import Baseline
+    from kbroker.drills.judge.compare.expected import Expected
+    from kbroker.drills.judge.inputs import Reference
+    from kbroker.drills.options import Options
+    from kbroker.drills.results import DrillFinding
+
+TIMED: Final = (
+    "The service makes no call that kbroker can hold while it works. So moments within the work "
+    "are timed, and can miss work that takes only milliseconds. If the service uses a database or "
+    "another server, name that with --link."
+)
+SHARE_START: Final = (
+    "Where the share group begins in production. Unless the service or --setup sets "
+    "share.auto.offset.reset, the drills use earliest. Kafka's default can skip records."
+)
+FEW_ACKS: Final = (
+    "The crash of a leader. Something is written without acks=all, so Kafka may lose it then."
+)
+_SHOWN_WITH_ACKS_1: Final = " The cell write+isolated-node shows such a loss."
+_NO_END: Final = "another service reads each topic with results"
+
+
+def unverifiable_order(options: Options, baseline: Baseline) -> DrillFinding | None:
+    """Return an error if the service promises an order that no drill could check."""
+    is_promised = options.is_ordered or any(each.is_ordered for each in options.services)
+    if not is_promised or baseline.ordering.has_order:
+        return None
+    return own_finding(
+        COMMAND_FAILED,
+        "--ordered cannot be checked: no two results in one partition, or lines of --results, "
+        "belong to the same key of the seed.",
+        fix="give the seed several records of one key, and show that key in their results; "
+        "--results must print its lines in the order in which they were stored. Or leave out "
+        "--ordered",
+    )
+
+
+def unverifiable_promise(options: Options, reference: Reference) -> DrillFinding | None:
+    """Return an error if no result of the calm run falls under a promise that the user has made."""
+    topology, sources = reference.topology, reference.baseline.sources
+    for topic in (each for each in options.exactly_once if each not in sources):
+        message = f"--exactly-once {topic}: the calm run wrote no result there."
+        return own_finding(
+            COMMAND_FAILED,
+            message + suggestion(topic, sources),
+            fix="name a topic that a service writes",
+        )
+    if not topology.is_system:
+        return None
+    fix = "give the last service a command for its results"
+    for each in options.services:
+        if (each.expect or each.is_ordered) and not topology.sources_of(each.name, sources):
+            message = f"The promise of {each.name} cannot be checked, since it has no results."
+            return own_finding(COMMAND_FAILED, message, fix=fix, service=each.name)
+    if _is_once_nowhere(options, reference) and not options.invariant:
+        message = f"exactly-once cannot be checked: {_NO_END}."
+        return own_finding(
+            COMMAND_FAILED, message, fix=f"{fix}, or name a topic with --exactly-once"
+        )
+    return None
+
+
+def _is_once_nowhere(options: Options, reference: Reference) -> bool:
+    """Return True if a system promises exactly-once, but none of its results falls under that."""
+    topology, sources = reference.topology, reference.baseline.sources
+    places = ((each, writer) for each in sources for writer in topology.writers_of(each))
+    is_promised = topology.is_system and options.expect == "exactly-once"
+    return is_promised and not any(topology.is_once(options, *each) for each in places)
+
+
+def unchecked_by(options: Options, reference: Reference) -> list[str]:
+    """Return a sentence on each thing that the drills cannot show of these services."""
+    baseline, profile = reference.baseline, reference.profile
+    expected = baseline.expected
+    few_acks = FEW_ACKS + (_SHOWN_WITH_ACKS_1 if 1 in profile.acks else "")
+    found = [few_acks] * (not profile.acks <= {-1})
+    found += [
+        f"Repeats and order in {each}, where only the last record of each key counts."
+        for each in sorted(baseline.sources.intersection(expected.tables))
+    ]
+    masks = expected.identify.masks.items()
+    if masked := [field_text(source, name) for source, names in masks for name in sorted(names)]:
+        found.append(f"What differs between calm rounds: {', '.join(masked)}.")
+    found += alike(expected)
+    at_work = (callee for phase, callee in profile.calls if phase is Phase.WORKING)
+    if not profile.services and not any(
+        each is Site.WRITE or isinstance(each, Link) for each in at_work
+    ):
+        found.append(TIMED)
+    if any(each.has_share_group for each in (profile, *profile.services.values())):
+        found.append(SHARE_START)
+    return found + _unchecked_services(options, reference)
+
+
+def alike(expected: Expected) -> list[str]:
+    """Return what cannot be checked because results of the calm run have the same identity."""
+    outputs = expected.judged(expected.outputs)
+    counts = Counter(map(expected.identify, outputs))
+    for each in outputs:
+        if (count := counts[expected.identify(each)]) > 1:
+            return [
+                f"A loss that a repeat hides: {count} results have the same identity as {each}. "
+                "Give each result an id, and name it if you use --identify."
+            ]
+    return []
+
+
+def _unchecked_services(options: Options, reference: Reference) -> list[str]:
+    """Return what the drills cannot show of the services of a system."""
+    topology, sources, found = reference.topology, reference.baseline.sources, []
+    if _is_once_nowhere(options, reference):
+        found.append(
+            f"exactly-once, since {_NO_END}. Repeats that keep the invariant go unnoticed."
+        )
+    for name, profile in reference.profile.services.items():
+        is_idle = profile.reads and not profile.inputs and profile.is_downstream
+        if (
+            lines_of(name) not in sources
+            and not profile.writes
+            and not topology.services[name].callees
+        ):
+            found.append(f"The work of {name}, since it has no results.")
+        elif is_idle and not profile.writes:
+            topics = names_text(sorted(profile.reads))
+            found.append(f"The work of {name}, since the calm run wrote nothing to {topics}.")
+    return found

@@ -1,0 +1,210 @@
+"""Keeps the expected results of a copy of the seed, and finds the harm in a round's. No I/O."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter, defaultdict
+from dataclasses import replace
+from typing import TYPE_CHECKING, Final
+from weakref import WeakKeyDictionary
+
+from kbroker.drills.seed.inputs import ordered_keys
+
+from .differences import Differences
+from .expected import Expected, without
+from .ordering import Ordering, Origin, Overtaking
+from .outputs import Identifier, is_of_lines
+from .varying import find_varying
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterable, Sequence
+
+    from kbroker.drills.seed.ids import Ids
+
+    from .expected import Comparison
+    from .ledger import Page
+    from .outputs import Output
+
+_WORD: Final = re.compile(rb"[A-Za-z0-9]+")
+# A service may read its own dead letters, as Spring Kafka does to log them.
+_DEAD_LETTERS: Final = re.compile(r"dead|(?<![a-z])dl[qt](?![a-z])", re.IGNORECASE)
+
+
+class Baseline:
+    def __init__(
+        self,
+        page: Page,
+        ids: Ids,
+        names: Sequence[str],
+        tables: Collection[str],
+        *,
+        may_differ: bool = False,
+    ) -> None:
+        """Take the right results from the page of a calm round. `names` are those of --identify.
+
+        If results `may_differ`, only records without any unusual result are compared.
+        """
+        self.may_differ = may_differ
+        self._ids = ids
+        self._copy = page.copy
+        self._keys = ordered_keys(page.copy.inputs)
+        records = page.copy.records
+        self._record_keys = [each.key for each in records]
+        marks = [self._marks([each.key or b"", each.value or b""]) for each in records]
+        counts = Counter(mark for each in marks for mark in each)
+        # The ids and words that only one record has, with its position.
+        self._owners = {m: at for at, each in enumerate(marks) for m in each if counts[m] == 1}
+        self._use(Expected(page.outputs, Identifier(names, ids_in=self._ids_in), tables))
+
+    def _use(self, expected: Expected) -> None:
+        self.expected = expected
+        # The results of each page in which no harm was found. A baseline outlasts the pages.
+        self._harmless: WeakKeyDictionary[Page, list[Output]] = WeakKeyDictionary()
+        self.ordering = Ordering(expected, self._keys, self._origin)
+        self.sources = {each.source for each in expected.outputs}
+        self._results: dict[int | None, list[Output]] = {}
+        for each in expected.outputs:
+            self._results.setdefault(self._owner(each), []).append(each)
+        owners = [each for each in self._results if each is not None]
+        self._first_owner, self._last_owner = min(owners, default=None), max(owners, default=None)
+        self.size = len(expected.judged(expected.outputs))
+
+    def add_tables(self, sources: Collection[str]) -> None:
+        topics = (each for each in sources if not is_of_lines(each))
+        self._use(replace(self.expected, tables={*self.expected.tables, *topics}))
+
+    def learn(self, page: Page) -> None:
+        """Mask the fields in which another calm round differs, such as times."""
+        expected, identify = self.expected, self.expected.identify
+        runs = map(expected.judged, (expected.outputs, self.translated(page, page.outputs)))
+        masks = {source: set(fields) for source, fields in identify.masks.items()}
+        for each in find_varying(next(runs), next(runs), identify):
+            is_identified = any(
+                self._ids_in(e) for e in expected.outputs if e.source == each.source
+            )
+            if each.stable or is_identified:  # or nothing would be left to compare
+                masks.setdefault(each.source, set()).update([each.field, *each.others])
+        self._use(replace(expected, identify=Identifier(identify.names, masks, self._ids_in)))
+
+    def translated(self, page: Page, outputs: Iterable[Output]) -> list[Output]:
+        """Translate the ids in a page's results to those of the expected results."""
+        return self._translate(outputs, page.copy.number, self._copy.number)
+
+    def owner_in(self, page: Page, output: Output) -> int | None:
+        """Return the position of the only record of a page that a result of it names."""
+        return self._owner(self.translated(page, [output])[0])
+
+    def results_of(self, position: int) -> Sequence[Output]:
+        """Return the expected results that name only the record at a position."""
+        return self._results.get(position, ())
+
+    def marks_in(self, page: Page, position: int) -> tuple[list[int], list[bytes]]:
+        """Return the ids and the words that only this record of a page has."""
+        shift = self._ids.round_of(page.copy.number) - self._ids.round_of(self._copy.number)
+        record = self._copy.records[position]
+        words = _WORD.findall(b" ".join([record.value or b"", record.key or b""]))
+        ids = (m for m, at in self._owners.items() if at == position and isinstance(m, int))
+        return [each + shift for each in ids], [each for each in words if each in self._owners]
+
+    def compare(self, page: Page) -> Comparison:
+        return self.expected.compare(self.translated(page, page.outputs))
+
+    def differences_in(
+        self, page: Page, outputs: Sequence[Output], read: Collection[str] = ()
+    ) -> Differences:
+        """Judge results of a page. `read` are the topics that the service reads, as for retries."""
+        # The thousands of pages of a backlog are judged again and again, while all brokers wait.
+        if self._harmless.get(page) == outputs:
+            return Differences()
+        if (harm := self._compared(page, outputs, read)) == Differences():
+            self._harmless[page] = list(outputs)
+        return harm
+
+    def _compared(
+        self, page: Page, outputs: Sequence[Output], read: Collection[str]
+    ) -> Differences:
+        if page.is_aborted:
+            return Differences(additional=[each for each in outputs if each.source in self.sources])
+        translated = self.translated(page, outputs)
+        found = self.expected.compare(translated)
+        # Records in a topic that the calm run left empty are dead letters or retries.
+        others = (each for each in found.unexpected if each.source not in self.sources)
+        dead = [e for e in others if e.source not in read or _DEAD_LETTERS.search(e.source)]
+        unusual = without(found.unexpected, dead) if self.may_differ else []
+        # A result that names no single record, such as a total, may depend on any of them.
+        free = {*map(self._owner, unusual), None} if unusual else set()
+        given_up = {*map(self._owner, dead)} - {None, *page.unacknowledged, *free}
+        optional: set[int | None] = {*page.unacknowledged, *map(self._owner, dead)}
+        optional |= ({None} if optional else set()) | free
+        doubtful = {*page.doubtful, None} if page.doubtful else set()
+        missing = [each for each in found.missing if self._owner(each) not in optional]
+        new = [each for each in found.unexpected if each.source in self.sources]
+        new = [each for each in new if self._owner(each) not in optional | doubtful]
+        replaced = {each.source for each in missing}
+        # A request that was never acknowledged can take effect at any later time.
+        unplaced = {*page.unacknowledged, None} if page.unacknowledged else set()
+        placed = [e for e in translated if not unplaced or self._owner(e) not in unplaced]
+
+        def own(results: Iterable[Output]) -> list[Output]:
+            return self._translate(results, self._copy.number, page.copy.number)
+
+        return Differences(
+            missing=own(missing),
+            wrong=own(each for each in new if each.source in replaced),
+            repeated=own(
+                each for each in found.repeated if self._owner(each) not in doubtful | free
+            ),
+            additional=own(each for each in new if each.source not in replaced),
+            set_aside=own(dead),
+            given_up=own(each for each in found.missing if self._owner(each) in given_up),
+            other_missing=own(each for each in found.missing if self._owner(each) in free),
+            other_extra=own([*unusual, *(e for e in found.repeated if self._owner(e) in free)]),
+            overtakings=[Overtaking(*own(e)) for e in self.ordering.overtakings(placed)],
+            scattered=own(self.ordering.scattered(translated)),
+            lacks_end=not page.is_extra
+            and any(self._owner(each) in (self._last_owner, None) for each in missing),
+            sets_end_aside=bool(dead)
+            and all(self._last_owner in map(self._owner, each) for each in (dead, found.missing)),
+            repeats_start=any(self._owner(each) == self._first_owner for each in found.repeated),
+        )
+
+    def differences_by_round(
+        self, pages: Iterable[Page], read: Collection[str]
+    ) -> dict[int, Differences]:
+        """Charge each harm to the round in which it appeared. A late result is no harm."""
+        found: dict[int, Differences] = defaultdict(Differences)
+        for page in pages:
+            if not page.is_judged or not page.history:
+                continue
+            harms = {
+                n: self.differences_in(page, outputs, read) for n, outputs in page.history.items()
+            }
+            before, final = Differences(), harms[max(harms)]
+            for number, now in harms.items():
+                found[number].add_new(now, before, final)
+                before = now
+        return found
+
+    def _translate(self, outputs: Iterable[Output], source: int, target: int) -> list[Output]:
+        if source == target:
+            return list(outputs)
+        return [each.changed(lambda c: self._ids.translate(c, source, target)) for each in outputs]
+
+    def _owner(self, output: Output) -> int | None:
+        """Return the position of the only record that a result names, by an id or else a word."""
+        marks = self._marks(output.contents) & self._owners.keys()
+        marks = {each for each in marks if isinstance(each, int)} or marks
+        owners = {self._owners[each] for each in marks}
+        return owners.pop() if len(owners) == 1 else None
+
+    def _origin(self, output: Output) -> Origin | None:
+        at = self._owner(output)
+        return None if at is None else Origin(at, self._record_keys[at])
+
+    def _marks(self, contents: Sequence[bytes]) -> set[bytes | int]:
+        ids = (self._ids.numbers_in(each, self._copy.number) for each in contents)
+        return {mark for each in (*ids, *map(_WORD.findall, contents)) for mark in each}
+
+    def _ids_in(self, output: Output) -> set[int]:
+        number = self._copy.number
+        return {found for each in output.contents for found in self._ids.numbers_in(each, number)}

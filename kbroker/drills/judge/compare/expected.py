@@ -1,0 +1,94 @@
+"""Compares the results of one copy of the seed with those of a calm round."""
+
+from __future__ import annotations
+
+from collections import Counter
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+from .outputs import COMPARED_MAX, fields_of
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterable, Sequence
+
+    from .outputs import Identifier, Output
+
+
+@dataclass(slots=True)
+class Comparison:
+    missing: list[Output] = field(default_factory=list)
+    repeated: list[Output] = field(default_factory=list)  # each copy beyond the calm run's
+    unexpected: list[Output] = field(default_factory=list)  # the calm run has none of them
+
+
+@dataclass(frozen=True, slots=True)
+class Expected:
+    """The right results.
+
+    The topics in `tables` hold updates, of which a service may leave out or add any but the last
+    of each key.
+    """
+
+    outputs: Sequence[Output]
+    identify: Identifier
+    tables: Collection[str] = ()
+
+    def judged(self, outputs: Iterable[Output]) -> list[Output]:
+        """Return the results without the updates that a later one has replaced."""
+        last: dict[tuple[str, bytes | None], Output] = {}
+        others = []
+        for each in outputs:
+            if each.source in self.tables and each.key is not None:
+                last[each.source, each.key] = each
+            else:
+                others.append(each)
+        # A key that was deleted is the same as one that was never written.
+        return others + [each for each in last.values() if each.value is not None]
+
+    def compare(self, outputs: Iterable[Output]) -> Comparison:
+        wanted = self.judged(self.outputs)
+        left = Counter(map(self.identify, wanted))
+        found = Comparison()
+        for each in self.judged(outputs):
+            identity = self.identify(each)
+            if identity not in left:
+                found.unexpected.append(each)
+            elif left[identity]:
+                left[identity] -= 1
+            else:
+                found.repeated.append(each)
+        for each in wanted:
+            if left[identity := self.identify(each)]:
+                left[identity] -= 1
+                found.missing.append(each)
+        return found
+
+
+def replaced_by(wrong: Output, missing: Sequence[Output]) -> Output | None:
+    """Return the missing result in whose place a wrong one has come, or None if none is like it.
+
+    It has the same source and key. Among those, equal text fields count more than equal numbers.
+    """
+    fields = fields_of(wrong)
+
+    def likeness(other: Output) -> tuple[int, list[bool]]:
+        others = fields_of(other)
+        equal = {name: text for name, text in fields.items() if others.get(name) == text}
+        names = [text for text in equal.values() if any(map(str.isalpha, text))]
+        return len(names), [name in equal for name in fields]
+
+    alike = [each for each in missing if (each.source, each.key) == (wrong.source, wrong.key)]
+    best = max(alike[:COMPARED_MAX], key=likeness, default=None)
+    return best if best is None or len(alike) == 1 or any(likeness(best)[1]) else None
+
+
+def without(outputs: Iterable[Output], known: Iterable[Output]) -> list[Output]:
+    """Return the results in order, without one copy of each of the `known` ones."""
+    left = Counter(known)
+    kept = []
+    for each in outputs:
+        if left[each]:
+            left[each] -= 1
+        else:
+            kept.append(each)
+    return kept

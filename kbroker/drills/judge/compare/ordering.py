@@ -1,0 +1,124 @@
+"""Finds results that are out of order within a key.
+
+Only the first copy of a result counts, because a redelivery repeats earlier results after later
+ones, and a reader that drops repeats still sees them in order. A result belongs to the key of the
+seed that it names, and a record otherwise to the key of its input. Kafka keeps no order between
+partitions, so the results of a key must lie in one.
+"""
+
+from __future__ import annotations
+
+import re
+from itertools import pairwise
+from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
+
+from .outputs import is_of_lines
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Collection, Iterable
+
+    from .expected import Expected
+    from .outputs import Identity, Output
+
+_WORDS: Final = (re.compile(rb"[^\s,;|\"'{}\[\]()=:]+"), re.compile(rb"[A-Za-z0-9]+"))
+
+_Sequences: TypeAlias = "dict[tuple[str, bytes | None], list[Output]]"
+
+
+class Overtaking(NamedTuple):
+    early: Output  # it came first, but is the later one in the calm run
+    late: Output
+
+    def __str__(self) -> str:
+        return f"{self.early} came before {self.late}"
+
+
+class Origin(NamedTuple):
+    """The record of the seed from which a result was made."""
+
+    position: int
+    key: bytes | None
+
+
+class Ordering:
+    def __init__(
+        self,
+        expected: Expected,
+        keys: Collection[bytes | None],
+        origin_of: Callable[[Output], Origin | None] = lambda _: None,
+    ) -> None:
+        """Take the order from the calm run.
+
+        `keys` are the seed's keys that stay in one partition, and None if the seed is one
+        partition without keys.
+        """
+        self._expected = expected
+        self._keys = keys
+        self._origin_of = origin_of
+        self._topics = {e.source for e in expected.outputs if not is_of_lines(e.source)}
+        # Where only some results show their input, as totals may, that is chance.
+        self._traced = self._topics - {e.source for e in expected.outputs if not origin_of(e)}
+        self._sequences = self._split(expected.outputs)
+        calm = self._by_key(expected.outputs)
+        self._spread = {source for (source, _), each in calm.items() if self._is_spread(each)}
+
+    @property
+    def has_order(self) -> bool:
+        """True if some key has two results that could change places."""
+        identify = self._expected.identify
+        return any(len({*map(identify, each)}) > 1 for each in self._sequences.values())
+
+    def overtakings(self, outputs: Iterable[Output]) -> list[Overtaking]:
+        found = []
+        for key, sequence in self._split(outputs).items():
+            ranks = {each: n for n, each in enumerate(self._firsts(self._sequences.get(key, [])))}
+            known = [(ranks[i], each) for i, each in self._firsts(sequence).items() if i in ranks]
+            found += [Overtaking(a[1], b[1]) for a, b in pairwise(known) if a[0] > b[0]]
+        return found
+
+    def scattered(self, outputs: Iterable[Output]) -> list[Output]:
+        """Return the records of one key of the seed that lie in several partitions.
+
+        Those with a key count only if the calm run spreads them too: new partitions move any key.
+        """
+        if None in self._keys:
+            return []
+        spread = self._spread
+        records = (e for e in outputs if e.source in self._topics)
+        judged = self._by_key(e for e in records if e.key is None or e.source in spread)
+        return next(filter(self._is_spread, judged.values()), [])
+
+    def _is_spread(self, sequence: list[Output]) -> bool:
+        if len({each.partition for each in sequence}) == 1:
+            return False
+        origins = set(map(self._origin_of, sequence))  # the parts of one record have no order
+        return None in origins or len(origins) > 1
+
+    def _firsts(self, sequence: Iterable[Output]) -> dict[Identity, Output]:
+        firsts: dict[Identity, Output] = {}
+        for each in sequence:
+            firsts.setdefault(self._expected.identify(each), each)
+        return firsts
+
+    def _split(self, outputs: Iterable[Output]) -> _Sequences:
+        sequences = self._by_key(outputs)
+        return {k: s for k, s in sequences.items() if len({each.partition for each in s}) == 1}
+
+    def _by_key(self, outputs: Iterable[Output]) -> _Sequences:
+        sequences: _Sequences = {}
+        for each in outputs:
+            if each.source not in self._expected.tables and len(keys := self._keys_of(each)) == 1:
+                sequences.setdefault((each.source, keys[0]), []).append(each)
+        return sequences
+
+    def _keys_of(self, output: Output) -> list[bytes | None]:
+        if None in self._keys or output.key in self._keys:
+            return [output.key]
+        if named := self._in(output.value if output.key is None else output.key):
+            return named
+        origin = self._origin_of(output) if output.source in self._traced else None
+        return [origin.key] if origin and origin.key in self._keys else []
+
+    def _in(self, text: bytes | None) -> list[bytes | None]:
+        """Return the keys of the seed that a text names."""
+        return list({w for each in _WORDS for w in each.findall(text or b"") if w in self._keys})

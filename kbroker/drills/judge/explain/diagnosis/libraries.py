@@ -1,0 +1,184 @@
+"""Recognizes a known bug of a library, if the library, the trouble and the symptom all fit."""
+
+from __future__ import annotations
+
+import re
+from functools import wraps
+from typing import TYPE_CHECKING, Concatenate, Final, ParamSpec, TypeAlias
+
+from kbroker.drills.troubles.events import Aborted, Committed, ProcessChange, Wrote
+from kbroker.drills.troubles.moments import IDLE
+from kbroker.drills.troubles.names import parse_cell
+from kbroker.drills.troubles.trouble import Target
+from kbroker.harness.check.libraries import FRAMEWORKS
+from kbroker.harness.check.libraries.known_bugs import KNOWN_BUGS
+
+from .mistakes import ENDS, OF_OFFSETS, Mistake, of_checker
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from kbroker.drills.judge.attribute.evidence import Evidence
+    from kbroker.drills.troubles.cells import Cell
+    from kbroker.harness.check.libraries.rows import Fact, KnownBug, Product, Sign
+
+P = ParamSpec("P")
+Diagnosis: TypeAlias = "Callable[Concatenate[Evidence, P], Mistake]"
+
+
+def unless_of_library(harm: str) -> Callable[[Diagnosis[P]], Diagnosis[P]]:
+    """Make the diagnosis of a harm name a library's known bug in place of a mistake."""
+
+    def decorate(why: Diagnosis[P]) -> Diagnosis[P]:
+        @wraps(why)
+        def diagnose(evidence: Evidence, /, *args: P.args, **kwargs: P.kwargs) -> Mistake:
+            mistake = why(evidence, *args, **kwargs)
+            bugs = (_met(evidence, each) for each in KNOWN_BUGS if harm in each.harms)
+            found = next(filter(None, bugs), None)
+            return mistake if found is None else found.in_place_of(mistake)
+
+        return diagnose
+
+    return decorate
+
+
+def _met(evidence: Evidence, bug: KnownBug) -> Mistake | None:
+    sign, played = bug.sign, evidence.played
+    if sign is None or played.unreached is not None:
+        return None
+    versions = _versions_of(evidence, bug.product)
+    if not (_uses(evidence, bug.product, sign) and (bug.product.row or versions)):
+        return None
+    affected = [v for v in versions if any(f"{v}.".startswith(f"{e}.") for e in bug.versions)]
+    if versions and not affected:
+        return None
+    cells = filter(None, (parse_cell(each, []) for each in bug.cells))
+    if not (any(_is_like(played.cell, each, sign) for each in cells) and _shows(evidence, sign)):
+        return None
+    verb = "is" if sign.is_conclusive and versions and affected == versions else "may be"
+    subject = bug.subject.replace("The ", "the ")
+    text = f"This {verb} a known bug of {subject}, which {bug.symptom}."
+    text += "" if bug.fix else " No fix is known."
+    return Mistake(text.replace("`", ""), bug.fix.replace("`", ""), is_of_library=True)
+
+
+def _uses(evidence: Evidence, product: Product, sign: Sign) -> bool:
+    habits = evidence.habits
+    if product.row in FRAMEWORKS:
+        return habits.framework == product.row
+    return product.row == (habits.reader if sign.side == "reader" else habits.writer)
+
+
+def _versions_of(evidence: Evidence, product: Product) -> list[str]:
+    """Return the versions of a product that the service's requests have named."""
+    names = evidence.habits.software | evidence.service.summary.software
+    found = (re.search(product.version, each) for each in names if product.version)
+    return sorted({each[1] for each in found if each})
+
+
+def _is_like(cell: Cell, known: Cell, sign: Sign) -> bool:
+    """Return True if a round had the troubles of a bug's cell, and no others that could harm it."""
+    own, needed = (
+        {each.plain for each in which.troubles if each.target is not Target.LOAD}
+        for which in (cell, known)
+    )
+    if known.ends_instance and not known.moment.is_in_restart and sign.error:
+        return cell.ends_instance  # the error shows that it is the restart which has failed
+    is_there = known.moment == IDLE or known.moment.callee == cell.moment.callee
+    return is_there and (own >= needed if sign.prints else own == needed)
+
+
+def _shows(evidence: Evidence, sign: Sign) -> bool:
+    return (
+        (sign.error is None or sign.error in evidence.service.errors)
+        and re.search(sign.prints, f"{evidence.service.exit}\n{evidence.service.output}")
+        is not None
+        and (sign.fact is None or FACTS[sign.fact](evidence))
+    )
+
+
+def _is_up(evidence: Evidence) -> bool:
+    """Return True if the service has kept running, and is in its group."""
+    return evidence.service.has_members and not evidence.trail.changes(ProcessChange.EXIT)
+
+
+def _is_waiting(evidence: Evidence) -> bool:
+    """Return True if an input has not come, although the service is up."""
+    return _is_up(evidence) and bool(evidence.trail.locations) and not evidence.trail.deliveries
+
+
+def _has_stopped_at_offset_fetch(evidence: Evidence) -> bool:
+    # A fetch for its former assignment may still have brought the input, which it then drops.
+    return evidence.has_failed_offset_fetch and _is_up(evidence) and not evidence.service.is_polling
+
+
+def _is_untouched(evidence: Evidence) -> bool:
+    """Return True if nothing shows that the service's code has seen an input, or was disturbed."""
+    trail = evidence.trail
+    is_disturbed = trail.changes(*ENDS, ProcessChange.SIGTERM)
+    return evidence.is_of_one_input and not any((trail.own_calls(), trail.of(Wrote), is_disturbed))
+
+
+def _is_never_written(evidence: Evidence) -> bool:
+    trail = evidence.trail
+    if evidence.topic is None or not trail.deliveries or trail.is_shared:
+        return False
+    is_acknowledged = any(each.failure is None for each in trail.of(Wrote))
+    return not (is_acknowledged or trail.changes(*ENDS, after_s=trail.deliveries[-1].time_s))
+
+
+def _pending_write(evidence: Evidence) -> Wrote | None:
+    """Return the last write of an input, if the service has since sat in that transaction."""
+    trail = evidence.trail
+    for last in trail.of(Wrote)[-1:]:
+        has_ended = trail.of(Aborted, last.time_s) or trail.changes(*ENDS, after_s=last.time_s)
+        has_come_again = any(each.time_s > last.time_s for each in trail.deliveries)
+        if last.is_void and not (has_ended or has_come_again or trail.release):
+            return last
+    return None
+
+
+def _is_committed_despite_failure(evidence: Evidence) -> bool:
+    trail, writes = evidence.trail, evidence.writes
+    if not (isinstance(trail.release, Committed) and trail.release.is_transactional and writes):
+        return False
+    has_failed = writes[-1].failure is not None and writes[-1].offset is None
+    since_s = writes[-1].time_s
+    return has_failed and not (trail.of(Aborted, since_s) or trail.changes(*ENDS, after_s=since_s))
+
+
+def _is_committed_twice(evidence: Evidence) -> bool:
+    """Return True if two transactions have an input's result, though the offsets are sent well."""
+    return (
+        evidence.habits.has_transactional_offsets
+        and len(evidence.stored) > 1
+        and len(evidence.trail.deliveries) > 1
+        and not (evidence.service.has_new_group or evidence.service.shares_no_group)
+        and of_checker(evidence, OF_OFFSETS) is None
+    )
+
+
+def _is_taken_for_retry(evidence: Evidence) -> bool:
+    writes = evidence.trail.of(Wrote)
+    return any(e.is_duplicate for e in writes) and all(e.offset is None for e in writes)
+
+
+def _is_back_at_offset_1(evidence: Evidence) -> bool:
+    is_restarted = evidence.trail.changes(*ENDS, ProcessChange.SIGTERM)
+    return 1 in evidence.service.summary.rewinds.values() and not is_restarted
+
+
+FACTS: Final[dict[Fact, Callable[[Evidence], bool]]] = {
+    "never_joins": lambda e: not (e.trail.deliveries or e.trail.has_joined_since_start),
+    "never_delivered": _is_waiting,
+    "stops_at_offset_fetch": _has_stopped_at_offset_fetch,
+    "untouched": _is_untouched,
+    "never_written": _is_never_written,
+    "open_transaction": lambda e: bool((last := _pending_write(e)) and not last.failure),
+    "failed_in_transaction": lambda e: bool((last := _pending_write(e)) and last.failure),
+    "committed_despite_failure": _is_committed_despite_failure,
+    "committed_twice": _is_committed_twice,
+    "taken_for_retry": _is_taken_for_retry,
+    "ignores_offsets": lambda e: e.has_started_over or e.has_ignored_offsets,
+    "back_at_offset_1": _is_back_at_offset_1,
+}

@@ -1,0 +1,327 @@
+"""Names the mistake behind a lost result."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from kbroker.drills.events.trail import EVER, Trail
+from kbroker.drills.troubles.events import (
+    Aborted,
+    Called,
+    Committed,
+    Joined,
+    ProcessChange,
+    ProcessChanged,
+    Skipped,
+    Wrote,
+)
+from kbroker.drills.troubles.trouble import Does
+from kbroker.harness.check.libraries import LIBRARIES
+
+from .libraries import unless_of_library
+from .mistakes import (
+    ENDS,
+    UNKNOWN,
+    Mistake,
+    failed_offset_fetch,
+    fix_for,
+    fix_of_no_commits,
+    missing_topic,
+    new_group,
+)
+from .shares import why_lost_in_share_group
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from kbroker.drills.judge.attribute.evidence import Evidence
+
+_OUT_OF_RANGE: Final = ("Fetch", "OFFSET_OUT_OF_RANGE")
+_SKIPPED_AS_DONE: Final = Mistake(
+    "A record that comes again is skipped as done, although its first attempt had no result.",
+    "mark a record as done only together with its result: in the same database transaction, or "
+    "after its output is acknowledged",
+)
+
+
+@unless_of_library("lost")
+def why_lost(evidence: Evidence) -> Mistake:
+    mistake, trail = _why_lost(evidence), evidence.trail
+    got_s = trail.delivered_s
+    if got_s is None or trail.release is None or trail.of(Skipped) or not evidence.is_of_one_input:
+        return mistake
+    if mistake == UNKNOWN and trail.unanswered_link and not trail.of(ProcessChanged, got_s):
+        mistake = _after_failed_call(evidence, trail.unanswered_link, is_single=False)
+    is_stopped = trail.changes(ProcessChange.SIGKILL, ProcessChange.SIGTERM, after_s=got_s)
+    if evidence.bad_value and not (
+        trail.is_in_share_group or _is_released_by_successor(trail, got_s)
+    ):
+        skips = Mistake(
+            f"After {evidence.bad_value}, the service skips other records too, and commits their "
+            "offsets.",
+            fix_for(evidence, "bad_record"),
+        )
+        # A signal can take records with it, whatever lies beside them.
+        mistake = mistake.in_place_of(skips) if is_stopped else skips
+    advice = ". Also finish no record that has neither a result nor a copy in that topic"
+    if not is_stopped and (found := missing_topic(evidence, advice)):
+        return found.in_place_of(mistake)
+    return mistake
+
+
+def _why_lost(evidence: Evidence) -> Mistake:
+    trail = evidence.trail
+    if trail.of(Skipped) and _OUT_OF_RANGE in evidence.service.errors:
+        return Mistake(
+            "After OFFSET_OUT_OF_RANGE, the service resumes at the end (auto.offset.reset=latest), "
+            "and skips records that are still there.",
+            fix_for(evidence, "earliest"),
+        )
+    if trail.of(Skipped) and evidence.service.has_skipped:
+        return _why_skipped(evidence)
+    if not evidence.is_of_one_input:
+        return UNKNOWN
+    if trail.is_in_share_group:
+        return why_lost_in_share_group(evidence)
+    if (got_s := trail.delivered_s) is None or _is_released_by_successor(trail, got_s):
+        return UNKNOWN
+    if writes := [each for each in evidence.writes if each.sent_s > got_s]:
+        return _why_unwritten(evidence, writes[-1], got_s)
+    is_running = not trail.changes(*ENDS, ProcessChange.SIGTERM, after_s=got_s)
+    if evidence.topic is not None and evidence.habits.acks == {0} and is_running:
+        # A write to a broker that has just stopped leaves no trace.
+        return UNKNOWN if trail.failed_calls(got_s, EVER) else _unacknowledged(evidence)
+    released_s = trail.released_s
+    failed = trail.failed_calls(got_s, released_s)
+    is_disturbed = failed or trail.changes(*ENDS, ProcessChange.SIGTERM, after_s=got_s)
+    had_begun = evidence.writes or trail.own_calls(before_s=got_s)
+    has_failed_late = any(each.has_failed for each in trail.own_calls(released_s))
+    if had_begun and len(trail.deliveries) > 1 and not (is_disturbed or has_failed_late):
+        return UNKNOWN if _is_given_up(trail, got_s) else _SKIPPED_AS_DONE
+    if trail.release is None:
+        return UNKNOWN
+    if trail.changes(ProcessChange.SIGKILL, after_s=got_s):
+        return _released_early(evidence, got_s)
+    if trail.changes(ProcessChange.SIGTERM, after_s=got_s, before_s=released_s) and trail.locations:
+        return Mistake(
+            "When it stops, the service commits offsets of records that it has polled but not "
+            "finished.",
+            fix_for(evidence, "orderly_stop"),
+        )
+    if failed:
+        is_retried = any(not e.has_failed for e in trail.own_calls(failed[-1].time_s, released_s))
+        if is_retried:
+            return UNKNOWN
+        dead_letters = trail.of(Wrote, got_s, released_s)
+        if dead_letters and all(each.failure and each.offset is None for each in dead_letters):
+            return _failed_for_good(evidence, dead_letters[-1])
+        # A rebalance or a second trouble may as well have taken an input that had no call.
+        had_call = trail.has_blind_calls or trail.own_calls(got_s)
+        has_rebalanced = trail.of(Joined, trail.deliveries[0].time_s, released_s)
+        if not had_call and (has_rebalanced or evidence.played.cell.parts):
+            return UNKNOWN
+        return _failure_ignored(evidence, failed)
+    if trail.changes(*ENDS, ProcessChange.SIGTERM, after_s=released_s) or trail.failed_calls(
+        released_s, EVER
+    ):
+        return _released_early(evidence, got_s)
+    if _is_given_up(trail, got_s):
+        return Mistake(
+            "In a rebalance, the service gives up records that it has polled, but their offsets "
+            "are committed.",
+            fix_for(evidence, "commit_after_work"),
+        )
+    return UNKNOWN
+
+
+def _is_released_by_successor(trail: Trail, got_s: float) -> bool:
+    """Return True if an instance was started anew between an input's last delivery and release."""
+    if trail.release is None:
+        return False
+    ended = set()
+    for each in trail.changes(
+        *ENDS, ProcessChange.SIGTERM, ProcessChange.START, after_s=got_s, before_s=trail.released_s
+    ):
+        if each.change is not ProcessChange.START:
+            ended.add(each.instance)
+        elif each.instance in ended:
+            return True
+    return False
+
+
+def _is_given_up(trail: Trail, got_s: float) -> bool:
+    """Return True if the group has rebalanced while an input waited for its first call."""
+    return bool(trail.of(Joined, got_s, trail.released_s)) and not trail.own_calls(got_s)
+
+
+def _why_skipped(evidence: Evidence) -> Mistake:
+    if evidence.service.has_new_group:
+        return new_group("so it skips the records that were waiting")
+    if evidence.has_ignored_offsets:
+        return failed_offset_fetch("at the end, and skips the unfinished records")
+    if evidence.never_commits:
+        return Mistake(
+            "Kafka gets no commits from the service, which starts at the end of its partitions. So "
+            "it skips the records that it had in hand, and those that came while it was down.",
+            f"{fix_for(evidence, 'earliest')}, and {fix_of_no_commits(evidence)}",
+        )
+    return Mistake(
+        "In a partition without a committed offset, the service resumes at the end "
+        "(auto.offset.reset=latest), and skips the unfinished records.",
+        f"{fix_for(evidence, 'earliest')}, or commit the position when a partition is assigned",
+    )
+
+
+def _why_unwritten(evidence: Evidence, last: Wrote, got_s: float) -> Mistake:
+    """Explain the loss of a result that was sent. `last` is its last write."""
+    trail, is_fed = evidence.trail, evidence.is_acknowledged
+    if trail.release is None:
+        return UNKNOWN
+    if last.offset is not None and not last.is_void:
+        is_unreplicated = last.acks == 1 and not last.failure and evidence.played.cell.wants_cluster
+        return _unreplicated(evidence) if is_unreplicated else UNKNOWN
+    if last.is_void and trail.locations:
+        if isinstance(trail.release, Committed) and not trail.release.is_transactional:
+            return Mistake(
+                "The offset is committed outside the transaction that has the record's output.",
+                fix_for(evidence, "send_offsets"),
+            )
+        if not trail.of(Aborted, last.time_s):
+            return UNKNOWN
+        return Mistake(
+            "After an aborted transaction, the service goes on without handling its records again.",
+            f"after an abort, {fix_for(evidence, 'rewind')}, or exit and be restarted",
+        )
+    if last.acks == 0:
+        return _unacknowledged(evidence)
+    if evidence.has_noticed(last) and trail.released_s < last.time_s:
+        return _released_early(evidence, got_s)
+    if last.failure and evidence.played.cell.does(Does.FAIL_WRITES_FOR_GOOD):
+        return _failed_for_good(evidence, last)
+    if evidence.has_noticed(last):
+        return _released_after_failure(evidence)
+    if _may_have_kept(evidence, got_s):
+        unsent = Mistake(
+            "A record counts as done before its output is acknowledged, so a write that has "
+            "failed is not made again.",
+            f"{'respond' if is_fed else 'commit'}, or remove a row from an outbox, only once the "
+            "output is acknowledged",
+        )
+        if len(evidence.writes) == 1:
+            return unsent
+        cause = "A record counts as done before its output is acknowledged, and each try fails."
+        return Mistake(cause, unsent.fix).in_place_of(unsent)
+    if trail.changes(*ENDS, ProcessChange.SIGTERM, after_s=got_s):
+        return _released_early(evidence, got_s)
+    released = "its input is acknowledged" if is_fed else "its offset is committed"
+    fix = _at_failed_write(evidence, may_retry=len(evidence.writes) == 1)
+    return Mistake(f"A failed write is skipped, and {released}.", fix)
+
+
+def _at_failed_write(evidence: Evidence, *, may_retry: bool = False) -> str:
+    """Say how to react. A service that has waited for a write may still ignore its error."""
+    stop = "respond with an error" if evidence.is_acknowledged else "stop without a commit"
+    fix = f"when a write has failed for good, {stop}"
+    if may_retry:
+        fix = f"when a write has failed, retry it or {stop}"
+    return f"{fix_for(evidence, 'delivery')}; {fix}" if _has_gone_on(evidence) else fix
+
+
+def _failed_for_good(evidence: Evidence, write: Wrote) -> Mistake:
+    if evidence.has_noticed(write):
+        return _released_after_failure(evidence)
+    return Mistake(
+        "A write has failed for good, but the record counts as done.", _at_failed_write(evidence)
+    )
+
+
+def _released_after_failure(evidence: Evidence) -> Mistake:
+    release = "respond with an error" if evidence.is_acknowledged else "commit nothing more"
+    return Mistake(
+        "A write has failed for good, but the record counts as done before the service exits.",
+        f"after a failed write, {release}, also while the service closes",
+    )
+
+
+def _unacknowledged(evidence: Evidence) -> Mistake:
+    return Mistake(
+        "The service writes with acks=0, so it never learns that its output has not arrived.",
+        f"{fix_for(evidence, 'acks')}, and retry or stop when a write fails",
+    )
+
+
+def _unreplicated(evidence: Evidence) -> Mistake:
+    return Mistake(
+        "The service writes with acks=1, so it relies on a leader whose successor may lack the "
+        "record.",
+        fix_for(evidence, "acks"),
+    ).in_place_of(UNKNOWN)
+
+
+def _may_have_kept(evidence: Evidence, got_s: float) -> bool:
+    """Return True if the service may have stored an input to finish it later, as in an outbox."""
+    trail = evidence.trail
+    calls = trail.own_calls(got_s, trail.released_s)
+    return trail.has_blind_calls or any(not each.has_failed for each in calls)
+
+
+def _released_early(evidence: Evidence, got_s: float) -> Mistake:
+    if _may_have_kept(evidence, got_s):
+        return UNKNOWN
+    done = "its result is stored" if evidence.topic is None else "its output is acknowledged"
+    if evidence.is_acknowledged:
+        return Mistake(
+            f"The service acknowledges an input before {done}.",
+            f"respond only once {done}, and with an error otherwise",
+        )
+    fix = fix_for(evidence, "commit_after_work")
+    if _has_gone_on(evidence):
+        fix = f"{fix}; first {fix_for(evidence, 'flush')}"
+    elif evidence.topic is not None:
+        fix = f"{fix}; the output must be acknowledged, so any flush belongs before the commit"
+    elif evidence.habits.is_parallel:
+        return Mistake(
+            f"Records are handled in parallel, and the offset of one is committed before {done}.",
+            "commit only below the oldest unfinished record of each partition",
+        )
+    return Mistake(f"The offset of a record is committed before {done}.", fix)
+
+
+def _has_gone_on(evidence: Evidence) -> bool:
+    """Return True if the service has sent its result, and then released the input without waiting.
+
+    A result that is sent after the release, or never, does not show whether the service waits. But
+    if the checker saw other commits overtake their writes, it was probably queued in the producer.
+    """
+    if LIBRARIES[evidence.habits.reader].commits_during_waits and not evidence.is_acknowledged:
+        return False
+    # The checker advises this only if it has seen a record that was sent before the commit.
+    has_passed_others = any(
+        each.rule == "commit-before-output" and fix_for(evidence, "flush") in each.fix
+        for each in evidence.service.findings
+    )
+    if has_passed_others and evidence.topic and not any(map(evidence.has_noticed, evidence.writes)):
+        return True
+    released_s = evidence.trail.released_s
+    return any(e.sent_s < released_s and not evidence.has_noticed(e) for e in evidence.writes)
+
+
+def _failure_ignored(evidence: Evidence, failed: Sequence[Called]) -> Mistake:
+    call, trail = failed[-1], evidence.trail
+    # Calls without the input's id may be its retries, and an outage hides all calls but the first.
+    is_single = len(failed) == 1 and trail.is_own(call) and not call.effect.is_down
+    return _after_failed_call(evidence, call.link.name, is_single=is_single)
+
+
+def _after_failed_call(evidence: Evidence, link: str, *, is_single: bool) -> Mistake:
+    if evidence.is_acknowledged:
+        return Mistake(
+            f"The service acknowledges an input although a call to {link} has failed.",
+            f"{'retry the call, or' if is_single else 'when you give up on a call,'} respond with "
+            "an error",
+        )
+    return Mistake(
+        f"After a failed call to {link}, the service commits the offset of a record whose "
+        "work is not done.",
+        fix_for(evidence, "retry_work" if is_single else "keep_failed"),
+    )

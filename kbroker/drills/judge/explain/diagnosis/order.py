@@ -1,0 +1,66 @@
+"""Names the mistake behind results that are out of order."""
+
+from __future__ import annotations
+
+from itertools import pairwise
+from typing import TYPE_CHECKING, Final
+
+from kbroker.drills.troubles.events import Called, Wrote
+
+from .mistakes import UNKNOWN, Mistake, of_checker
+from .shares import UNORDERED
+
+if TYPE_CHECKING:
+    from kbroker.drills.events.trail import Trail
+    from kbroker.drills.judge.attribute.evidence import Evidence
+
+_EXPLAIN_ORDER: Final = ("retry-overtaken", "key-in-two-partitions")
+KEYLESS: Final = Mistake(
+    "The service writes its records without a key, so the producer spreads them over partitions.",
+    "give each record the key whose order matters, such as that of its input",
+)
+REKEYED: Final = Mistake(
+    "The partition of a result does not follow from the key of its input.",
+    "give each record the key of its input, and let the producer choose the partition by it; or "
+    "leave out --ordered, or that topic with --ignore",
+)
+
+
+def why_reordered(evidence: Evidence) -> Mistake:
+    """Explain why the input of the evidence was overtaken."""
+    trail, writes = evidence.trail, evidence.writes
+    if found := of_checker(evidence, _EXPLAIN_ORDER):
+        return found
+    if writes[1:] and writes[0].offset is None and len(trail.deliveries) == 1:
+        fix = "send a key's next record only after the last was acknowledged"
+        if not evidence.is_idempotent:
+            fix = f"leave retries to an idempotent producer, or {fix}"
+        return Mistake("A failed write is sent again after later ones.", fix)
+    if (topic := _retry_topic(trail)) is not None:
+        return Mistake(
+            f"A record is put into {topic} for a retry, and later ones of its key pass it.",
+            "retry in place, or hold back a key while one of its records waits",
+        )
+    if trail.is_in_share_group:
+        return UNORDERED
+    if evidence.habits.is_parallel:
+        return Mistake(
+            "Records of one key are handled in parallel, even without any trouble.",
+            "handle the records of a key one after another",
+        )
+    return UNKNOWN
+
+
+def _retry_topic(trail: Trail) -> str | None:
+    """Return a topic that the service reads, if it has put the input there after a failure.
+
+    Without a failure right before, that topic may be the next stage of a pipeline.
+    """
+    attempts = [e for e in trail.steps if isinstance(e, Called | Wrote) and trail.is_own(e)]
+    for before, step in pairwise(attempts):
+        if isinstance(step, Wrote) and any(step.where == each.where for each in trail.locations):
+            if isinstance(before, Called) and before.has_failed:
+                return step.where[0]
+            if isinstance(before, Wrote) and before.failure and before.where[0] != step.where[0]:
+                return step.where[0]
+    return None

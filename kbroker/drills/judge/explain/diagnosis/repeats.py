@@ -1,0 +1,239 @@
+"""Names the mistake behind a repeated result, or a total that is too high."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from itertools import pairwise
+from typing import TYPE_CHECKING, Final
+
+from kbroker.drills.events.trail import EVER
+from kbroker.drills.troubles.events import (
+    Committed,
+    Fed,
+    Fetched,
+    Held,
+    Joined,
+    ProcessChange,
+    Step,
+)
+from kbroker.drills.troubles.moments import Site
+
+from .libraries import unless_of_library
+from .mistakes import (
+    ENDS,
+    UNKNOWN,
+    Mistake,
+    failed_offset_fetch,
+    fix_for,
+    fix_of_no_commits,
+    new_group,
+    of_checker,
+)
+from .shares import why_redelivered_in_share_group
+
+if TYPE_CHECKING:
+    from kbroker.drills.judge.attribute.evidence import Evidence
+
+# The checker's rules whose own cause and fix explain each harm, the most specific first.
+_EXPLAIN_REDELIVERY: Final = (
+    *("commit-one-short", "commit-goes-back", "offsets-outside-transaction"),
+    *("input-outside-transaction", "foreign-commit"),
+)
+_OF_TRANSACTIONS: Final = ("Produce", "TxnOffsetCommit", "EndTxn")
+_SIGNALS: Final = (ProcessChange.SIGKILL, ProcessChange.SIGTERM, ProcessChange.SIGSTOP)
+_UNIQUE: Final = (
+    "give each result an id from its record and skip or overwrite one that exists (a unique key, "
+    "an upsert)"
+)
+_IDEMPOTENT: Final = (
+    f"{_UNIQUE}, or store the offset in the same database transaction as the result"
+)
+
+
+def why_wrong(evidence: Evidence, *, is_too_high: bool) -> Mistake:
+    trail = evidence.trail
+    if is_too_high and evidence.service.has_new_group:
+        return new_group("so every restart and every instance counts the whole topic")
+    if is_too_high and (trail.upstream_repeat or (evidence.repeated_in and not trail.subject.name)):
+        return _handles_upstream_repeat(evidence, "counts")
+    has_come_again = (
+        trail.until_redelivery() if trail.subject.name else evidence.service.summary.rewinds
+    )
+    if not (is_too_high and has_come_again):
+        return Mistake("", "if that field may differ, name the others with --identify")
+    fix = "store state and offset in one transaction, and skip records up to that offset"
+    if evidence.habits.has_share_group:  # it delivers in no order, and in no transaction
+        fix = "store the id of each record together with the state, and skip a known one"
+    elif evidence.topic is not None and _has_aborted(evidence):
+        fix = "after an aborted transaction, restore the state to that of the last committed one"
+    elif evidence.habits.is_fed and not trail.locations:  # its input has no offset
+        fix = "store the id of each input together with the state, and skip a known one"
+    elif evidence.topic is not None:
+        fix = _transactional(evidence)
+    return Mistake("A record that comes again is counted again.", fix)
+
+
+def _has_aborted(evidence: Evidence) -> bool:
+    """Return True if a transaction has failed. Only errors show that for a total without ids."""
+    has_error = any(api in _OF_TRANSACTIONS for api, _ in evidence.service.errors)
+    is_untraced = evidence.habits.has_transactional_offsets and not evidence.writes
+    return any(each.is_void for each in evidence.writes) or (is_untraced and has_error)
+
+
+@unless_of_library("repeated")
+def why_repeated(evidence: Evidence) -> Mistake:
+    played, trail = evidence.played, evidence.trail
+    if evidence.service.has_new_group:
+        return new_group("so every restart and every instance handles the whole topic")
+    if evidence.service.shares_no_group:
+        return Mistake(
+            "The service takes all partitions with assign(), or has no group id, so every instance "
+            "handles every record.",
+            "subscribe with a group id, which divides the partitions, or never run two instances",
+        )
+    if trail.subject.is_aborted or (trail.subject.has_aborted_twin and len(trail.deliveries) == 1):
+        return Mistake(
+            "The client delivers records of aborted transactions, although it is told not to.",
+            "upgrade the client, or use one that supports transactions",
+        )
+    if trail.upstream_repeat is not None:
+        return _handles_upstream_repeat(evidence, "handles")
+    if evidence.never_commits and evidence.rereads_all:
+        return Mistake(
+            "Kafka gets no commits from the service, which reads its partitions from the beginning "
+            "at each start.",
+            f"turn on its framework's recovery, or {fix_of_no_commits(evidence)}",
+        )
+    if evidence.has_started_over:
+        return failed_offset_fetch("at the beginning")
+    if not trail.subject.is_exact:
+        return _why_come_again(evidence)
+    # A retry of an earlier round does not explain an attempt of this one.
+    attempts = evidence.stored if evidence.topic is not None else trail.own_calls()
+    since_s = played.began_s if any(each.time_s > played.began_s for each in attempts) else -EVER
+    found = _why_made_again(evidence, since_s) or _why_late(evidence) or _why_come_again(evidence)
+    return found.in_place_of(_why_made_again(evidence, -EVER) or found)
+
+
+def _why_come_again(evidence: Evidence) -> Mistake:
+    trail = evidence.trail
+    if trail.is_in_share_group:
+        return why_redelivered_in_share_group(_UNIQUE) if trail.deliveries[1:] else UNKNOWN
+    if trail.locations and (shorter := trail.until_redelivery()):
+        return _why_redelivered(replace(evidence, trail=shorter))
+    return UNKNOWN
+
+
+def _handles_upstream_repeat(evidence: Evidence, verb: str) -> Mistake:
+    """Blame a service for a repeat that an earlier one was allowed to make."""
+    repeat = evidence.trail.upstream_repeat
+    topic = evidence.repeated_in[0] if repeat is None else repeat.topic
+    what = f"A call of {repeat.service}" if repeat and topic is None else f"A record in {topic}"
+    return Mistake(
+        f"{what} may come twice, and the service {verb} both.",
+        "skip a record whose own id, such as that of the order, already has a result, and store "
+        "both in one step. The id of a message will not do if its sender makes a new one",
+    )
+
+
+def _why_made_again(evidence: Evidence, since_s: float) -> Mistake | None:
+    """Explain a repeat by a retry: a second attempt for which the input did not come again."""
+    trail = evidence.trail
+
+    def is_retry(first_s: float, second_s: float) -> bool:
+        if second_s < since_s:
+            return False
+        return not any(isinstance(e, Fetched | Fed) for e in trail.of(Step, first_s, second_s))
+
+    if any(a.failure and is_retry(a.sent_s, b.sent_s) for a, b in pairwise(evidence.stored)):
+        fix = "leave retries to an idempotent producer"
+        if evidence.is_idempotent:
+            fix = "do not send a record again yourself, since the broker takes that for a new one"
+        return of_checker(evidence, ["stored-twice"]) or Mistake(
+            "The service sends a record again whose first write was stored after all.",
+            f"{fix}, or let readers drop repeats",
+        )
+    for lost in (each for each in trail.own_calls() if each.effect.loses_response):
+        again = next((e for e in trail.own_calls(lost.time_s) if e.link == lost.link), None)
+        if evidence.topic is None and again and is_retry(lost.time_s, again.time_s):
+            return Mistake(
+                f"A call to {lost.link} is made again, although the first has taken effect. The "
+                "handler is not idempotent.",
+                _UNIQUE,  # a stored offset would not stop a retry
+            )
+    return None
+
+
+def _why_late(evidence: Evidence) -> Mistake | None:
+    """Explain a repeat by a slow call that took effect after the service had given up on it."""
+    trail = evidence.trail
+    attempts = [(each.sent_s, each.time_s) for each in evidence.writes if each.offset is not None]
+    for held in (each for each in trail.of(Held) if each.is_trouble and trail.is_own(each)):
+        if held.callee is Site.WRITE:
+            ends = [end_s for sent_s, end_s in attempts if sent_s <= held.time_s <= end_s]
+            again = [sent_s for sent_s, _ in attempts]
+        else:
+            calls = [e for e in trail.own_calls(held.time_s) if e.link == held.callee]
+            is_result = evidence.topic is None
+            ends = [e.time_s for e in calls if is_result and e.trouble and not e.has_failed]
+            again = [each.time_s for each in calls if each.trouble is None]
+        until_s = min(ends, default=held.time_s)
+        again += [each.time_s for each in (*trail.deliveries, *trail.changes(ProcessChange.EXIT))]
+        given_up_s = min((each for each in again if held.time_s < each < until_s), default=None)
+        if given_up_s is None or trail.changes(*_SIGNALS, after_s=held.time_s, before_s=given_up_s):
+            continue
+        if not trail.of(Joined, held.time_s, given_up_s):  # or another member may have the record
+            fix = _UNIQUE
+            if evidence.topic is not None:
+                fix = "wait for the producer's own verdict on a write, or let readers drop repeats"
+            return Mistake(
+                "The service stops waiting for a slow call and does the work again, but the first "
+                "call takes effect too.",
+                fix,
+            )
+    return None
+
+
+def _why_redelivered(evidence: Evidence) -> Mistake:
+    trail, stopping = evidence.trail, evidence.service.stopping
+    first_s, last_s = trail.deliveries[0].time_s, trail.deliveries[-1].time_s
+    fix = _IDEMPOTENT if evidence.topic is None else _transactional(evidence)
+    if not trail.has_reason_to_rewind(first_s, last_s):
+        return UNKNOWN  # its library went back by itself, so odd commits are a result, not a cause
+    if found := of_checker(evidence, _EXPLAIN_REDELIVERY):
+        return found
+    if evidence.never_commits or trail.released_s < last_s:  # then no missing commit is to blame
+        return UNKNOWN
+    # Without a restart, a rebalance has let two owners commit the record in two transactions.
+    is_unfenced = evidence.habits.has_transactional_offsets and len(evidence.stored) > 1
+    is_unfenced &= bool(trail.of(Joined, first_s, last_s))
+    is_unfenced &= not trail.changes(*ENDS, ProcessChange.SIGTERM, after_s=first_s, before_s=last_s)
+    if is_unfenced or trail.changes(ProcessChange.SIGSTOP, after_s=first_s, before_s=last_s):
+        return Mistake(
+            "A partition's former owner and its new one both handle a record, and nothing fences "
+            "the first.",
+            fix,
+        )
+    again = "The handler is not idempotent." if evidence.topic is None else "It is written again."
+    uncommitted = Mistake(
+        f"A record comes again because its offset was not committed. {again}", fix
+    )
+    stops = trail.changes(ProcessChange.SIGTERM, after_s=first_s, before_s=last_s)
+    has_tried = any(trail.of(Committed, each.time_s, last_s) for each in stops[:1])
+    if stops and stopping in ("unhandled", "unclosed"):
+        abrupt = Mistake(
+            "At SIGTERM, the service ends without a last commit and without closing its consumer. "
+            "So each deployment repeats records.",
+            f"{fix_for(evidence, 'orderly_stop')}. For the repeats after a crash, {fix}",
+        )
+        return uncommitted.in_place_of(abrupt) if has_tried else abrupt
+    if stops and not (has_tried or trail.changes(*ENDS, after_s=first_s, before_s=last_s)):
+        at_stop = "commit the finished records at SIGTERM, before closing the consumer"
+        return uncommitted._replace(fix=f"{at_stop}. For the repeats after a crash, {fix}")
+    return uncommitted
+
+
+def _transactional(evidence: Evidence) -> str:
+    if evidence.habits.has_transactional_offsets:
+        return fix_for(evidence, "fence_owner")
+    return fix_for(evidence, "send_offsets" if evidence.habits.has_transactions else "exactly_once")

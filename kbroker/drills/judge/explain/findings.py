@@ -1,0 +1,264 @@
+"""Writes the finding for each kind of case: its message, its story and the likely mistake."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any, Final
+
+from kbroker.common.text import count_text
+from kbroker.drills.events.played import Waited
+from kbroker.drills.findings import own_finding
+from kbroker.drills.judge.compare.expected import replaced_by
+from kbroker.drills.judge.compare.outputs import ARCHIVED, is_too_high
+from kbroker.drills.judge.grade.cases import Kind
+from kbroker.drills.judge.grade.facts import Fact
+from kbroker.drills.wording import COMMAND_FAILED
+
+from .diagnosis.losses import why_lost
+from .diagnosis.mistakes import Mistake
+from .diagnosis.order import KEYLESS, REKEYED, why_reordered
+from .diagnosis.repeats import why_repeated, why_wrong
+from .diagnosis.shares import DELIVERIES_USED_UP, REJECTS
+from .diagnosis.stalls import why_held_back, why_stuck, why_uncommitted
+from .story import NO_RESULT, errors_text, silence_text, story_of, upstream_repeat_text
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Mapping, Sequence
+
+    from kbroker.drills.events.played import Played
+    from kbroker.drills.judge.attribute.evidence import Evidence
+    from kbroker.drills.judge.attribute.part import Part
+    from kbroker.drills.judge.compare.outputs import Output
+    from kbroker.drills.judge.grade.cases import Case
+    from kbroker.drills.results import DrillFinding
+    from kbroker.harness.check.findings import Level
+
+RESULTS_MAX: Final = 100  # that a finding lists
+_ALLOWED_REPEAT: Final = Mistake("At-least-once delivery repeats records after such troubles.", "")
+_SET_ASIDE: Final = Mistake("The service gives up on a record during such troubles.", "")
+
+
+def explain(part: Part, case: Case, level: Level) -> DrillFinding:
+    """Return the finding on a graded case. A note gets no diagnosis, since nothing is to fix."""
+    if isinstance(case.subject, Waited):
+        return replace(_held_back(part.played, case, case.subject, level), level=level)
+    if case.subject is Kind.REPEATED:
+        found = _repeated(part, case, level)
+    elif isinstance(case.subject, Kind):
+        found = _WRITERS[case.subject](part, case.outputs)
+    else:
+        found = case.subject
+    return replace(found, level=level, service=part.service.name)
+
+
+def results_failed(failures: Mapping[str, str]) -> DrillFinding:
+    """Return the error on the first failed command for results. `failures` is by their sources."""
+    source, failure = next(iter(failures.items()))
+    return own_finding(
+        COMMAND_FAILED,
+        f"The command of --results {failure}",
+        service=source.partition(":")[0],
+        fix="make it print one line for each result, and exit with status 0",
+    )
+
+
+def _lost(part: Part, missing: Sequence[Output]) -> DrillFinding:
+    evidence = part.evidence(missing)
+    story = story_fields(evidence, "was lost", [silence_text(evidence.trail)])
+    message = f"{_are(missing)} missing: {_some(missing)}"
+    return finding_of("lost", message, why_lost(evidence), missing, **story, **_of(missing))
+
+
+def _given_up(_: Part, records: Sequence[Output]) -> DrillFinding:
+    what, mistake = "got a rejection from the service", REJECTS
+    if records[0].source == ARCHIVED:
+        what, mistake = "reached the delivery limit of the share group", DELIVERIES_USED_UP
+    message = f"{count_text(len(records), 'record')} {what}: {_some(records)}"
+    return finding_of("lost", message, mistake, records)
+
+
+def _set_aside(_: Part, letters: Sequence[Output]) -> DrillFinding:
+    message = f"{count_text(len(letters), 'record')} went to another topic: {_some(letters)}"
+    return finding_of("set-aside", message, _SET_ASIDE, letters)
+
+
+def _wrong(part: Part, wrong: Sequence[Output]) -> DrillFinding:
+    missing, evidence = part.differences.missing, part.evidence(wrong)
+    if (right := replaced_by(wrong[0], missing)) is None:
+        message = f"{_are(wrong)} wrong: {_some(wrong)}. {_are(missing)} missing: {_some(missing)}"
+    else:
+        more = f", and {len(wrong) - 1} more" if wrong[1:] else ""
+        message = f"{_are(wrong)} wrong: {wrong[0]}, in place of {right}{more}"
+    mistake = why_wrong(evidence, is_too_high=is_too_high(wrong, missing))
+    story = story_fields(evidence, "has a wrong result", [])
+    return finding_of("wrong", message, mistake, wrong, **story, **_of([*wrong, *missing]))
+
+
+def _repeated(part: Part, case: Case, level: Level) -> DrillFinding:
+    outputs, mistake, story = case.outputs, _ALLOWED_REPEAT, {}
+    what = "additional to those of the calm run" if Fact.ADDITIONAL in case.facts else "repeated"
+    if level != "note":
+        evidence = part.evidence(outputs)
+        mistake, story = why_repeated(evidence), story_fields(evidence, "has a result too many", [])
+    message = f"{_are(outputs)} {what}: {_some(outputs)}"
+    return finding_of("repeated", message, mistake, outputs, **story, **_of(outputs))
+
+
+def _overtaken(part: Part, late: Sequence[Output]) -> DrillFinding:
+    pairs, evidence = part.differences.overtakings, part.evidence(late)
+    message = f"{_are(late)} out of order within a key: {pairs[0]}, unlike in the first calm round."
+    remarks = ["a later record of its key had its result first"]
+    story = story_fields(evidence, "was overtaken", remarks)
+    return finding_of("reordered", message, why_reordered(evidence), pairs, **story, **_of(late))
+
+
+def _scattered(_: Part, outputs: Sequence[Output]) -> DrillFinding:
+    count = len({each.partition for each in outputs})
+    message = f"Results of one key lie in {count} partitions, without an order between them"
+    mistake = KEYLESS if outputs[0].key is None else REKEYED
+    return finding_of("reordered", f"{message}: {_some(outputs)}", mistake, outputs, **_of(outputs))
+
+
+def stuck(part: Part, missing: Sequence[Output]) -> DrillFinding:
+    """Return the finding on a service that does not go on, and still owes the `missing` results."""
+    played, service, evidence = part.played, part.service, part.evidence(missing)
+    remarks = [NO_RESULT] if missing else []  # the message says for how long
+    if not played.is_consumed and service.behind and not evidence.trail.locations:
+        evidence, remarks = part.evidence_on_waiting(), []
+    lag, place = _lag_of(evidence)
+    message = f"{_standstill_text(part).removesuffix('.')}.{lag}"
+    if missing:
+        message += f" {_are(missing)} missing."
+    if played.end == "exits":
+        remarks.append("the service keeps exiting")
+    elif part.habits.has_group and not service.has_members:
+        remarks.append("its group has no member any more")
+    elif not (service.is_polling or part.habits.is_fed):
+        remarks.append("the service sends no fetch any more")
+    story = story_fields(evidence, "is stuck", remarks)
+    if not story and (errors := errors_text(service.errors)):
+        message += f" {errors}."
+    return finding_of("stuck", message, why_stuck(evidence), missing, **place, **story)
+
+
+def _standstill_text(part: Part) -> str:
+    played, waited = part.played, f"{part.played.limit_s:.0f} s"
+    if played.end == "exits":
+        return f"The service ends again and again without progress. It {part.service.exit}"
+    if played.end == "evictions":
+        return "The service is evicted again and again without progress"
+    if played.end == "timeout":
+        return f"The service had not finished after {waited}"
+    if played.feed_failure is not None:
+        return (
+            f"The service took no input for {waited}. The command of --feed {played.feed_failure}"
+        )
+    if played.end == "finished":
+        return "The service has no results any more"
+    return f"The service made no progress for {waited}"
+
+
+def _unrecovered(part: Part, letters: Sequence[Output]) -> DrillFinding:
+    message = f"The service still sets records aside {part.played.limit_s:.0f} s after the trouble"
+    evidence = part.evidence(letters[-1:])
+    story = story_fields(evidence, "was set aside", ["so were the records that came later"])
+    return finding_of("stuck", message, why_stuck(evidence), letters, **story)
+
+
+def _uncommitted(part: Part, _: Sequence[Output]) -> DrillFinding:
+    evidence = part.evidence_on_waiting()
+    lag, place = _lag_of(evidence)
+    message = f"Commits have not caught up {part.played.limit_s:.0f} s after the trouble.{lag}"
+    story = story_fields(evidence, "never had its offset committed", [])
+    return finding_of("uncommitted", message, why_uncommitted(evidence), [], **place, **story)
+
+
+def _held_back(played: Played, case: Case, waited: Waited, level: Level) -> DrillFinding:
+    """Return a finding on the whole system. It names a service only if its trouble was needed."""
+    what = count_text(len(waited.results), "result") if waited.results else "the commit"
+    message = (
+        f"While {waited.topic} had no new records, the service held back {what} of its other input "
+        f"for {waited.limit_s:.0f} s. "
+    )
+    if waited.is_avoidable:
+        message += "Later it did the same work without waiting for that topic."
+    else:
+        message += "That is right only if it joins or merges its topics."
+    mistake = why_held_back(waited)
+    mistake = mistake._replace(fix="") if level == "note" else mistake
+    service = played.cell.service if waited.is_avoidable else ""
+    return finding_of(case.rule, message, mistake, waited.results, service=service)
+
+
+_WRITERS: Final[Mapping[Kind, Callable[[Part, Sequence[Output]], DrillFinding]]] = {
+    Kind.LOST: _lost,
+    Kind.GIVEN_UP: _given_up,
+    Kind.SET_ASIDE: _set_aside,
+    Kind.WRONG: _wrong,
+    Kind.OVERTAKEN: _overtaken,
+    Kind.SCATTERED: _scattered,
+    Kind.STUCK: stuck,
+    Kind.UNRECOVERED: _unrecovered,
+    Kind.UNCOMMITTED: _uncommitted,
+}
+
+
+def _lag_of(evidence: Evidence) -> tuple[str, dict[str, Any]]:
+    """Return a sentence and a finding's fields for a partition that is behind, if any is.
+
+    The partition of the story's record is preferred.
+    """
+    behind, of_story = evidence.service.behind, {each.where for each in evidence.trail.locations}
+    for group, (topic, partition), offset in sorted(behind, key=lambda e: e[1] not in of_story):
+        place = {"group": group, "topic": topic, "partition": partition, "offsets": [offset]}
+        return f" Group {group} stays at offset {offset} of {topic}-{partition}.", place
+    return "", {}
+
+
+def story_fields(evidence: Evidence, what: str, remarks: Sequence[str]) -> dict[str, Any]:
+    """Return the fields of a finding that tell the story of one input, or none without any step."""
+    trail, subject = evidence.trail, evidence.trail.subject
+    if not (trail.steps or any(each.steps for each in trail.hops)):
+        return {}
+    headline = f"{subject.name or 'A record'} {what}."
+    if subject.is_aborted:
+        headline = "A record of an aborted transaction has a result."
+    elif not subject.is_exact:
+        headline = f"A record {what}. {subject.name} has its key, and may be the one."
+    if trail.upstream_repeat is not None and evidence.is_of_surplus:
+        headline += f" {upstream_repeat_text(trail)}"
+    return {
+        "headline": headline,
+        "story": story_of(trail, evidence.played.began_s, remarks, evidence.service.errors),
+        "repeated_in": list(evidence.repeated_in),
+    }
+
+
+def finding_of(
+    rule: str, message: str, mistake: Mistake, results: Sequence[object], **fields: Any
+) -> DrillFinding:
+    """Return a finding with a mistake, which lists the first RESULTS_MAX of its results."""
+    return own_finding(
+        rule,
+        message,
+        results=[str(each) for each in results[:RESULTS_MAX]],
+        count=max(len(results), 1),
+        cause=mistake.cause,
+        fix=mistake.fix,
+        causes=[mistake.name],
+        library_bug=mistake.cause if mistake.is_of_library else "",
+        **fields,
+    )
+
+
+def _of(outputs: Sequence[Output]) -> dict[str, Any]:
+    """Return the field of a finding that says in which places its results are."""
+    return {"sources": sorted({each.source or "--results" for each in outputs})}
+
+
+def _are(outputs: Sequence[Output]) -> str:
+    return f"{count_text(len(outputs), 'result')} {'is' if len(outputs) == 1 else 'are'}"
+
+
+def _some(outputs: Sequence[Output]) -> str:
+    return f"{outputs[0]} and {len(outputs) - 1} more" if outputs[1:] else str(outputs[0])

@@ -1,0 +1,53 @@
+"""Writes the finding on an invariant that does not hold."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING, Final
+
+from kbroker.drills.results import StoryLine
+from kbroker.drills.wording import INVARIANT
+
+from .diagnosis.losses import why_lost
+from .diagnosis.mistakes import UNKNOWN, Mistake
+from .diagnosis.repeats import why_repeated
+from .findings import finding_of, story_fields
+
+if TYPE_CHECKING:
+    from kbroker.drills.events.played import Violation
+    from kbroker.drills.judge.attribute.invariant import Suspect
+    from kbroker.drills.results import DrillFinding
+
+TOLD_MAX: Final = 5  # lines of the command's output in a story
+
+
+def violation_finding(violation: Violation, suspect: Suspect | None = None) -> DrillFinding:
+    """Return the finding. With a suspect, it has the story of one record."""
+    fields, mistake = {"headline": "The invariant does not hold."}, UNKNOWN
+    if suspect is not None and suspect.sign == "took another way":
+        how = f"after it has had another outcome than usual in {suspect.service}"
+        fields |= story_fields(suspect.evidence, f"breaks the invariant, {how}", [])
+    elif suspect is not None:
+        fields |= story_fields(suspect.evidence, "breaks the invariant", [])
+        fields["service"], mistake = suspect.service, _mistake_of(suspect)
+    message = f"The invariant does not hold. Its command {violation.failure}"
+    found = finding_of("wrong", message, mistake, violation.lines, sources=[INVARIANT], **fields)
+    return with_output(found, violation)
+
+
+def with_output(finding: DrillFinding, violation: Violation) -> DrillFinding:
+    """Return a finding whose story ends with what the invariant's command has printed."""
+    texts = [f"the invariant printed: {each}" for each in violation.lines[:TOLD_MAX]]
+    lines = (StoryLine(time=None, text=each) for each in texts or ["the invariant failed"])
+    return replace(finding, story=[*finding.story, *lines])
+
+
+def _mistake_of(suspect: Suspect) -> Mistake:
+    if suspect.sign == "handled twice":
+        return why_repeated(suspect.evidence)
+    if suspect.sign == "has no result":
+        return why_lost(suspect.evidence)
+    return Mistake(
+        f"The service has no result for an unusual outcome in {suspect.evidence.topic}.",
+        "undo its part of the work for such a record",
+    )

@@ -1,0 +1,292 @@
+"""Tells the trail of an input in words. It does no I/O."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field, replace
+from itertools import groupby
+from typing import TYPE_CHECKING, Final
+
+from kbroker.common.text import count_text
+from kbroker.drills.results import StoryLine
+from kbroker.drills.troubles.events import (
+    Aborted,
+    Acknowledged,
+    Answered,
+    Archived,
+    Called,
+    Committed,
+    Fed,
+    Fetched,
+    Held,
+    Joined,
+    ProcessChange,
+    ProcessChanged,
+    Remarked,
+    RequestFailed,
+    Restored,
+    Settled,
+    Skipped,
+    UnusualInputWritten,
+    Wrote,
+)
+from kbroker.drills.troubles.moments import CallMoment, Link, Site
+from kbroker.drills.wording import first_of, names_text
+from kbroker.harness.check.events import LOST
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+
+    from kbroker.client.cluster import TopicPartition
+    from kbroker.drills.events.trail import Location, Trail
+    from kbroker.drills.troubles.cells import Cell
+    from kbroker.drills.troubles.events import Step
+
+FIRST_LINES: Final = 10  # of a long story
+LAST_LINES: Final = 5
+ERRORS_MAX: Final = 4
+NO_RESULT: Final = "no result came"
+# An instance that exits is started again.
+_STARTS: Final = (ProcessChange.START, ProcessChange.EXIT)
+_ENDINGS: Final[dict[str, str]] = {
+    ProcessChange.SIGKILL: "was killed",
+    ProcessChange.SIGTERM: "was stopped",
+    ProcessChange.EXIT: "exited",
+}
+
+
+def story_of(
+    trail: Trail,
+    began_s: float,
+    remarks: Sequence[str] = (),
+    errors: Sequence[tuple[str, str]] = (),
+) -> list[StoryLine]:
+    """Return the lines of a story, with times since `began_s` or its first step, and `remarks`.
+
+    It ends with those of the round's `errors` that no line has named.
+    """
+    hops = trail.hops or [trail]
+    began_s = min([began_s, *(each.time_s for hop in hops for each in hop.steps[:1])])
+    told = sorted((each for hop in hops for each in _of_hop(trail, hop)), key=lambda each: each[0])
+    lines = []
+    for (text, is_trouble), alike in groupby(told, lambda each: each[1]):
+        first_s, *others = (time_s for time_s, _ in alike)
+        times = f", {len(others) + 1} times" if others and not text.endswith("rebalanced") else ""
+        lines.append(StoryLine(time=first_s - began_s, text=text + times, is_trouble=is_trouble))
+    first, last = (each * (2 if hops[1:] else 1) for each in (FIRST_LINES, LAST_LINES))
+    if (count := len(lines) - first - last) > 1:
+        lines[first:-last] = [StoryLine(time=None, text=f"({count} more steps)")]
+    if trail.is_shared:
+        remarks = [
+            "several groups read it, and the trace cannot tell their fetches apart",
+            *remarks,
+        ]
+    if not trail.subject.name:
+        remarks = ["the trace cannot tie this result to a record", *remarks]
+    elif not trail.deliveries and trail.locations:
+        remarks = [f"it was never fetched from {_place(trail.locations[-1].where)}", *remarks]
+    unnamed = [each for each in errors if not any(each[1] in line.text for line in lines)]
+    remarks = [*remarks, f"in this round, {errors_text(unnamed)}"] if unnamed else remarks
+    return lines + [StoryLine(time=None, text=each) for each in remarks]
+
+
+def _of_hop(trail: Trail, hop: Trail) -> Iterator[tuple[float, tuple[str, bool]]]:
+    """Yield the clauses of one service. Of another's that has met no trouble, only its writes."""
+    clauses = list(_clauses(hop))
+    if hop.service != trail.service and not any(is_trouble for _, (_, is_trouble) in clauses):
+        passing = {each.time_s for each in hop.steps if isinstance(each, Wrote | Called)}
+        clauses = [each for each in clauses if each[0] in passing]
+    for time_s, (text, is_trouble) in clauses:
+        yield time_s, (f"{hop.service}: {text}" if hop.service else text, is_trouble)
+
+
+def upstream_repeat_text(trail: Trail) -> str:
+    """Return a sentence on how a record came to a service twice, through an earlier one."""
+    assert trail.upstream_repeat is not None
+    sender, topic = trail.upstream_repeat
+    why = next((_ending(hop) for hop in trail.hops if hop.service == sender), "")
+    what = "made its call" if topic is None else f"wrote it to {topic}"
+    earlier = (hop for hop in trail.hops if hop.service not in (sender, trail.service))
+    if not why and (origin := next(filter(None, map(_repeat_after_ending, earlier)), "")):
+        repeats = f"{origin}, and {sender} {what} again, as they may"
+    else:
+        repeats = f"{sender} {why}{what} again, as it may"
+    return f"{repeats}; {trail.service} handled it twice."
+
+
+def _ending(hop: Trail) -> str:
+    changes = (each.change for each in hop.of(ProcessChanged))
+    return next((f"{_ENDINGS[each]} and " for each in changes if each in _ENDINGS), "")
+
+
+def _repeat_after_ending(hop: Trail) -> str:
+    """Return a clause if a service's process has ended, and it has written the input twice."""
+    topics = [e.where[0] for e in hop.of(Wrote) if e.offset is not None and not e.is_void]
+    topic = next((each for each in topics if topics.count(each) > 1), None)
+    why = _ending(hop)
+    return f"{hop.service} {why}wrote it to {topic} again" if topic and why else ""
+
+
+def errors_text(errors: Sequence[tuple[str, str]]) -> str:
+    """Return a clause on the errors that APIs have returned, or an empty string without any."""
+    apis: dict[str, list[str]] = {}
+    for api, error in errors:
+        apis.setdefault(error, []).append(api)
+    named = [f"{error} to {names_text(each)}" for error, each in apis.items()]
+    return f"Kafka returned {'; '.join(first_of(named, ERRORS_MAX))}" if named else ""
+
+
+def after_rounds(story: Sequence[StoryLine], earlier: Sequence[Cell]) -> list[StoryLine]:
+    """Mark earlier rounds as a story's trouble, since its own does no harm without them."""
+    before = [
+        StoryLine(time=None, text=f"the service had been through {each}", is_trouble=True)
+        for each in earlier
+    ]
+    return [*before, *(replace(each, is_trouble=False) for each in story)] if story else []
+
+
+def silence_text(trail: Trail) -> str:
+    """Say for how long the result of an input was awaited."""
+    if trail.later_rounds:
+        return f"{NO_RESULT} in {count_text(trail.later_rounds, 'further round')}"
+    return NO_RESULT + (f" in the next {trail.waited_s:.0f} s" if trail.waited_s >= 1 else "")
+
+
+@dataclass(slots=True)
+class _Past:
+    """The facts about earlier steps on which the wording of a step depends."""
+
+    fetched: set[Location] = field(default_factory=set)
+    has_begun: bool = False  # the service has been given the input
+    change_count: int = 0
+    follows_start: bool = False  # only joins have come since an instance was started
+
+
+def _clauses(trail: Trail) -> Iterator[tuple[float, tuple[str, bool]]]:
+    past, has_met_trouble = _Past(), trail.has_met_trouble
+    for step in trail.steps:
+        if isinstance(step, RequestFailed) and step.callee is Site.WRITE and has_met_trouble:
+            continue  # the input's own write already reports the failure
+        if found := _told(trail, step, past):
+            yield step.time_s, found
+        if isinstance(step, Fetched):
+            past.fetched.update(_locations_in(trail, step))
+        if not isinstance(step, Joined):
+            past.follows_start = isinstance(step, ProcessChanged) and step.change in _STARTS
+        past.has_begun |= isinstance(step, Fetched | Fed)
+        past.change_count += isinstance(step, ProcessChanged)
+
+
+def _locations_in(trail: Trail, fetch: Fetched) -> list[Location]:
+    return [e for e in trail.locations if e.where == fetch.where and e.offset in fetch.offsets]
+
+
+def _told(trail: Trail, step: Step, past: _Past) -> tuple[str, bool] | None:
+    """Return a step as a clause, and whether it is a trouble. Return None if it adds nothing."""
+    has_begun = past.has_begun
+    match step:
+        case Fetched():
+            for location in (e for e in _locations_in(trail, step) if e not in past.fetched):
+                return f"fetched from {_place(location.where)}, offset {location.offset}", False
+            return "fetched again", False
+        case Skipped():
+            return f"the service went on at the end of {_place(step.where)}, beyond it", False
+        case Settled() if step.failure:
+            how = "no response" if step.failure == LOST else step.failure
+            return f"its acknowledgement got {how}", False
+        case Settled():
+            return f"it was {step.verb}", False
+        case Archived():
+            return "it had reached the delivery limit, and was archived", False
+        case Committed() if step.failure:
+            how = "no response" if step.failure == LOST else step.failure
+            return f"the commit of offset {step.offset} got {how}", False
+        case Committed():
+            where = f" of {_place(step.where)}" if trail.locations[1:] else ""
+            if trail.is_shared:
+                return f"group {step.group} committed offset {step.offset}{where}", False
+            return f"offset {step.offset}{where} was committed", False
+        case Fed():
+            return "given to --feed again" if has_begun else "given to --feed", False
+        case Acknowledged():
+            return f"--feed {step.failure}" if step.failure else "it was acknowledged", False
+        case Wrote():
+            return _write_text(step), step.failure is not None
+        case Aborted():
+            return "its transaction was aborted", False
+        case Called():
+            return _call_text(trail, step, step.link, _outcome_text(step)), step.has_failed
+        case Answered():
+            return f"{step.link} responded", False
+        case Restored():
+            return f"{step.link} was back", False
+        case Held() if isinstance(step.callee, Link):
+            return _call_text(trail, step, step.callee, "was held"), step.is_trouble
+        case Held() if step.offered and trail.is_in_share_group:
+            return "an acknowledgement was sent, and held", step.is_trouble
+        case Held() if offsets := [
+            step.offered[e.where] for e in trail.locations if e.where in step.offered
+        ]:
+            return f"the commit of offset {offsets[-1]} was sent, and held", step.is_trouble
+        case Held():
+            call = "its write" if trail.is_own(step) else CallMoment(step.callee).call_text
+            return f"{call} was held", step.is_trouble
+        case RequestFailed():
+            return f"{CallMoment(step.callee).call_text} {step.text}", True
+        case ProcessChanged() if step.change is ProcessChange.START:
+            is_new = step.instance > 1 or past.change_count > 1
+            return (f"instance {step.instance} was started", False) if is_new or has_begun else None
+        case ProcessChanged() if step.change is ProcessChange.EXIT:
+            return f"instance {step.instance} {step.text}", False
+        case ProcessChanged():
+            is_trouble = step.change is not ProcessChange.SIGCONT
+            return f"instance {step.instance} got {step.change}", is_trouble
+        case Joined() if has_begun and not past.follows_start:
+            return f"group {step.group} rebalanced", False
+        case Remarked():
+            return step.text, True
+        case UnusualInputWritten():
+            where = "" if step.where is None else f" of {_place(step.where)}"
+            return step.trouble.story_clause + where, True
+    return None
+
+
+def _write_text(write: Wrote) -> str:
+    text = f"its write to {_place(write.where)}"
+    if write.failure == LOST:
+        what = "was dropped" if write.offset is None else "was stored, but its response was lost"
+        return f"{text} {what}"
+    if write.is_duplicate:
+        return f"{text} was acknowledged as a retry of one that is stored"
+    if write.offset is None:
+        return f"{text} was not stored" + (f" ({write.failure})" if write.failure else "")
+    if write.is_void and not write.failure:
+        return f"{text} was stored in a transaction that was never committed"
+    return f"{text} was stored" + (f", but got {write.failure}" if write.failure else "")
+
+
+def _outcome_text(call: Called) -> str:
+    effect = call.effect
+    if effect.status is not None:
+        return f"{'was carried out, but ' * effect.loses_response}got the status {effect.status}"
+    if effect.resets and effect.is_silent:
+        return "never arrived, and got no response"
+    if effect.resets and effect.closes:
+        return "had no effect, and its connection was closed"
+    if effect.resets:
+        return "failed, as did all like it for a while" if effect.is_down else "was reset"
+    if effect.loses_response:
+        fate = "cut short" if effect.cuts_response else "lost"
+        return f"was carried out, but its response was {fate}"
+    return "was made" if call.trouble is None else "went through"
+
+
+def _call_text(trail: Trail, step: Called | Held, link: Link, what: str) -> str:
+    if trail.is_own(step):
+        return f"its call to {link} {what}"
+    if step.marks and trail.subject.marks:
+        return f"a call to {link} for another record {what}"
+    return f"a call to {link}, which the trace cannot tie to a record, {what}"
+
+
+def _place(where: TopicPartition) -> str:
+    return f"{where[0]}-{where[1]}"

@@ -1,0 +1,81 @@
+"""Lists the facts on which the level of a finding can depend."""
+
+from __future__ import annotations
+
+from enum import Flag, auto
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+
+class Fact(Flag):
+    NONE = 0
+
+    # What the user has promised for the service.
+    EXACTLY_ONCE = auto()
+    ORDERED = auto()
+    # It has promised nothing in this place: a topic that another service reads, or one beside
+    # those with exactly-once. It also holds if an earlier service has broken its own promise.
+    NO_PROMISE_THERE = auto()
+
+    # What even a correct service may do after the round's troubles. Their definitions say so.
+    MAY_REPEAT = auto()  # as after a crash, a rebalance or a failed request
+    MAY_REORDER = auto()
+    MAY_CHANGE_RESULTS = auto()  # the trouble changes what the right results are
+    MAY_DROP = auto()  # the trouble may cost some records
+    MAY_STOP = auto()  # it may stall, keep exiting or commit no more, until an operator steps in
+    MAY_STALL = auto()  # a stock client waits for longer than a drill does
+    MAY_KEEP_EXITING = auto()  # the trouble stays, so each new start fails too
+    MAY_RESTART = auto()  # exiting until the trouble is over is a correct way to wait
+    MAY_ABANDON_WRITES = auto()  # it has no chance to retry them
+    MAY_COMMIT_BACKWARDS = auto()
+    # The trouble has added records or offsets, and the service's results depend on those.
+    MAY_SHIFT = auto()
+    # It may stop, and it makes no commits that would show how far it has got.
+    MAY_STOP_UNSEEN = auto()
+    # These are the very records that the trouble has destroyed, or has delivered a second time.
+    HIT_BY_TROUBLE = auto()
+
+    # What happened in the round.
+    FINISHED = auto()
+    KEEPS_EXITING = auto()
+    STUCK = auto()  # the service also has the finding `stuck`
+    NOTHING_MISSING = auto()  # no result of the service is missing
+    REQUEST_FAILED = auto()  # or a member was dropped from its group
+    FETCHED_AGAIN = auto()  # the service has fetched some input a second time
+    BAD_RECORD = auto()  # the trouble has put a record amid the input that may be unreadable
+
+    # What the calm run has shown of the service.
+    COMMITS_ALL = auto()  # it has committed its input to the very end
+    NOT_IDEMPOTENT = auto()  # it has a producer without idempotence
+
+    # What kind of repeat it is.
+    ADDITIONAL = auto()  # unlike any result of the calm run, such as a total that is counted on
+    OF_ABORTED_INPUT = auto()  # additional, in a round with input in an aborted transaction
+    # A trouble that MAY_REPEAT, a failed request, an exit or an earlier service explains it. It is
+    # avoidable all the same if the service has a new group id, has no group, or has started over.
+    UNAVOIDABLE = auto()
+
+    # The service has held back work while one of its input topics was quiet.
+    HELD_BACK = auto()
+    DID_NOT_WAIT_LATER = auto()  # it did the same work later without waiting for that topic
+    SEPARATE_TOPICS = auto()  # no result joins records of two topics
+    HAS_STATE = auto()  # it keeps a changelog, as a stream processor does
+
+    GIVEN_UP = auto()  # a share group has archived the record, or the service has rejected it
+    WORKED_AFTER_RESTART = auto()  # a service exited in the calm run, but its next start worked
+
+    # The level that the checker has given to one of its own rules, unless that is an error.
+    CHECKER_WARNS = auto()
+    CHECKER_NOTES = auto()
+
+    # These become known after a round has been graded.
+    ACCEPTED = auto()  # an entry of [[accept]] covers the error or the warning
+    NOT_CONFIRMED = auto()  # the error has not come again on a fresh service
+    NEEDS_NO_TROUBLE = auto()  # the loss or the repeat also came in rounds without any trouble
+
+    @classmethod
+    def of(cls, conditions: Mapping[Fact, object]) -> Fact:
+        """Return the facts whose conditions are true."""
+        return cls(sum(fact.value for fact, holds in conditions.items() if holds))

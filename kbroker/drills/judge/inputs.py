@@ -1,0 +1,75 @@
+"""Defines all that the judge is given, besides the user's options."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+from kbroker.drills.events.log import Steps
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Mapping, Sequence
+
+    from kbroker.drills.events.played import Played
+    from kbroker.drills.seed.ids import Ids
+    from kbroker.drills.troubles.profile import Profile
+
+    from .compare.baseline import Baseline
+    from .compare.ledger import Ledger, Page
+    from .compare.outputs import Output
+    from .topology import Topology
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CalmRound:
+    """One round of the calm run, with the facts that tell why a service may not have worked."""
+
+    played: Played
+    page: Page
+    has_read: bool = True  # the service has asked for the input
+    fetched_topics: Sequence[str] = ()
+    skipped_topics: Sequence[str] = ()  # read from their end, which skipped records of the round
+    lines_before: int = 0  # that --results printed before the start
+    is_committed: bool = False  # all of the input
+    is_writing: bool = False  # results still came at the end
+    have_left: Collection[str] = ()  # the services whose group had a member, and has none now
+    silent: Sequence[str] = ()  # the services of a system that have shown no sign of work
+    unstarted: Collection[str] = ()  # the services that have never worked, on this start or before
+
+    @property
+    def outputs(self) -> list[Output]:
+        return self.page.outputs
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CalmRun:
+    """The calm run as it was observed. The second round is missing if the first has failed."""
+
+    rounds: Sequence[CalmRound]
+    is_on_one_start: bool
+    profile: Profile
+    topology: Topology
+    ids: Ids
+    input_topics: Sequence[str]
+    compacted_topics: Collection[str] = ()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Reference:
+    """What the calm run has established. Each later round is judged by it."""
+
+    baseline: Baseline
+    profile: Profile
+    topology: Topology
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Start:
+    """All that has been observed since the services were started."""
+
+    rounds: Sequence[Played]
+    ledger: Ledger  # with their results
+    steps: Mapping[str, Steps]  # of each service
+    outside: Steps = field(default_factory=Steps)  # the requests of the user's scripts in a system
+    read_topics: Collection[str] = ()  # that any service reads
+    observed_s: float = 0.0  # no result was waited for after this time

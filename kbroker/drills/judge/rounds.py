@@ -1,0 +1,93 @@
+"""Takes the rounds of a start through the judge's four steps."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from functools import partial
+from typing import TYPE_CHECKING
+
+from kbroker.drills.accepting.matching import divided_by_cause, entries_covering
+from kbroker.drills.events.proof import why_not_happened, why_not_recovered
+from kbroker.drills.findings import worst_first
+from kbroker.drills.verdicts import Verdict
+from kbroker.drills.wording import OWN_RULES
+
+from .attribute.blame import Blame
+from .attribute.excuses import excuses_in
+from .attribute.harms import cases_in, held_back
+from .attribute.invariant import suspect_of
+from .attribute.missing import UNFINISHED
+from .explain.checker_advice import without_contradictions
+from .explain.findings import explain, results_failed
+from .explain.invariant import violation_finding, with_output
+from .grade.cases import Case, Kind, graded
+from .grade.facts import Fact
+from .grade.levels import regraded
+
+if TYPE_CHECKING:
+    from kbroker.drills.events.played import Played
+    from kbroker.drills.options import Options
+    from kbroker.drills.results import DrillFinding
+    from kbroker.harness.check.findings import Level
+
+    from .attribute.part import Part
+    from .compare.differences import Differences
+    from .inputs import Reference, Start
+
+
+def judge_start(options: Options, reference: Reference, start: Start) -> list[Verdict]:
+    """Return the verdict on each round of a start."""
+    pages, blame = start.ledger.pages.values(), Blame(options, reference, start)
+    differences = reference.baseline.differences_by_round(pages, start.read_topics)
+    return [judge_round(options, each, differences[each.number], blame) for each in start.rounds]
+
+
+def judge_round(
+    options: Options, played: Played, differences: Differences, blame: Blame
+) -> Verdict:
+    """Return the verdict on a round whose results have been compared with the calm run's."""
+    played = replace(played, unreached=played.unreached or why_not_happened(played))
+    if played.is_void:
+        return Verdict(played)
+    if played.results_failures:
+        return Verdict(played, [results_failed(played.results_failures)])
+
+    whole = blame.whole(played, differences)
+    parts = [(each, cases_in(each)) for each in blame.parts(played, differences)]
+    # With unfinished work, a finding already says how a service has failed to recover.
+    if not any(case.subject in UNFINISHED for _, cases in parts for case in cases):
+        played = replace(played, unreached=played.unreached or why_not_recovered(played))
+
+    found = [explain(whole, *each) for each in graded(options, held_back(played))]
+    for part, cases in parts:
+        explained = [
+            (case, finding)
+            for case, level in graded(options, cases)
+            for finding in _findings_of(options, part, case, level)
+        ]
+        found += without_contradictions(part.service, explained)
+    found = sorted((_accepted(options, played, each) for each in found), key=worst_first)
+    if (violation := played.violation) is None:
+        return Verdict(played, found)
+    # A failed invariant most likely follows from the worst error in the results, if there is one.
+    if found and found[0].level == "error" and found[0].rule in OWN_RULES:
+        return Verdict(played, [with_output(found[0], violation), *found[1:]])
+    ((_, level),) = graded(options, [Case(Kind.VIOLATED, facts=excuses_in(whole))])
+    new = replace(violation_finding(violation, suspect_of(violation, whole, blame)), level=level)
+    return Verdict(played, sorted([*found, _accepted(options, played, new)], key=worst_first))
+
+
+def _findings_of(options: Options, part: Part, case: Case, level: Level) -> list[DrillFinding]:
+    """Explain a case. Its results can have several causes, of which some are accepted."""
+    if level == "note" or case.subject not in (Kind.LOST, Kind.REPEATED):
+        return [explain(part, case, level)]
+    return divided_by_cause(
+        case.outputs,
+        lambda outputs: explain(part, replace(case, outputs=outputs), level),
+        partial(entries_covering, options.accepted, part.played),
+    )
+
+
+def _accepted(options: Options, played: Played, finding: DrillFinding) -> DrillFinding:
+    numbers = entries_covering(options.accepted, played, finding)
+    return replace(regraded(finding, Fact.ACCEPTED), accepted_by=numbers) if numbers else finding

@@ -1,0 +1,1 @@
+"""Makes the results that reports show from the verdicts of a search. It judges nothing."""

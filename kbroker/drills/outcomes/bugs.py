@@ -1,0 +1,83 @@
+"""Adds the distinct bugs of a search to its report, with the lines that accept or keep each."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from kbroker.drills.accepting.rechecking import state_of
+from kbroker.drills.accepting.suggesting import (
+    confirmed_error,
+    entries_to_accept,
+    merged,
+    remarks_on,
+    unconfirmed_errors,
+)
+from kbroker.drills.accepting.tables import accept_text, keep_text
+from kbroker.drills.listing import bug_from, grouped
+from kbroker.drills.wording import reason_of
+
+from .sightings import sightings_of
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from kbroker.drills.options import Options
+    from kbroker.drills.results import Accepted, DrillBug, DrillReport, DrillResult
+    from kbroker.drills.verdicts import FinalVerdicts
+
+
+def with_bugs(report: DrillReport, options: Options, verdicts: FinalVerdicts) -> DrillReport:
+    """Return the report with its bugs, and with the state of each failure that is accepted."""
+    named = {str(cell): each for cell, each in verdicts.items()}
+    rounds = {str(cell): verdicts.on_rounds(cell) for cell in verdicts}
+    always = {*options.kept, *(cell for each in report.essential for cell in each.cells)}
+    sightings = sightings_of(report, options, rounds)
+    groups = grouped(list(sightings))
+    errors = [
+        [confirmed_error(v, e.finding) for e in group if (v := sightings[e]) and e.finding]
+        for group in groups
+    ]
+    entries = [entries_to_accept(options.accepted, each) for each in errors]
+    known = [*options.accepted, *(entry for each in entries for entry in each)]
+
+    def doubts_in(drills: Iterable[DrillResult]) -> list[Accepted]:
+        """Return new entries for unconfirmed errors, so that a team needs no run for each."""
+        found = (e for drill in drills for cell in drill.cells for e in rounds.get(cell.name, ()))
+        doubts = entries_to_accept(known, [e for each in found for e in unconfirmed_errors(each)])
+        known.extend(doubts)  # so that no later bug or drill repeats them
+        return doubts
+
+    bugs: list[DrillBug] = []
+    for bug, its_errors, its_entries in zip(map(bug_from, groups), errors, entries, strict=True):
+        doubts = doubts_in(each for each in report.drills if each.name in bug.drills)
+        first = next((each.verdict.name for each in its_errors), None)
+        remarks = [*bug.example.on_accepting, *remarks_on(options, its_errors, its_entries, doubts)]
+        bugs.append(
+            replace(
+                bug,
+                to_accept=accept_text(merged([*its_entries, *doubts])),
+                to_keep="" if first is None or first in always else keep_text(first),
+                example=replace(bug.example, on_accepting=list(dict.fromkeys(remarks))),
+            )
+        )
+
+    def finished(drill: DrillResult) -> DrillResult:
+        accepted = {e.name for e in drill.cells if e.result == "ok" and named[e.name].is_accepted}
+        cells = [replace(e, result="accepted") if e.name in accepted else e for e in drill.cells]
+        drill = replace(drill, cells=cells)
+        if drill.outcome == "accepted":
+            return replace(drill, reason=reason_of(drill))
+        if drill.result != "failed":
+            return replace(drill, to_accept=accept_text(doubts_in([drill])))
+        own = [each for each in bugs if drill.name in each.drills]
+        return replace(
+            drill,
+            to_accept="".join(each.to_accept for each in own),
+            to_keep="".join(dict.fromkeys(each.to_keep for each in own)),
+            on_accepting=[text for each in own for text in each.example.on_accepting],
+        )
+
+    states = [state_of(*each, verdicts) for each in enumerate(options.accepted, 1)]
+    drills = [report.drills[0], *map(finished, report.drills[1:])]
+    return replace(report, bugs=bugs, drills=drills, accepted=states)

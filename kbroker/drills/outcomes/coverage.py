@@ -1,0 +1,141 @@
+"""Tells what a run has covered: its essential troubles, its cells, and the services' clients."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from kbroker.drills.options.services import UNNAMED
+from kbroker.drills.results import EssentialResult, EssentialState, PartResult, ServiceResult
+from kbroker.drills.troubles.moments import Party
+from kbroker.drills.troubles.profile import Profile
+from kbroker.drills.troubles.trouble import Target
+from kbroker.drills.wording import names_text
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Mapping, Sequence
+
+    from kbroker.drills.options import Options
+    from kbroker.drills.plan.fixed import Fixed
+    from kbroker.drills.plan.schedule import Schedule
+    from kbroker.drills.troubles.cells import Cell
+    from kbroker.drills.verdicts import Verdict
+
+
+def never_hit(profile: Profile, happened: Collection[Cell]) -> list[str]:
+    """Return nouns, such as "the group audit of payments".
+
+    The only group or producer of a single service is left out, since its drills tell that.
+    """
+    found = []
+    for service, own in (profile.services or {UNNAMED: profile}).items():
+        cells = [each for each in happened if each.service == service]
+        for party, names in ((Party.GROUP, own.groups), (Party.PRODUCER, own.producers)):
+            if len(names) > 1:
+                hit = {each.moment.aim for each in cells if each.moment.party is party}
+            elif not service or any(_concerns(each, party) for each in cells):
+                continue
+            else:
+                hit = set()
+            owner = f" of {service}" if service else ""
+            found += [f"the {party} {each}{owner}" for each in names if each not in hit]
+    return found
+
+
+def _concerns(cell: Cell, party: Party) -> bool:
+    """Return True if a cell hits a call of the only group or producer, or the whole service."""
+    return cell.moment.party is party or cell.of(Target.SYSTEM) is not None
+
+
+def essential_results(
+    schedule: Schedule,
+    verdicts: Mapping[Cell, Verdict],
+    interrupted: str,
+    missed_histories: Mapping[tuple[Cell, ...], str] | None = None,
+    reached: Collection[Cell] = (),
+) -> list[EssentialResult]:
+    """Say what became of each essential trouble and kept failure.
+
+    The `reached` cells have happened in some round, whichever one their verdict is on.
+    """
+    found = []
+    missed = {
+        cell
+        for cell, each in verdicts.items()
+        if each.played.unreached is not None and cell not in reached
+        if not (each.errors or each.is_reached)
+    }
+    for each in schedule.fixed:
+        state, reason = _state(each, schedule, verdicts, missed)
+        if each.is_kept and missed_histories and each.cells in missed_histories:
+            reason = missed_histories[each.cells]
+            state = "not reached" if reason else "untried"
+        to_skip = (cell for cell in each.cells if state == "not reached" and cell in missed)
+        result = EssentialResult(
+            name=each.name,
+            cells=[str(cell) for cell in each.cells],
+            state=state,
+            reason=(interrupted or reason) if state == "untried" else reason,
+            is_kept=each.is_kept,
+            to_skip=",".join(map(str, to_skip)),
+        )
+        found.append(result)
+    return found
+
+
+def part_results(cells: Sequence[Cell], tried: Collection[Cell]) -> list[PartResult]:
+    """Count the planned cells and their troubles, apart from those that client libraries absorb."""
+
+    def troubles_in(some: Sequence[Cell], is_absorbed: bool) -> int:
+        return len(
+            {t.plain for each in some for t in each.troubles if t.is_absorbed == is_absorbed}
+        )
+
+    found = []
+    for is_absorbed in (False, True):
+        planned = [each for each in cells if each.is_absorbed == is_absorbed]
+        done = [each for each in planned if each in tried]
+        result = PartResult(
+            name="library" if is_absorbed else "application",
+            troubles=troubles_in(planned, is_absorbed),
+            troubles_tried=troubles_in(done, is_absorbed),
+            cells=len(planned),
+            cells_tried=len(done),
+        )
+        found.append(result)
+    return found
+
+
+def _state(
+    fixed: Fixed, schedule: Schedule, verdicts: Mapping[Cell, Verdict], missed: Collection[Cell]
+) -> tuple[EssentialState, str]:
+    """Judge by all cells of the trouble that are in this shard."""
+    if fixed in schedule.elsewhere:
+        return "other shard", "another shard runs it"
+    if not fixed.cells:
+        return "not applicable", fixed.reason
+    if skipped := [str(each) for each in fixed.cells if each not in schedule.essential]:
+        return "skipped", f"--only or --skip left out {names_text(skipped)}"
+    for cell in fixed.cells:
+        if (verdict := verdicts.get(cell)) is None:
+            return "untried", f"{cell} was not tried"
+        if cell in missed:
+            return "not reached", verdict.played.unreached or ""
+    return "happened", ""
+
+
+def service_results(options: Options, whole: Profile) -> list[ServiceResult]:
+    """Describe the services of a system for its report."""
+    found = []
+    for each in options.services if options.named_services else ():
+        profile = whole.services.get(each.name, Profile())
+        result = ServiceResult(
+            name=each.name,
+            reads=sorted(profile.reads),
+            writes=sorted(profile.writes),
+            calls=sorted({*each.callees.values()}),
+            links=[name for name in each.links if name not in each.callees],
+            has_results=each.results is not None,
+            takes_input=bool(profile.calls) and not profile.is_downstream,
+        )
+        found.append(result)
+    return found

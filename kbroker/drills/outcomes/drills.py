@@ -1,0 +1,241 @@
+"""Makes the result of a drill from the verdicts on its cells. It does no I/O."""
+
+from __future__ import annotations
+
+from collections import Counter
+from dataclasses import replace
+from typing import TYPE_CHECKING, Final
+
+from kbroker.common.text import count_text
+from kbroker.drills.catalogue import CALM, NamedDrill
+from kbroker.drills.commands import history_command, repeat_command
+from kbroker.drills.events.proof import why_not_happened, why_not_recovered
+from kbroker.drills.findings import clause_of, worst_first
+from kbroker.drills.judge.compare.outputs import LINES, is_of_lines
+from kbroker.drills.judge.explain.story import after_rounds
+from kbroker.drills.judge.grade.levels import failing_warnings, new_warnings
+from kbroker.drills.results import CellResult, DrillResult
+from kbroker.drills.troubles.trouble import Target
+from kbroker.drills.wording import TROUBLES_MAX, mistake_of, names_text
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Mapping, Sequence
+
+    from kbroker.drills.judge.inputs import Reference
+    from kbroker.drills.options import Options
+    from kbroker.drills.plan.planning import Planned
+    from kbroker.drills.results import CellOutcome, DrillFinding
+    from kbroker.drills.troubles.cells import Cell
+    from kbroker.drills.verdicts import Verdict
+
+UNTRIED: Final = "the budget left no time for it"
+BACKLOG_RESULTS: Final = "The results of the backlog, because its records repeat those of the seed."
+_WORST_FIRST: Final = ("failed", "warning", "ok", "not reached", "untried")
+
+
+def calm_result(options: Options, reference: Reference | None, verdict: Verdict) -> DrillResult:
+    result = _result(options, CALM, [verdict], known=())
+    if result.reason or reference is None:
+        return result
+    counts = Counter(each.source for each in reference.baseline.expected.outputs)
+    seen = [
+        f"{count_text(count, 'result')} {_place_text(source)}" for source, count in counts.items()
+    ]
+    records = count_text(reference.profile.seed_records, "record")
+    return replace(result, reason=f"{records} gave {names_text(seen)}")
+
+
+def _place_text(source: str) -> str:
+    if not is_of_lines(source):
+        return f"in {source}"
+    return "of --results" if source == LINES else f"of {source.partition(':')[0]}"
+
+
+def drill_result(
+    options: Options,
+    reference: Reference,
+    planned: Planned,
+    verdicts: Mapping[Cell, Verdict],
+    known: Sequence[DrillFinding],
+    essential: Collection[Cell] = (),
+    interrupted: str = "",
+) -> DrillResult:
+    """Return a drill's result. Warnings that are `known` from the calm run do not mark it.
+
+    `interrupted` is a clause on why cells are untried, unless the budget is to blame.
+    """
+    drill, baseline = planned.drill, reference.baseline
+    is_ordered = options.is_ordered or any(e.is_ordered for e in options.services)
+    if not (is_ordered and baseline.ordering.has_order):
+        drill = drill._replace(questions=tuple(q for q in drill.questions if q != "order"))
+    found = [verdicts[each] for each in drill.cells if each in verdicts]
+    result = _result(options, drill, found, known)
+    cells = [
+        replace(_cell_result(each, verdicts.get(each), known), is_essential=each in essential)
+        for each in drill.cells
+    ]
+    result = replace(result, cells=cells, is_essential=any(each.is_essential for each in cells))
+    if not found:
+        return replace(result, reason=planned.reason or interrupted or UNTRIED)
+    if result.result == "ok" and not result.has_warning and len(found) < len(cells):
+        why = f"{interrupted} after" if interrupted else "the budget left time for"
+        share = f"{why} {len(found)} of its {len(cells)} cells"
+        return replace(result, reason="; ".join(filter(None, [result.reason, share])))
+    if not drill.cells[0].backlog_copies:
+        return result
+    if not reference.profile.separates_copies:
+        result = replace(result, unchecked=[*result.unchecked, BACKLOG_RESULTS])
+    if result.records_per_second is not None and not result.reason:
+        count = drill.cells[0].backlog_copies * reference.profile.seed_records
+        return replace(
+            result, reason=f"{count} records at {result.records_per_second:.0f} per second"
+        )
+    return result
+
+
+def round_result(
+    options: Options, drill: DrillResult, verdict: Verdict, known: Sequence[DrillFinding]
+) -> DrillResult:
+    """Return the result that a drill would have if this were its only round."""
+    alone = NamedDrill(drill.name, drill.trouble, tuple(drill.questions), (verdict.played.cell,))
+    return _result(options, alone, [verdict], known)
+
+
+def _result(
+    options: Options,
+    drill: NamedDrill,
+    verdicts: Sequence[Verdict],
+    known: Sequence[DrillFinding],
+) -> DrillResult:
+    result = DrillResult(
+        name=drill.name,
+        result="not reached",
+        reason="",
+        trouble=drill.trouble,
+        questions=list(drill.questions),
+        findings=[],
+        troubles=[],
+        unchecked=list(
+            dict.fromkeys(t for each in verdicts for t in each.played.transcript.unchecked)
+        ),
+        repeat=repeat_command(options, drill.name),
+        seconds=sum(each.played.transcript.seconds for each in verdicts),
+    )
+    if not verdicts:
+        return result
+    ranked = sorted(verdicts, key=lambda each: _rank(each, known))
+    worst, played = ranked[0], ranked[0].played
+    outcome = _outcome(worst, known)
+    if outcome == "warning" and (errors := failing_warnings(options, worst.findings, known)):
+        rest = [each for each in worst.findings if each not in new_warnings(worst.findings, known)]
+        ranked[0] = worst = replace(worst, findings=[*errors, *rest])
+        outcome = "failed"
+    by_mistake = {mistake_of(f): f for each in ranked[::-1] for f in each.findings[::-1]}
+    findings = [f for each in ranked for f in each.findings if by_mistake[mistake_of(f)] is f]
+    is_proved = any(each.is_reached for each in verdicts)
+    is_reduced_to = worst.same_as == str(played.cell)  # by the confirmation of a pair
+    result = replace(
+        result,
+        result="failed" if outcome == "failed" else "ok" if is_proved else "not reached",
+        reason=_reason(worst, ranked, known),
+        findings=sorted(findings, key=worst_first),
+        troubles=list(dict.fromkeys(played.transcript.troubles))[:TROUBLES_MAX],
+        records_per_second=played.transcript.records_per_second if outcome != "failed" else None,
+        output=worst.output,
+        timeline=list(played.transcript.timeline),
+        moments_left_out=played.transcript.moments_left_out,
+        has_warning=outcome == "warning" and is_proved,
+        failures=worst.failures,
+        repeats=worst.repeats,
+        confirmed_in=str(played.cell) if worst.failures or is_reduced_to else None,
+        same_as=None if is_reduced_to else worst.same_as,
+    )
+    if worst.history:
+        return replace(
+            result,
+            findings=[
+                replace(each, story=after_rounds(each.story, worst.history[:-1]))
+                if each in worst.findings
+                else each
+                for each in result.findings
+            ],
+            repeat=history_command(options, [str(each) for each in worst.history]),
+            trouble=f"{played.cell.sentence} {_need_of_history(worst)}"
+            + _in_production(played.cell),
+        )
+    if outcome in ("failed", "warning") and drill.cells:
+        # A failure may have been reduced to fewer troubles than the drill has.
+        result = replace(result, repeat=repeat_command(options, str(played.cell)))
+        return replace(result, trouble=played.cell.sentence + _in_production(played.cell))
+    return result
+
+
+def _rank(verdict: Verdict, known: Sequence[DrillFinding]) -> tuple[int, tuple[int, ...], bool]:
+    """Return a key by which the verdict with the worst outcome and harm comes first."""
+    harm = min(
+        map(worst_first, verdict.errors or new_warnings(verdict.findings, known)), default=()
+    )
+    return _WORST_FIRST.index(_outcome(verdict, known)), harm, bool(verdict.same_as)
+
+
+def _need_of_history(verdict: Verdict) -> str:
+    """Say which later rounds a failure takes, and whether the first one is surely needed."""
+    later = [str(each) for each in verdict.history[1:]]
+    when = f"when the same start of the service goes on to {names_text(later)}"
+    if verdict.failures == verdict.repeats:
+        return f"The harm shows only {when}."
+    return (
+        f"The harm shows {when}. It does not always show, so {later[-1]} alone may also cause it."
+    )
+
+
+def _in_production(cell: Cell) -> str:
+    """Return a sentence on what causes a cell's troubles, after a space, or an empty string."""
+    causes = ", and when ".join(e.in_production for e in cell.troubles if e.in_production)
+    return f" In production, this happens when {causes}." if causes else ""
+
+
+def _outcome(verdict: Verdict | None, known: Sequence[DrillFinding]) -> CellOutcome:
+    if verdict is None:
+        return "untried"
+    if verdict.errors:
+        return "failed"
+    if new_warnings(verdict.findings, known):
+        return "warning"
+    return "ok" if verdict.is_reached else "not reached"
+
+
+def _reason(worst: Verdict, verdicts: Sequence[Verdict], known: Sequence[DrillFinding]) -> str:
+    if found := worst.errors or new_warnings(worst.findings, known):
+        clause = clause_of(found[0])
+        if (unreached := worst.played.unreached) is None:
+            return clause
+        played = worst.played
+        # A service that hangs at a change never meets it, although the change was made.
+        has_begun = played.hit.summary.proved and unreached == why_not_happened(played)
+        if has_begun or unreached == why_not_recovered(played):
+            return f"{unreached}; {clause}"
+        return f"the drill's trouble did not happen, but {clause}"
+    if worst.played.unreached is not None:
+        return worst.played.unreached
+    findings = [finding for each in verdicts for finding in each.findings]
+    repeated = sum(each.count for each in findings if each.rule == "repeated")
+    set_aside = sum(each.count for each in findings if each.rule == "set-aside")
+    is_system = worst.played.is_system
+    why_allowed = "where they are allowed" if is_system else "as at-least-once allows"
+    remarks = [
+        f"{count_text(repeated, 'repeat')}, {why_allowed}" if repeated else "",
+        f"{count_text(set_aside, 'record')} set aside" if set_aside else "",
+    ]
+    return "; ".join(filter(None, remarks))
+
+
+def _cell_result(cell: Cell, verdict: Verdict | None, known: Sequence[DrillFinding]) -> CellResult:
+    return CellResult(
+        name=str(cell),
+        moment=str(cell.moment),
+        fault=str(cell.of(Target.CALL) or ""),
+        incident=str(cell.of(Target.SYSTEM) or ""),
+        service=cell.service,
+        result=_outcome(verdict, known),
+    )

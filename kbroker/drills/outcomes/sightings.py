@@ -1,0 +1,70 @@
+"""Finds the errors in the rounds of a service, for its list of bugs. It does no I/O."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from kbroker.drills.bug_keys import bug_of
+from kbroker.drills.judge.grade.levels import failing_warnings
+from kbroker.drills.listing import Sighting, sightings_in
+
+from .drills import round_result
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from kbroker.drills.bug_keys import BugKey
+    from kbroker.drills.options import Options
+    from kbroker.drills.results import DrillFinding, DrillReport, DrillResult
+    from kbroker.drills.verdicts import Verdict
+
+
+def sightings_of(
+    report: DrillReport, options: Options, rounds: Mapping[str, Sequence[Verdict]]
+) -> dict[Sighting, Verdict | None]:
+    """Return each error of the failed drills, with its round. `rounds` is by the cell's name."""
+    calm = report.drills[0]
+    failed = [each for each in report.drills if each.result == "failed"]
+    drills_of: dict[str, list[DrillResult]] = {}
+    for drill in failed:
+        for result in drill.cells:
+            drills_of.setdefault(result.name, []).append(drill)
+    verdicts = [(cell, each) for cell in drills_of for each in rounds.get(cell, ())]
+    confirmed = {
+        bug_of(each.played, error)
+        for _, each in verdicts
+        if each.failures or not each.same_as
+        for error in each.errors
+    }
+
+    def key_of(verdict: Verdict, finding: DrillFinding) -> BugKey:
+        key = bug_of(verdict.played, finding)
+        if key in confirmed or finding.cause:
+            return key
+        # The search has put this harm down to a failure with a part of its troubles.
+        others = rounds.get(verdict.same_as or "", ())
+        alike = (bug_of(e.played, f) for e in others for f in e.errors if f.rule == finding.rule)
+        return next(alike, key)
+
+    found: dict[Sighting, Verdict | None] = {}
+    for cell, verdict in verdicts:
+        findings = [*verdict.errors, *failing_warnings(options, verdict.findings, calm.findings)]
+        if not findings:
+            continue
+        drills = sorted(drills_of[cell], key=lambda each: each.confirmed_in != cell)
+        run = round_result(options, drills[0], verdict, calm.findings)
+        # The result's stories also tell of the earlier rounds of a history.
+        stories = {(each.rule, each.message): each.story for each in run.findings}
+        for each in findings:
+            story = stories.get((each.rule, each.message), each.story)
+            sighting = Sighting(
+                key=key_of(verdict, each),
+                finding=replace(each, story=story),
+                run=run,
+                drills=[drill.name for drill in drills],
+                cells=[verdict.name],
+            )
+            found[sighting] = verdict
+    listed = {name for each in found for name in each.drills}
+    return found | dict.fromkeys(sightings_in(e for e in failed if e.name not in listed))

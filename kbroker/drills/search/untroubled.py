@@ -1,0 +1,190 @@
+"""Finds out whether a service repeats or loses records without any trouble.
+
+The calm run takes seconds, so it misses what a slower timer of the service does. Whichever trouble
+is played at that time then gets the blame. So if a search has seen harm that its trouble does not
+explain, one control follows it: calm rounds on a fresh start, for as long as that harm took.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING, Final
+
+import trio
+
+from kbroker.drills.commands import history_command
+from kbroker.drills.judge.grade.facts import Fact
+from kbroker.drills.judge.grade.levels import regraded
+from kbroker.drills.outcomes.drills import calm_result
+from kbroker.drills.plan.waiting import limits_of
+from kbroker.drills.run.opening import start_system
+from kbroker.drills.troubles.cells import Cell
+from kbroker.drills.troubles.trouble import Excuse
+from kbroker.drills.verdicts import Verdict
+
+from .player import Rounds
+
+if TYPE_CHECKING:
+    from kbroker.drills.events.played import Played
+    from kbroker.drills.options import Options
+    from kbroker.drills.results import DrillFinding, DrillResult
+    from kbroker.drills.run.live_system import LiveSystem
+    from kbroker.drills.run.system import System
+    from kbroker.drills.verdicts import FinalVerdicts
+
+CONTROL_S_MAX: Final = 90.0  # enough for a timer of a minute
+MARGIN: Final = 1.25
+MARGIN_S: Final = 3.0  # for results that came while the service was being stopped
+ROUND_S_MIN: Final = 0.25  # which bounds the number of rounds
+_VERBS: Final = {"lost": "loses", "repeated": "repeats"}  # by rule, the worse first
+
+
+@dataclass(frozen=True, slots=True)
+class Untroubled:
+    """Harm that a control has shown."""
+
+    verdict: Verdict  # on its first round with that harm, which is its only error
+    repeat: str  # the shell command that leads to the control again
+
+    def in_place_of(self, system: System, calm: Verdict) -> DrillResult:
+        """Return the result of the calm run, which has failed after all."""
+        own = self.verdict.played
+        transcript = replace(own.transcript, unchecked=calm.played.transcript.unchecked)
+        played = replace(own, transcript=transcript, unreached=None)
+        findings = [*self.verdict.findings, *calm.findings]
+        result = calm_result(
+            system.options,
+            system.reference,
+            replace(self.verdict, played=played, findings=findings),
+        )
+        return replace(result, repeat=self.repeat, confirmed_in=None)
+
+    def clear(self, verdicts: FinalVerdicts) -> None:
+        """Take the harm from the troubles, unless one does it always, and before the control."""
+        rule, control = self.verdict.errors[0].rule, self.verdict.played
+        sure = {
+            str(cell)
+            for cell, each in verdicts.items()
+            if any(error.rule == rule for error in each.errors) and each.failures
+            if not _is_doubtful(each) and each.played.age_s < control.began_s - control.started_s
+        }
+
+        def cleared(verdict: Verdict) -> Verdict:
+            played = verdict.played
+            if sure & {str(played.cell), verdict.same_as} or _rereads(played):
+                return verdict
+            kept = [e for e in verdict.findings if e.rule != rule or e.level == "note"]
+            if len(kept) == len(verdict.findings):
+                return verdict
+            suspected = [each for each in verdict.suspected if each.rule != rule]
+            verdict = replace(verdict, findings=kept, suspected=suspected)
+            if verdict.errors:
+                return verdict
+            reason = f"the service {_VERBS[rule]} records even without any trouble"
+            return Verdict(replace(played, unreached=reason), kept, suspected=suspected)
+
+        verdicts.revise(cleared)
+
+
+async def run_control(system: System, verdicts: FinalVerdicts) -> Untroubled | None:
+    """Play the control if the final verdicts call for one. Raises UserError."""
+    suspects = [e for cell in verdicts for e in verdicts.on_rounds(cell) if _is_unexplained(e)]
+    if not suspects:
+        return None
+    first = min(suspects, key=lambda each: each.played.age_s)
+    if first.played.age_s > CONTROL_S_MAX and len(suspects) == 1:
+        return None  # a timer that a control could meet would have done harm more often
+    seconds = min(MARGIN * first.played.age_s + MARGIN_S, CONTROL_S_MAX)
+    options = system.options
+    options.on_long_work(
+        f"Playing calm rounds for {seconds:.0f} s, to see whether the harm in {first.played.cell} "
+        "needs any trouble."
+    )
+    found = await _first_harm(system, seconds)
+    return None if found is None else Untroubled(found, _repeat_command(options, first))
+
+
+def _is_unexplained(verdict: Verdict) -> bool:
+    """Return True if a round has harm that may have nothing to do with its trouble."""
+    played = verdict.played
+    if _rereads(played):
+        return False
+    if _is_doubtful(verdict):
+        return any(each.rule in _VERBS for each in (*verdict.errors, *verdict.suspected))
+    is_disturbed = any(
+        e.summary.has_failures or e.exit is not None for e in played.services.values()
+    )
+    if is_disturbed or played.cell.excuses(Excuse.REPEATS) or played.cell.aborts_input:
+        return False
+    return any(each.rule == "repeated" and each.level != "note" for each in verdict.findings)
+
+
+def _is_doubtful(verdict: Verdict) -> bool:
+    """Return True if the cell alone has not always done its harm on a fresh service."""
+    return bool(verdict.history) or verdict.failures < verdict.repeats
+
+
+def _rereads(played: Played) -> bool:
+    return any(each.has_new_group or each.shares_no_group for each in played.services.values())
+
+
+async def _first_harm(system: System, seconds: float) -> Verdict | None:
+    limits = limits_of(system.profile.pace, system.options.patience_s, is_thorough=True)
+    async with start_system(system, limits) as live:
+        rounds, deadline = Rounds(system, live, [Cell()]), trio.current_time() + seconds
+        so_far: list[Verdict] = []
+        has_repeats = False
+        while rounds.can_go_on and not has_repeats and trio.current_time() < deadline:
+            next_s = trio.current_time() + ROUND_S_MIN
+            so_far.append(await rounds.play(Cell()))
+            has_repeats = _needless_repeats(live, so_far) is not None
+            await trio.sleep_until(next_s)
+        if not system.is_continuing and live.has_read:  # its timers run without input too
+            await trio.sleep_until(deadline)
+        await rounds.conclude()
+    rounds.judge_finally()
+    for verdict in rounds.verdicts:
+        if lost := next((each for each in verdict.errors if each.rule == "lost"), None):
+            return _failed(verdict.played, lost)
+    for count, verdict in enumerate(rounds.verdicts, 1):
+        if repeated := _needless_repeats(live, rounds.verdicts[:count]):
+            return _failed(verdict.played, repeated)
+    return None
+
+
+def _needless_repeats(live: LiveSystem, verdicts: list[Verdict]) -> DrillFinding | None:
+    """Return the last round's finding on repeats, unless the service had a reason for them."""
+    last = verdicts[-1]
+    found = next((e for e in last.findings if e.rule == "repeated" and e.level != "note"), None)
+    if found is None:
+        return None
+    # A busy machine can make a request fail, and the repeats may come only in the next round.
+    has_failures = any(
+        own.summary.has_failures for e in verdicts[-2:] for own in e.played.services.values()
+    )
+    if found.level != "error" and (has_failures or live.exit_count):
+        return None
+    # The same rule covers results of another kind, such as totals that a timer writes.
+    harms = live.baseline.differences_by_round(
+        live.ledger.pages.values(), live.readings.read_topics
+    )
+    return found if harms[last.played.number].repeated else None
+
+
+def _failed(played: Played, finding: DrillFinding) -> Verdict:
+    cause = "A timer or a counter of the service does this, since kbroker did nothing to it."
+    error = replace(
+        regraded(finding, Fact.NEEDS_NO_TROUBLE),
+        message=f"The service {_VERBS[finding.rule]} records without any trouble, once it has run "
+        f"for a while. {finding.message}",
+        cause=cause,
+        causes=[cause],
+        fix="look at what it does periodically, such as a seek, a new consumer or a flush. If it "
+        "is meant to write results again, declare their topic as compacted in the seed",
+    )
+    return Verdict(played, [error], failures=1, repeats=1)
+
+
+def _repeat_command(options: Options, suspect: Verdict) -> str:
+    cells = suspect.history or [*suspect.played.earlier, suspect.played.cell]
+    return history_command(options, [str(each) for each in cells])

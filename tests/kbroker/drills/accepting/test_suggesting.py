@@ -1,0 +1,230 @@
+"""The lines that a failure prints, and what the reports say of an accepted failure."""
+
+import json
+import tomllib
+from dataclasses import replace
+
+import pytest
+
+from kbroker.drills.accepting.suggesting import with_advice, with_known
+from kbroker.drills.accepting.tables import REASON, read_accepted
+from kbroker.drills.listing import bugs_in
+from kbroker.drills.outcomes.drills import calm_result
+from kbroker.drills.reports.files import json_text
+from kbroker.drills.reports.text import details, line
+from kbroker.drills.results import Accepted, DrillReport, EssentialResult
+from kbroker.drills.run.system import System
+from kbroker.drills.search.reproducing import unconfirmed
+from kbroker.drills.verdicts import FinalVerdicts, Verdict
+from tests.kbroker.drills.failures import EARLY, LOST, failure, report_on
+from tests.kbroker.drills.reports.outcomes import cases, page_of, styled, words
+from tests.kbroker.drills.samples import cell, checked, options, played
+
+ENTRY = Accepted(reason="SHOP-12", harm="lost", cause="Early.", cells=["db.2+reset"])
+
+
+def pasted(report):
+    """Return the tables that the terminal shows, with the reason that a team would write."""
+    lines = [each for each in details(report).splitlines() if " = " in each or each.endswith("]]")]
+    return tomllib.loads("\n".join(lines).replace(REASON, "SHOP-12"))
+
+
+@pytest.mark.parametrize("fail_on", ["error", "warning"])
+def test_the_printed_lines_accept_every_failure_of_the_run(fail_on):
+    verdicts = [
+        failure("db.2+reset", LOST, checked("commit-past-end", topic="in")),
+        failure("db.1+reset+sigkill", LOST, same_as="db.2+reset"),
+        failure("commit+sigkill", EARLY, checked("write-abandoned", "warning")),
+        failure("write+sigkill", replace(EARLY, sources=["audit"]), same_as="commit+sigkill"),
+    ]
+    entries = read_accepted(pasted(report_on(verdicts, fail_on=fail_on))["accept"], ["db"])
+    assert [(e.harm, e.cause, e.where, e.cells) for e in entries[:3]] == [
+        ("lost", "", ["out"], ["db.2+reset"]),
+        ("commit-past-end", "", ["in"], ["db.2+reset"]),
+        ("lost", "Early.", ["out", "audit"], ["commit+sigkill"]),
+    ]
+    again = report_on(verdicts, accepted=entries, fail_on=fail_on)
+    assert not again.has_failed
+    assert {each.state for each in again.accepted} == {"still fails"}
+
+
+def test_harm_that_was_not_confirmed_also_has_the_lines_that_would_accept_it():
+    suspect = Verdict(played("commit+sigkill"), [EARLY])
+    report = report_on([unconfirmed(suspect)])
+
+    assert not report.has_failed
+    assert "A later run may confirm the harm in commit+sigkill" in details(report)
+    entries = read_accepted(pasted(report)["accept"], ["db"])
+    assert not report_on([suspect], accepted=entries).has_failed
+
+
+def test_one_unconfirmed_bug_in_several_drills_has_one_entry():
+    cells = ("commit+sigkill", "write+sigkill", "write+sigterm")
+    suspects = [Verdict(played(each), [EARLY]) for each in cells]
+    report = report_on([*map(unconfirmed, suspects)])
+
+    (entry,) = read_accepted(pasted(report)["accept"], ["db"])
+    assert details(report).count("[[accept]]") == 1
+    assert not report_on(suspects, accepted=[entry]).has_failed
+
+
+def test_two_unconfirmed_bugs_each_have_an_entry():
+    suspects = [Verdict(played("commit+sigkill"), [EARLY]), Verdict(played("db.2+reset"), [LOST])]
+    entries = read_accepted(pasted(report_on([*map(unconfirmed, suspects)]))["accept"], ["db"])
+    assert len(entries) == 2
+    assert not report_on(suspects, accepted=entries).has_failed
+
+
+def test_a_round_without_results_cannot_be_accepted():
+    report = report_on([failure("db.2+reset", checked("command-failed"))])
+    assert "accept" not in pasted(report)
+    for text in (details(report), words(page_of(report).find("body"))):
+        assert "leave out the cell with --skip db.2+reset." in text
+
+
+@pytest.mark.parametrize(
+    ("rule", "advice"),
+    [("stuck", "Fix it first."), ("stored-twice", "Fix it, or pass --allow stored-twice.")],
+)
+def test_a_failure_of_the_calm_run_says_what_to_do_in_place_of_accepting_it(rule, advice):
+    system = System(options=options(), template=None)
+    calm = with_advice(calm_result(system, Verdict(played(), [checked(rule)])))
+    report = DrillReport(bugs=bugs_in([calm]), command=["x"], is_service=True, drills=[calm])
+    assert advice in details(report)
+    assert advice in details(with_known(report, options(), FinalVerdicts()))
+
+
+@pytest.mark.parametrize(
+    ("finding", "changes", "clause"),
+    [
+        (EARLY, {"cause": "Early"}, "its cause lacks the full stop"),
+        (EARLY, {"cause": "early.", "cells": ["write+reset"]}, "its cause has other words than"),
+        (EARLY, {"where": ["audit"], "cells": ["write+reset"]}, "its where lacks out"),
+        (EARLY, {"harm": "repeated"}, "its harm is repeated, and this one is lost"),
+        (EARLY, {"cause": ""}, "it has this harm and cell, but not this cause"),
+        (LOST, {"cause": "The harm comes after a fault at db."}, "its cause must be its symptom"),
+        (LOST, {"cause": "", "cells": ["db.1+reset"]}, "without a cause or a symptom, it covers"),
+        (EARLY, {"cause": "Ignored.", "cells": ["write+reset"]}, ""),
+        (EARLY, {"harm": "repeated", "cause": "Again."}, ""),
+    ],
+)
+def test_a_failure_names_an_entry_that_nearly_accepts_it(finding, changes, clause):
+    report = report_on([failure("db.2+reset", finding)], accepted=[replace(ENTRY, **changes)])
+    said = f"[[accept]] number 1 does not cover this: {clause}"
+    assert (said in details(report), report.has_failed) == (bool(clause), True)
+
+
+@pytest.mark.parametrize(
+    ("frequency", "needed"), [("3 of 3", 3), ("2 of 3", 5), ("", 5), ("1 of 1", 5)]
+)
+def test_the_rarer_a_failure_was_the_more_rounds_must_pass(frequency, needed):
+    entry, passed = replace(ENTRY, frequency=frequency), [Verdict(played("db.2+reset"))]
+    early, late = (report_on(passed, rounds=n, accepted=[entry]) for n in (needed - 1, needed))
+    assert [each.accepted[0].state for each in (early, late)] == ["not checked", "no longer fails"]
+    assert f"it passed {needed - 1} rounds, which a race may do by luck" in details(early)
+
+
+def test_only_a_failure_that_does_not_run_every_time_offers_to_be_kept():
+    history = [cell("db.1+down"), cell("db.2+reset")]
+    verdicts = [failure("commit+sigkill", EARLY), failure("db.1+down", LOST, history=history)]
+    crash = EssentialResult(name="a crash", cells=["commit+sigkill"], state="happened")
+    assert pasted(report_on(verdicts, [crash]))["keep"] == [{"cells": ["db.1+down,db.2+reset"]}]
+    assert "keep" not in pasted(report_on(verdicts, [crash], kept=["db.1+down,db.2+reset"]))
+
+
+@pytest.mark.parametrize(
+    ("verdict", "state"),
+    [
+        (Verdict(played("commit+sigkill"), [EARLY]), "still fails"),
+        (Verdict(played("db.2+reset")), "no longer fails"),
+        (Verdict(played("db.2+reset"), [checked("restart-loop", "warning")]), "no longer fails"),
+        (Verdict(played("commit+sigkill")), "not checked"),
+        (Verdict(played("db.2+reset", unreached="no call")), "not checked"),
+        (Verdict(played("db.2+reset"), [LOST]), "not checked"),
+        (Verdict(played("db.2+reset"), [checked("stuck", "warning")]), "not checked"),
+    ],
+)
+def test_a_failure_is_gone_only_if_its_own_cell_could_have_shown_it(verdict, state):
+    report = report_on([verdict], rounds=5, accepted=[ENTRY])
+    assert json.loads(json_text(report))["accepted"][0]["state"] == state
+    case = cases(report)["lost: Early."]
+    assert (case.find("skipped") is None) == (state == "no longer fails")
+    for text in (
+        details(report),
+        words(page_of(report).find("body")),
+        words(case) or case[0].get("message"),
+    ):
+        assert state in text
+        assert "SHOP-12" in text
+
+
+def test_a_failure_is_not_gone_while_one_round_of_its_cell_has_that_harm_with_another_cause():
+    later = played("db.2+reset", earlier=[cell("write+reset")])
+    doubt = Verdict(later, [replace(LOST, level="warning")])
+    report = report_on([Verdict(played("db.2+reset")), doubt], rounds=5, accepted=[ENTRY])
+    assert (report.accepted[0].state, report.accepted[0].passed_in) == ("not checked", [])
+
+
+def test_a_history_is_not_cleared_by_its_last_cell_alone():
+    entry = replace(ENTRY, cells=["db.1+down,db.2+reset"])
+    for earlier, state in (([], "not checked"), ([cell("db.1+down")], "no longer fails")):
+        passed = Verdict(played("db.2+reset", earlier=earlier))
+        report = report_on([passed], rounds=5, accepted=[entry])
+        assert report.accepted[0].state == state
+
+
+def test_histories_that_end_in_the_same_cell_each_have_their_own_state():
+    names = ["db.1+down", "write+down"]
+    entries = [replace(ENTRY, cause="", cells=[f"{each},db.2+reset"]) for each in names]
+    first, second = (played("db.2+reset", earlier=[cell(each)]) for each in names)
+    report = report_on([Verdict(first, [LOST]), Verdict(second)], rounds=5, accepted=entries)
+    assert [each.state for each in report.accepted] == ["still fails", "no longer fails"]
+
+
+def test_the_printed_lines_accept_all_histories_that_begin_with_the_same_cell():
+    histories = [["db.1+down", each] for each in ("db.2+reset", "write+reset")]
+    verdicts = [failure("db.1+down", LOST, history=[*map(cell, each)]) for each in histories]
+    assert pasted(report_on(verdicts))["accept"][0]["cells"] == [*map(",".join, histories)]
+
+
+def test_no_report_shows_an_accepted_loss_as_no_loss():
+    report = report_on([Verdict(played("db.2+reset"), [EARLY])], accepted=[ENTRY])
+    drill, page = report.drills[1], page_of(report)
+    assert " ".join(line(drill, report.drills[0]).split()[1:3]) == "accepted: lost:"
+    assert "0 ok, 1 accepted, 0 failed" in details(report)
+    assert (drill.result, drill.cells[0].result) == ("ok", "accepted")
+    assert "Loses records, as accepted" in map(words, styled(page, "verdict"))
+    assert cases(report)["db.2+reset"].find("skipped").get("message").startswith("accepted: lost")
+
+
+def test_the_lines_for_a_system_accept_a_bug_only_in_the_service_that_has_it():
+    def in_service(name):
+        return failure(f"{name}:commit+sigkill", replace(EARLY, service=name))
+
+    both = [in_service("orders"), in_service("stock")]
+    entries = read_accepted(pasted(report_on(both))["accept"], [], ["orders", "stock"])
+    assert [(each.service, each.cells) for each in entries] == [
+        ("orders", ["orders:commit+sigkill"]),
+        ("stock", ["stock:commit+sigkill"]),
+    ]
+    assert not report_on(both, accepted=entries).has_failed
+    assert not report_on(both, accepted=[replace(entries[0], service="")]).has_failed
+    (bug,) = report_on(both, accepted=entries[:1]).bugs
+    assert "its service is orders, and this failure is in stock" in bug.example.on_accepting[0]
+
+
+@pytest.mark.parametrize(
+    ("named", "is_covered"),
+    [
+        ("commit+eviction", True),
+        ("pay:commit+eviction", True),
+        ("commit@billing+eviction", True),
+        ("commit@audit+eviction", False),
+        ("stock:commit+eviction", False),
+    ],
+)
+def test_a_cell_without_a_service_or_an_aim_stands_for_any(named, is_covered):
+    name, entry = "pay:commit@billing+eviction", replace(ENTRY, cause="", cells=[named])
+    assert report_on([failure(name, LOST)], accepted=[entry]).has_failed is not is_covered
+    (result,) = report_on([Verdict(played(name))], rounds=5, accepted=[entry]).accepted
+    assert result.state == ("no longer fails" if is_covered else "not checked")

@@ -1,0 +1,155 @@
+"""A trouble excuses harm only to the records that it concerns, and no harm hides another."""
+
+import pytest
+
+from kbroker.drills.events.log import EventLog
+from kbroker.drills.events.trail import Location
+from kbroker.drills.judge.attribute.part import Round
+from kbroker.drills.judge.attribute.tracing import Trails
+from kbroker.drills.judge.rounds import judge_round
+from kbroker.drills.troubles.definitions import TROUBLES
+from kbroker.drills.troubles.events import Called, Committed, Fetched
+from tests.kbroker.drills.samples import (
+    DB,
+    NEVER,
+    STALLED,
+    Books,
+    invoice,
+    options,
+    played,
+    profile,
+    record,
+)
+
+IN = ("in", 0)
+FETCH = Fetched(1, IN, range(3))
+LOST, STUCK = ("lost", "error"), ("stuck", "error")
+MAY_LOSE, MAY_STOP = ("lost", "warning"), ("stuck", "warning")
+BAD_RECORDS = [f"idle+{name}" for name, each in TROUBLES.items() if each.bad_record]
+
+
+def commit(offset, time_s=2):
+    return Committed(time_s, IN, offset, group="g")
+
+
+def found_in(name, done, steps=lambda _: (), seen=(), asked=(), more=(), **facts):
+    """Judge a round of three orders. Those at the positions `done` have results.
+
+    The first two were given until the trouble was over, and the first is the one that it doubles.
+    """
+    books = Books()
+    page, orders = books.open()
+    page.locations |= {at: Location(IN, at) for at in range(3)}
+    books.add(*(invoice(orders[at]) for at in done))
+    books.add(*(invoice(orders[at], changed=True) for at in more))
+    log, number = EventLog(), page.copy.number
+    for each in (FETCH, *steps(orders)):
+        log.add(each)
+    round_ = played(name, given={number: range(2)}, doubled={number: {0}}, **facts)
+    harm = books.baseline.differences_in(page, page.outputs)
+    trails = Trails(log, books.ledger, books.baseline, 1, 20)
+    judged = Round(round_, profile(**dict(seen)), harm, trails)
+    return [(e.rule, e.level) for e in judge_round(options(**dict(asked)), judged).findings]
+
+
+@pytest.mark.parametrize("name", BAD_RECORDS)
+def test_a_bad_record_excuses_a_stop_but_no_loss_of_other_records(name):
+    assert found_in(name, [2], lambda _: [commit(3)]) == [LOST]
+    assert found_in(name, [0], lambda _: [commit(1)], **STALLED) == [MAY_STOP]
+    assert found_in(name, [0], **STALLED | {"end": "exits"}) == [MAY_STOP]
+
+
+@pytest.mark.parametrize(("has_ids", "level"), [(True, "error"), (False, "warning")])
+def test_a_bad_record_may_change_other_results_only_if_they_may_depend_on_it(has_ids, level):
+    seen = {"separates_copies": has_ids}
+    assert found_in("idle+unreadable", [0, 2], more=[1], seen=seen) == [("wrong", level)]
+
+
+def test_a_wrong_result_that_is_excused_hides_no_loss():
+    found = found_in("idle+unreadable", [2], more=[1], seen={"separates_copies": False})
+    assert found == [LOST, ("wrong", "warning")]
+
+
+@pytest.mark.parametrize(
+    ("name", "done", "found"),
+    [
+        ("write+size-limit", [2], [MAY_LOSE]),
+        ("write+size-limit", [0], [LOST, MAY_LOSE]),
+        ("idle+old-timestamps", [0, 1], [LOST]),
+        ("idle+future-timestamps", [0], [MAY_LOSE]),
+        ("idle+deleted-group", [0, 2], [MAY_LOSE]),
+        *((each, [0, 2], [LOST]) for each in ("write+revoked-write", "fetch+denied", "idle+gaps")),
+        ("idle+rewound-offsets", [0, 2], [LOST]),
+    ],
+)
+def test_a_loss_only_warns_for_the_records_that_the_trouble_concerns(name, done, found):
+    assert found_in(name, done) == found
+
+
+def test_with_fail_on_warning_an_excused_loss_is_an_error():
+    assert found_in("write+size-limit", [0], asked={"fail_on": "warning"}) == [LOST]
+
+
+@pytest.mark.parametrize(("shows_id", "found"), [(True, [LOST, MAY_LOSE]), (False, [MAY_LOSE])])
+def test_a_status_concerns_only_the_records_of_its_call(shows_id, found):
+    def steps(orders):
+        return [Called(1.5, DB, {orders[0]} if shows_id else (), trouble=TROUBLES["status-409"])]
+
+    assert found_in("db.1+status-409", [2], steps) == found
+
+
+@pytest.mark.parametrize(
+    ("name", "again", "level"),
+    [
+        ("idle+upstream-duplicates", 0, "warning"),
+        ("idle+upstream-duplicates", 1, "error"),
+        ("idle+expired-offsets", 1, "warning"),
+        ("idle+expired-offsets", 2, "error"),
+        ("idle+tombstone", 0, "error"),
+    ],
+)
+def test_exactly_once_allows_repeats_only_of_the_records_that_a_trouble_brings_again(
+    name, again, level
+):
+    asked = {"expect": "exactly-once"}
+    assert found_in(name, [0, 1, 2, again], asked=asked) == [("repeated", level)]
+
+
+@pytest.mark.parametrize(
+    ("name", "found"), [("commit+eviction", [LOST, STUCK]), ("idle+tombstone", [LOST, MAY_STOP])]
+)
+def test_a_round_with_a_hang_and_a_loss_reports_both_with_the_loss_first(name, found):
+    assert found_in(name, [0], lambda _: [commit(2)], **STALLED) == found
+
+
+@pytest.mark.parametrize(
+    ("steps", "facts"),
+    [
+        (lambda orders: [Called(1.5, DB, {orders[1]}), commit(2)], {}),  # an outbox
+        (lambda _: [commit(2)], {"behind": [("g", ("repartition", 0), 0)]}),
+        (lambda _: [commit(2)], {"end": "timeout"}),
+        (lambda _: [commit(2, time_s=9)], {"ended_s": 5}),
+    ],
+)
+def test_a_committed_record_that_may_still_get_its_result_is_only_stuck(steps, facts):
+    assert found_in("commit+eviction", [0], steps, **STALLED | facts) == [STUCK]
+
+
+def test_a_committed_record_that_may_wait_in_a_state_store_is_not_lost_by_a_stop():
+    seen = {"has_state": True}
+    assert found_in("idle+tombstone", [0], lambda _: [commit(2)], seen, **STALLED) == [MAY_STOP]
+    assert found_in("idle+tombstone", [2], lambda _: [commit(3)], seen) == [LOST]
+
+
+def test_without_commits_only_a_later_result_tells_a_loss_from_a_stop():
+    assert found_in("idle+unreadable", [0], seen={"pace": NEVER}) == [MAY_STOP]
+    assert found_in("idle+unreadable", [2], seen={"pace": NEVER}) == [LOST]
+
+
+def test_without_commits_a_total_that_a_stop_has_left_short_only_warns():
+    books = Books(lambda orders: [record({"round": orders[0], "total": 3})])
+    page, orders = books.open()
+    books.add(record({"round": orders[0], "total": 1}))
+    harm = books.baseline.differences_in(page, page.outputs)
+    verdict = judge_round(options(), Round(played("idle+tombstone"), profile(pace=NEVER), harm))
+    assert [(each.rule, each.level) for each in verdict.findings] == [("wrong", "warning")]

@@ -1,0 +1,276 @@
+import pytest
+
+from kbroker.drills.events import log as module
+from kbroker.drills.events.log import EventLog, mark_of
+from kbroker.drills.events.trail import Location, Trail
+from kbroker.drills.judge.attribute.part import Round
+from kbroker.drills.judge.attribute.tracing import Trails
+from kbroker.drills.judge.compare.baseline import Baseline
+from kbroker.drills.judge.compare.differences import Differences
+from kbroker.drills.judge.compare.ledger import Ledger, Page
+from kbroker.drills.judge.rounds import judge_round
+from kbroker.drills.seed.ids import Ids
+from kbroker.drills.seed.inputs import Copy, Input
+from kbroker.drills.troubles.definitions import TROUBLES
+from kbroker.drills.troubles.events import (
+    Called,
+    Committed,
+    Fetched,
+    LinkEffect,
+    Skipped,
+    Truncated,
+    UnusualInputWritten,
+    Wrote,
+)
+from tests.kbroker.drills.samples import (
+    DB,
+    FIRST_ID,
+    STALLED,
+    Books,
+    given,
+    invoice,
+    lines,
+    options,
+    played,
+    profile,
+    record,
+)
+
+IN, OTHER = ("in", 0), ("in", 1)
+
+
+def fates_of(ledger, baseline, *steps):
+    log = EventLog()
+    for page in (each for each in ledger.pages.values() if not each.is_aborted):
+        page.locations |= {at: Location(IN, 10 * page.copy.number + at) for at in range(3)}
+    for each in steps:
+        log.add(each)
+    return Trails(log, ledger, baseline, round_count=41, now_s=20)
+
+
+def without_ids(results, *steps):
+    orders = [(b"ada", b'{"id": "o1"}'), (b"bob", b'{"id": "o2"}'), (b"bob", b'{"id": "o3"}')]
+    copy = Copy(0, [Input("in", given(*each), at) for at, each in enumerate(orders)])
+    ledger = Ledger(None)
+    page = ledger.open_page(Page(copy, records=results))
+    return fates_of(ledger, Baseline(page, Ids(FIRST_ID, 3), (), ()), *steps)
+
+
+def test_the_story_follows_the_lost_record_that_the_trouble_hit():
+    books = Books()
+    _, orders = books.open()
+    steps = Fetched(1, IN, range(10, 13)), Called(5, DB, {orders[1]}, LinkEffect(resets=True))
+    trails = fates_of(books.ledger, books.baseline, *steps)
+    trail = trails.behind(played(), [*map(invoice, orders)])
+    assert (trail.subject.name, trail.locations) == (f"Record {orders[1]}", [Location(IN, 11)])
+    assert (trail.later_rounds, trail.waited_s, trail.has_blind_calls) == (40, 15, False)
+
+
+def test_without_ids_a_record_is_named_by_its_own_word_and_its_write_is_tied_by_content():
+    results = [record("bill o1"), record("bill o2")]
+    wrote = Wrote(2, 1, ("out", 0), {mark_of(b"k", b"bill o2"): 0}, failure="REFUSED")
+    trail = without_ids(results, wrote, Called(3, DB, ())).behind(played(), results)
+    assert (trail.subject.name, trail.steps, trail.has_blind_calls) == ("o2", [wrote], True)
+
+
+def test_a_total_is_explained_by_a_record_of_its_key_that_came_twice():
+    steps = Fetched(1, IN, range(3)), Fetched(2, IN, range(2, 3))
+    subject = without_ids(lines("bob|2"), *steps).behind(played(), lines("bob|3")).subject
+    assert (subject.name, subject.is_exact) == ("o3", False)
+
+
+def test_a_result_that_names_no_record_and_no_key_has_no_subject():
+    assert without_ids(lines("3")).behind(played(), lines("4")).subject.name == ""
+
+
+def test_the_record_at_an_offset_is_named_if_it_is_of_the_seed():
+    trails = without_ids([])
+    assert [trails.at(played(), IN, at).subject.name for at in (1, 9)] == ["o2", "Offset 9 of in-0"]
+
+
+def with_offsets_used_again(*steps, results=("o1", "o2", "o3")):
+    """Return trails in which o1 and o2 lie at 0 and 1 until the time 5, and o3 at 0 after it."""
+    trails = without_ids([record(f"bill o{n}") for n in (1, 2, 3)], Truncated(5, IN, 0), *steps)
+    (page,) = trails._ledger.pages.values()
+    page.records = [record(f"bill {each}") for each in results]
+    page.locations = {0: Location(IN, 0, 1), 1: Location(IN, 1, 1), 2: Location(IN, 0, 6)}
+    return trails
+
+
+def test_a_trail_has_no_steps_of_another_record_that_had_or_got_its_offset():
+    old = [Fetched(2, IN, range(2)), Committed(3, IN, 2)]
+    new = [Skipped(7, IN, 1), Fetched(8, IN, range(1)), Committed(9, IN, 1)]
+    trails = with_offsets_used_again(*old, *new)
+    assert trails.behind(played(), [record("bill o1")]).steps == old
+    assert trails.behind(played(), [record("bill o3")]).steps == new
+
+
+@pytest.mark.parametrize(("ended_s", "name"), [(4, "o1"), (10, "o3")])
+def test_the_record_at_an_offset_is_the_one_that_lay_there_at_the_end_of_the_round(ended_s, name):
+    assert with_offsets_used_again().at(played(ended_s=ended_s), IN, 0).subject.name == name
+
+
+def test_an_unknown_record_at_an_offset_has_no_steps_of_the_one_that_lay_there_before():
+    trail = with_offsets_used_again(Fetched(2, IN, range(2))).at(played(ended_s=10), IN, 1)
+    assert (trail.subject.name, trail.steps) == ("Offset 1 of in-0", [])
+
+
+def test_a_record_is_overtaken_only_by_one_that_was_in_the_log_together_with_it():
+    trails = with_offsets_used_again(results=["o2"])
+    assert [trails.is_overtaken(record(f"bill o{n}")) for n in (1, 2, 3)] == [True, False, False]
+
+
+@pytest.mark.parametrize(("end", "is_overtaken"), [(1, False), (2, True)])
+def test_a_record_is_overtaken_by_one_that_has_outlasted_a_truncation(end, is_overtaken):
+    trails = without_ids([record(f"bill o{n}") for n in (1, 2, 3)], Truncated(5, IN, end))
+    (page,) = trails._ledger.pages.values()
+    page.locations = {0: Location(IN, 0, 6), 1: Location(IN, 1, 1), 2: Location(IN, 2, 1)}
+    assert trails.is_overtaken(record("bill o1")) is is_overtaken
+
+
+def test_a_record_is_overtaken_although_the_topic_had_higher_offsets_before_it_was_recreated():
+    trails = with_offsets_used_again()
+    (page,) = trails._ledger.pages.values()
+    page.locations = {0: Location(IN, 2, 1), 1: Location(IN, 0, 6), 2: Location(IN, 1, 6)}
+    assert trails.is_overtaken(record("bill o2"))
+
+
+def test_the_missing_results_of_a_backlog_are_not_compared_with_each_result_that_has_come():
+    class Offset(int):
+        def __gt__(self, other):
+            compared.append(self)
+            return int(self) > other
+
+    books, compared = Books(), []
+    orders = [each for _ in range(100) for each in books.open()[1]]
+    books.add(*map(invoice, orders[:150]))
+    trails = fates_of(books.ledger, books.baseline)
+    for page in books.ledger.pages.values():
+        page.locations = {at: Location(IN, Offset(e.offset)) for at, e in page.locations.items()}
+    assert not any(trails.is_overtaken(invoice(each)) for each in orders[150:])
+    assert 150 <= len(compared) < 3 * len(orders)
+
+
+def test_input_that_a_truncation_has_removed_is_not_passed_over():
+    trails = with_offsets_used_again(Fetched(7, IN, range(1)), Fetched(8, OTHER, range(1)))
+    assert not trails.at(played(), IN, 0).is_passed_over
+
+
+@pytest.mark.parametrize(
+    ("truncation", "holds"),
+    [
+        (Truncated(5, IN, 3), False),
+        (Truncated(5, IN, 4), True),
+        (Truncated(5, OTHER, 0), True),
+        (Truncated(1, IN, 0), True),
+        (Truncated(9, IN, 0), True),
+    ],
+)
+def test_an_offset_is_another_records_only_beyond_a_truncation_that_removes_it(truncation, holds):
+    assert Location(IN, 3, 2).holds_at(8, [truncation]) is holds
+    assert Location(IN, 3, 8).holds_at(2, [truncation]) is holds
+
+
+def found(books, steps, round_, **harm):
+    trails = fates_of(books.ledger, books.baseline, *steps)
+    judged = Round(round_, profile(), Differences(**harm), trails)
+    return judge_round(options(expect="exactly-once"), judged).findings[0]
+
+
+def test_a_commit_of_a_records_own_offset_does_not_release_it():
+    trail = Trail(steps=[Committed(1, IN, 11), Committed(2, IN, 12)], locations=[Location(IN, 11)])
+    assert trail.released_s == 2
+
+
+def test_a_result_of_aborted_input_is_blamed_on_the_client():
+    books = Books()
+    _, orders = books.open(is_aborted=True)
+    finding = found(books, [], played("idle+aborted-input"), additional=[invoice(orders[0])])
+    assert "records of aborted transactions" in finding.cause
+
+
+def test_without_ids_a_result_too_many_amid_aborted_input_is_blamed_on_the_client():
+    results = [record("bill o1")]
+    trails = without_ids(results, Fetched(1, IN, range(3)))
+    judged = Round(played("idle+aborted-input"), profile(), Differences(repeated=results), trails)
+    assert "aborted transactions" in judge_round(options(), judged).findings[0].cause
+
+
+def test_a_repeat_is_not_told_as_the_story_of_a_record_that_is_merely_waiting():
+    books, waiting = Books(), STALLED | {"behind": [("g", IN, 1)]}
+    finding = found(books, [Fetched(1, IN, range(3))], played(**waiting), repeated=lines("7"))
+    assert (finding.rule, finding.headline) == ("repeated", "")
+
+
+def test_a_record_that_is_merely_waiting_is_not_said_to_lack_its_result():
+    books, waiting = Books(), STALLED | {"behind": [("g", IN, 1)]}
+    finding = found(books, [Fetched(1, IN, range(3))], played(**waiting), missing=lines("7"))
+    assert [each.text for each in finding.story] == ["fetched from in-0, offset 1"]
+
+
+def test_a_repeat_is_not_explained_by_the_steps_of_a_later_round():
+    books = Books()
+    _, orders = books.open()
+    steps = Fetched(1, IN, range(10, 13)), Called(2, DB, {orders[0]}), Fetched(9, IN, range(10, 13))
+    finding = found(books, steps, played(ended_s=5), repeated=[invoice(orders[0])])
+    assert (finding.cause, len(finding.story)) == ("", 2)
+
+
+def test_the_record_of_a_story_has_lost_a_result_of_the_topic_that_the_mistake_names():
+    books = Books()
+    _, orders = books.open()
+    steps = Fetched(1, IN, range(10, 13)), Called(2, DB, {orders[1]}, LinkEffect(resets=True))
+    finding = found(books, steps, played(), missing=[invoice(orders[0]), *lines(str(orders[1]))])
+    assert finding.headline == f"Record {orders[0]} was lost."
+
+
+def test_no_story_is_told_of_a_round_whose_first_steps_are_forgotten(monkeypatch):
+    monkeypatch.setattr(module, "STEPS_MAX", 1)
+    books = Books()
+    _, orders = books.open()
+    steps = Fetched(1, IN, range(10, 13)), Committed(2, IN, 13)
+    assert found(books, steps, played(), missing=[invoice(orders[0])]).story == []
+
+
+@pytest.mark.parametrize(
+    ("fetches", "is_passed_over"),
+    [
+        ([(IN, 10, 11), (OTHER, 0, 1)], True),
+        ([(OTHER, 0, 1), (IN, 10, 11)], False),
+        ([(IN, 10, 13), (OTHER, 0, 1)], False),
+    ],
+)
+def test_a_partition_is_passed_over_if_it_has_records_left_and_others_are_fetched_later(
+    fetches, is_passed_over
+):
+    books = Books()
+    books.open()
+    steps = [Fetched(at, where, range(*span)) for at, (where, *span) in enumerate(fetches)]
+    trail = fates_of(books.ledger, books.baseline, *steps).at(played(), IN, 10)
+    assert trail.is_passed_over is is_passed_over
+
+
+def test_a_stuck_finding_gives_the_wait_in_its_message_but_not_in_its_story():
+    books = Books()
+    _, orders = books.open()
+    steps = [Fetched(1, IN, range(10, 13))]
+    finding = found(books, steps, played(**STALLED), missing=[invoice(orders[0])])
+    assert (finding.story[-1].text, "for 60 s" in finding.message) == ("no result came", True)
+
+
+@pytest.mark.parametrize("end", ["stuck", "uncommitted"])
+def test_the_story_and_the_message_are_about_the_partition_of_the_bad_record(end):
+    books = Books()
+    page, orders = books.open()
+    steps = UnusualInputWritten(1, TROUBLES["unreadable"], OTHER), Fetched(2, OTHER, range(4, 6))
+    trails = fates_of(books.ledger, books.baseline, *steps)
+    page.locations[2] = Location(OTHER, 5)
+    behind = {"end": end, "behind": [("g", IN, 10), ("g", OTHER, 4)]}
+    round_, harm = (
+        played("idle+unreadable", **STALLED | behind),
+        Differences([*map(invoice, orders)]),
+    )
+    (finding,) = judge_round(options(), Round(round_, profile(), harm, trails)).findings
+    assert "stays at offset 4 of in-1" in finding.message
+    assert finding.story[0].text.endswith("was put amid the input of in-1")
+    assert finding.story[1].text.startswith("fetched from in-1")

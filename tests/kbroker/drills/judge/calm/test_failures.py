@@ -1,0 +1,162 @@
+from dataclasses import fields
+
+import pytest
+
+from kbroker.common.inputs import TopicArgument
+from kbroker.drills.events.played import Played, Violation
+from kbroker.drills.judge.calm.failures import calm_difference, calm_failure, tables_of
+from kbroker.drills.judge.calm.unchecked import FEW_ACKS, TIMED, alike, unchecked_by
+from kbroker.drills.judge.inputs import CalmRound
+from kbroker.drills.troubles.moments import Site
+from tests.kbroker.drills.samples import (
+    DB,
+    STALLED,
+    baseline_of,
+    expected,
+    lines,
+    options,
+    page_with,
+    profile,
+    record,
+    records,
+    working,
+)
+
+CALM = records("1", "2", "3")
+GONE = {"is_polling": False, "fetched_topics": ["in"]}
+
+
+def outcome(outputs, **facts):
+    own = {each.name: facts.pop(each.name) for each in fields(CalmRound) if each.name in facts}
+    return CalmRound(played=Played(**facts), page=page_with(outputs), **own)
+
+
+@pytest.mark.parametrize(
+    ("left", "asked", "text"),
+    [
+        (outcome([], exit="exited with status 2", has_read=False), {}, "never read in. It ex"),
+        (outcome([], has_read=False, limit_s=9), {}, "did not read all partitions of in within 9"),
+        (outcome([], has_read=False, fetched_topics=["in", "x"]), {}, "It read x."),
+        (outcome(CALM, results_failures={"": "hung"}), {}, "The command of --results hung"),
+        (outcome(CALM, end="stuck", is_writing=True), {}, "still writing results"),
+        (outcome(CALM, end="stuck", is_writing=True, **GONE), {}, "still writing results"),
+        (outcome(CALM, end="stuck", **GONE), {}, "has stopped fetching"),
+        (outcome(CALM, end="stuck", have_left=[""]), {}, "has stopped fetching"),
+        (outcome(CALM, **STALLED, **GONE), {}, "has stopped fetching"),
+        (outcome([], end="stuck", **GONE), {}, "has stopped fetching"),
+        (outcome([], end="stuck", number=2), {}, "only its client library still fetches"),
+        (outcome(CALM, **STALLED, **GONE, exit="exited"), {}, "made no progress"),
+        (outcome(CALM, **STALLED, is_polling=False), {"feed": "curl"}, "made no progress"),
+        (outcome(CALM, end="stuck"), {}, "made no progress"),
+        (outcome(CALM, **STALLED), {}, "made no progress"),
+        (outcome([]), {}, "had no result: it wrote no committed record."),
+        (outcome([], end="stuck"), {}, "had no result"),
+        (outcome([]), {"results": "cat"}, "--results printed nothing"),
+        (outcome([], lines_before=3), {"results": "cat"}, "printed 3 lines before the service"),
+        (outcome(CALM), {"results": "cat"}, "wrote records, but --results printed nothing"),
+        (outcome(CALM, lines_before=3), {"results": "cat"}, "but --results printed 3 lines"),
+        (outcome(records({"order": 1})), {"identify": ["oder"]}, "Did you mean order?"),
+    ],
+)
+def test_a_calm_run_that_cannot_be_the_baseline_fails_and_says_why(left, asked, text):
+    found = calm_failure(options(**asked), left, "in")
+    assert found.level == "error"
+    assert text in found.message
+
+
+NEVER = {"has_read": False, "unstarted": [""]}
+
+
+@pytest.mark.parametrize(
+    ("left", "is_of_setup", "fix"),
+    [
+        (outcome([], exit="exited with status 1", **NEVER), True, "kbroker run"),
+        (outcome([], exit="exited with status 0", **NEVER), True, "foreground"),
+        (outcome([], exit="exited with status 1", has_read=False), False, "see its output"),
+        (outcome(CALM, exit="exited with status 1", **STALLED), False, "see its output"),
+        (outcome(CALM, results_failures={"": "exited with status 127"}), True, "make it print"),
+        (outcome(CALM, violation=Violation("exited with status 127: x", [])), True, "correct"),
+        (outcome(CALM, violation=Violation("exited with status 126: x", [])), True, "correct"),
+        (outcome(CALM, violation=Violation("exited: can't open file x", [])), True, "correct"),
+        (outcome(CALM, violation=Violation("exited: No module named x", [])), True, "correct"),
+        (outcome(CALM, violation=Violation("exited with status 1", [])), False, "status 0"),
+    ],
+)
+def test_only_a_command_that_has_never_worked_is_a_problem_of_the_setup(left, is_of_setup, fix):
+    found = calm_failure(options(), left, "in")
+    assert (found.is_of_setup, fix in found.fix) == (is_of_setup, True)
+
+
+@pytest.mark.parametrize("end", ["finished", "exits"])
+def test_a_calm_run_that_has_consumed_the_seed_and_has_results_passes(end):
+    assert calm_failure(options(identify=["key"]), outcome(CALM, end=end), "in") is None
+
+
+def test_results_that_cannot_be_told_apart_are_mentioned():
+    assert alike(expected(CALM)) == alike(expected(CALM, "key", tables=["out"])) == []
+    (text,) = alike(expected(CALM, "key"))
+    assert "3 results have the same identity as out: k = 1" in text
+
+
+def test_equal_calm_runs_do_not_differ():
+    assert calm_difference(baseline_of(CALM), outcome(CALM[::-1])) is None
+
+
+@pytest.mark.parametrize("second", [CALM[:2], CALM * 2, CALM + records("4")])
+def test_calm_runs_with_other_numbers_of_results_differ(second):
+    found = calm_difference(baseline_of(CALM), outcome(second))
+    assert f"3 with the seed written at once, and {len(second)} with" in found.message
+
+
+def test_lines_that_were_left_from_the_first_calm_run_point_to_setup():
+    found = calm_difference(baseline_of(lines("a", "b")), outcome(lines("a"), lines_before=1))
+    assert found.cause == "The second run saw what the first had left."
+
+
+def test_compacted_topics_and_merged_updates_of_a_service_with_state_are_tables():
+    compacted = TopicArgument("names", 1, {"cleanup.policy": "compact,delete"})
+    asked = options([compacted, TopicArgument("out", 1, {})])
+    outputs = CALM + records("3", topic="counts") + lines("a")
+    assert tables_of(asked, outcome(outputs)) == {"names"}
+    assert tables_of(asked, outcome(outputs, has_state=True)) == {"names", "counts"}
+
+
+def test_calm_runs_that_differ_in_a_field_are_equal_once_it_is_masked_and_the_report_says_so():
+    first, second = ([record({"id": n, "at": at}) for n in (1, 2)] for at in (8, 9))
+    baseline = baseline_of(first)
+    found = calm_difference(baseline, outcome(second))
+    assert "the field at of out was 8 in one run and 9 in the other" in found.message
+    assert calm_difference(baseline_of(first, "id"), outcome(second)) is None
+    baseline.learn(page_with(second))
+    assert calm_difference(baseline, outcome(second)) is None
+    assert unchecked_by(baseline, profile()) == [
+        "What differs between calm rounds: the field at of out."
+    ]
+
+
+def test_calm_runs_that_differ_in_every_field_cannot_be_masked():
+    baseline = baseline_of(lines("8"))
+    baseline.learn(page_with(lines("9")))
+    assert "{{id}}" in calm_difference(baseline, outcome(lines("9"))).fix
+
+
+def test_the_calm_run_says_what_its_results_cannot_show():
+    (same,) = unchecked_by(baseline_of(lines("a", "a")), profile())
+    assert same.partition(":")[0] == "A loss that a repeat hides"
+
+
+@pytest.mark.parametrize(("callee", "said"), [(Site.COMMIT, [TIMED]), (Site.WRITE, []), (DB, [])])
+def test_a_service_that_calls_nothing_while_it_works_is_said_to_have_timed_moments(callee, said):
+    seen = profile(calls=working(Site.FETCH, callee))
+    assert unchecked_by(baseline_of(CALM), seen) == said
+
+
+def test_a_service_that_writes_without_all_acks_is_told_that_no_leader_will_crash():
+    (said,) = unchecked_by(baseline_of(CALM), profile(acks=frozenset({-1, 1})))
+    assert said == f"{FEW_ACKS} The cell write+isolated-node shows such a loss."
+
+
+def test_a_service_with_acks_0_is_not_pointed_to_a_cell_that_it_cannot_meet():
+    (said,) = unchecked_by(baseline_of(CALM), profile(acks=frozenset({0})))
+    assert said == FEW_ACKS
+    assert "isolated-node" not in said

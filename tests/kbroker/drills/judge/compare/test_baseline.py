@@ -1,0 +1,175 @@
+import struct
+
+import pytest
+
+from kbroker.drills.judge.compare.differences import Differences
+from kbroker.drills.judge.compare.outputs import Output
+from tests.kbroker.drills.samples import Books, invoice, lines, record
+
+
+def harm_of(books, page, read=()):
+    return books.baseline.differences_in(page, page.outputs, read)
+
+
+def charged(books):
+    found = books.baseline.differences_by_round(books.ledger.pages.values(), ())
+    return {number: harm for number, harm in found.items() if harm != Differences()}
+
+
+def test_the_results_of_the_calm_round_with_fresh_ids_are_no_harm():
+    books = Books()
+    page, orders = books.open()
+    books.add(*map(invoice, orders))
+    assert harm_of(books, page) == Differences()
+
+
+@pytest.mark.parametrize(("at", "lacks_end"), [(0, False), (1, False), (2, True)])
+def test_a_missing_result_is_shown_with_the_id_of_its_own_round(at, lacks_end):
+    books = Books()
+    page, orders = books.open()
+    lost = orders.pop(at)
+    books.add(*map(invoice, orders))
+    assert harm_of(books, page) == Differences(missing=[invoice(lost)], lacks_end=lacks_end)
+
+
+def in_json(order, time):
+    return invoice(order, at=time)
+
+
+def in_binary(order, time):
+    return Output("out", None, struct.pack(">qq", order, time))
+
+
+@pytest.mark.parametrize("result", [in_json, in_binary])
+def test_a_time_is_masked_without_an_option_and_hides_no_loss(result):
+    books = Books(lambda orders: [result(each, 1) for each in orders])
+    calm, orders = books.open()
+    books.add(*(result(each, 2) for each in orders))
+    books.baseline.learn(calm)
+    page, (first, second, third) = books.open()
+    books.add(result(first, 3), result(third, 3), result(third, 4))
+    harm = harm_of(books, page)
+    assert harm == Differences(missing=[result(second, 1)], repeated=[result(third, 4)])
+
+
+def test_a_mask_hides_no_other_field():
+    books = Books(lambda orders: [invoice(each, at=1, total=5) for each in orders])
+    calm, orders = books.open()
+    books.add(*(invoice(each, at=2, total=5) for each in orders))
+    books.baseline.learn(calm)
+    page, orders = books.open()
+    books.add(invoice(orders[0], at=3, total=6), *(invoice(e, at=3, total=5) for e in orders[1:]))
+    assert harm_of(books, page).wrong == [invoice(orders[0], at=3, total=6)]
+
+
+def test_a_total_that_differs_from_the_calm_run_is_wrong_and_not_repeated():
+    books = Books(lambda orders: lines(f"{orders[0] - 1}|30"))
+    page, orders = books.open()
+    books.add(*lines(f"{orders[0] - 1}|40"))
+    harm = harm_of(books, page)
+    assert (harm.wrong, harm.repeated, harm.additional) == (page.outputs, [], [])
+
+
+@pytest.mark.parametrize(
+    ("topic", "read", "is_dead"),
+    [("failed", [], True), ("orders.DLT", ["orders.DLT"], True), ("retry", ["retry"], False)],
+)
+def test_a_dead_letter_excuses_only_its_own_record_and_a_retry_none(topic, read, is_dead):
+    books = Books()
+    page, (first, second, third) = books.open()
+    letter = record(str(first), topic=topic)
+    books.add(letter, invoice(third))
+    harm = harm_of(books, page, read)
+    assert harm.missing == [invoice(each) for each in ([second] if is_dead else [first, second])]
+    assert (harm.set_aside, harm.additional) == ([letter] * is_dead, [])
+
+
+@pytest.mark.parametrize("count", [0, 1])
+def test_an_unacknowledged_input_may_have_results_or_none_but_an_acknowledged_one_must(count):
+    books = Books()
+    page, (first, second, third) = books.open(unacknowledged={0}, doubtful={0})
+    books.add(*[invoice(first)] * count, invoice(third))
+    assert harm_of(books, page) == Differences(missing=[invoice(second)])
+
+
+def test_an_input_that_was_fed_twice_may_have_its_result_twice_but_must_have_it():
+    books = Books()
+    page, (first, second, third) = books.open(doubtful={1, 2})
+    books.add(*map(invoice, [first, second, second]))
+    assert harm_of(books, page) == Differences(missing=[invoice(third)], lacks_end=True)
+
+
+def test_aborted_input_must_have_no_results():
+    books = Books()
+    page, orders = books.open(is_aborted=True)
+    assert harm_of(books, page) == Differences()
+    books.add(invoice(orders[0]))
+    assert harm_of(books, page) == Differences(additional=[invoice(orders[0])])
+
+
+def test_a_result_that_comes_in_a_later_round_is_not_lost():
+    books = Books()
+    _, orders = books.open()
+    books.add(invoice(orders[2]))
+    books.ledger.end_round(1)
+    books.add(invoice(orders[1]))
+    books.ledger.end_round(2)
+    assert [(n, each.missing) for n, each in charged(books).items() if each.missing] == [
+        (1, [invoice(orders[0])])
+    ]
+
+
+def test_a_repeat_of_an_earlier_copy_is_charged_to_the_round_that_has_made_it():
+    books = Books()
+    _, orders = books.open()
+    for number, results in enumerate([orders, orders[1:2], [], orders[2:]], 1):
+        books.add(*map(invoice, results))
+        books.ledger.end_round(number)
+    assert charged(books) == {
+        2: Differences(repeated=[invoice(orders[1])]),
+        4: Differences(repeated=[invoice(orders[2])]),
+    }
+
+
+def test_a_row_that_a_later_round_deletes_is_charged_to_that_round():
+    books = Books(lambda orders: lines(*map(str, orders)))
+    (calm,) = books.ledger.pages.values()
+    _, orders = books.open()
+    for number, kept in enumerate([orders, orders[1:]], 1):
+        books.ledger.replace_lines([*calm.lines, *lines(*map(str, kept))])
+        books.ledger.end_round(number)
+    assert charged(books) == {2: Differences(missing=lines(str(orders[0])))}
+
+
+def test_a_total_that_is_right_in_the_end_is_not_wrong():
+    books = Books(lambda orders: [record("30", str(orders[0] - 1))], tables=["out"])
+    _, orders = books.open()
+    for number, total in enumerate(["20", "30"], 1):
+        books.add(record(total, str(orders[0] - 1)))
+        books.ledger.end_round(number)
+    assert charged(books) == {}
+
+
+def test_a_page_that_is_not_judged_has_no_harm():
+    books = Books()
+    books.open(is_judged=False)
+    books.ledger.end_round(1)
+    assert charged(books) == {}
+
+
+def test_only_the_round_that_repeats_the_first_result_is_said_to_have_read_everything_again():
+    books = Books()
+    _, orders = books.open()
+    for number, results in enumerate([orders, orders[:1], orders[2:]], 1):
+        books.add(*map(invoice, results))
+        books.ledger.end_round(number)
+    assert {n: each.repeats_start for n, each in charged(books).items()} == {2: True, 3: False}
+
+
+def test_only_acknowledged_records_have_a_place_in_the_order():
+    books = Books()
+    page, (first, second, third) = books.open()
+    books.add(*map(invoice, (second, third, first)))
+    assert books.baseline.differences_in(page, page.outputs).overtakings
+    page.unacknowledged.add(0)
+    assert not books.baseline.differences_in(page, page.outputs).overtakings

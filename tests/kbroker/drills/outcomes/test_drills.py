@@ -1,0 +1,287 @@
+"""From the verdicts on cells to the results of drills, and to the reports on them."""
+
+import json
+from dataclasses import replace
+from xml.etree import ElementTree
+
+import pytest
+
+from kbroker.drills.catalogue import NAMED, drill_of
+from kbroker.drills.outcomes.coverage import part_results
+from kbroker.drills.outcomes.drills import BACKLOG_RESULTS, calm_result, drill_result
+from kbroker.drills.plan.planning import Planned
+from kbroker.drills.reports.files import json_text, junit_text
+from kbroker.drills.reports.page import html_text
+from kbroker.drills.reports.text import details, line
+from kbroker.drills.results import DrillReport, StoryLine
+from kbroker.drills.run.system import System
+from kbroker.drills.seed.inputs import Template
+from kbroker.drills.troubles.definitions.changes import WAS_MET
+from kbroker.drills.verdicts import FinalVerdicts, Verdict
+from kbroker.drills.wording import conclusion
+from kbroker.harness.control.seed import Seed
+from tests.kbroker.drills.reports import outcomes
+from tests.kbroker.drills.samples import (
+    baseline_of,
+    cell,
+    checked,
+    given,
+    lines,
+    options,
+    played,
+    records,
+)
+
+CALM = records("1", "2", "3")
+LOST = replace(checked("lost"), message="1 result is missing")
+WARNED = replace(checked("stuck", "warning"), message="It blocks a partition")
+CONFIRMED = Verdict(played("db.1+reset"), [LOST], failures=3, repeats=3)
+
+
+def result_of(name, verdicts, known=(), right=CALM, reason=None, **asked):
+    """Return a drill's result. The `verdicts` are those of its first cells."""
+    drill = NAMED.get(name) or drill_of(cell(name))
+    template = Template(Seed([], {"in": [given()] * 3}), None)
+    system = System(options=options(**asked), template=template, baseline=baseline_of(right))
+    by_cell = dict(zip(drill.cells, verdicts, strict=False))
+    return drill_result(system, Planned(drill, reason), by_cell, known)
+
+
+def report_of(*results, untried=()):
+    drills = [calm_result(System(options=options(), template=None), Verdict(played())), *results]
+    return outcomes.report(*drills, command=["service"], is_service=True, untried=untried)
+
+
+@pytest.mark.parametrize(
+    ("verdicts", "shown"),
+    [
+        ([Verdict(played())] * 3, "ok"),
+        ([Verdict(played())], "ok the budget left time for 1 of its 3 cells"),
+        ([Verdict(played(), [LOST])], "FAILED lost: 1 result is missing"),
+        ([Verdict(played(), [WARNED])], "WARNING stuck: It blocks a partition"),
+        ([Verdict(played(unreached="no moment"))], "not reached: no moment"),
+        ([Verdict(played(unreached="no moment")), *[Verdict(played())] * 2], "ok"),
+        ([Verdict(played(), [WARNED]), CONFIRMED], "FAILED lost: 1 result is missing"),
+        (
+            [Verdict(played(unreached="no moment"), [WARNED])],
+            "not reached: the drill's trouble did not happen, but stuck: It blocks a partition",
+        ),
+        ([], "untried: the budget left no time for it"),
+        (
+            [Verdict(played(), [replace(checked("repeated", "note"), count=2)])] * 3,
+            "ok 6 repeats, as at-least-once allows",
+        ),
+    ],
+)
+def test_a_drill_is_plainly_ok_only_with_its_trouble_and_without_a_warning(verdicts, shown):
+    assert " ".join(line(result_of("second-instance", verdicts)).split()[1:]) == shown
+
+
+def test_a_drill_that_cannot_happen_has_the_reason_of_the_plan():
+    assert result_of("fenced", [], reason="no transaction").reason == "no transaction"
+
+
+@pytest.mark.parametrize(("fail_on", "has_failed"), [("error", False), ("warning", True)])
+def test_a_warning_fails_a_drill_only_on_request(fail_on, has_failed):
+    result = result_of("tombstone", [Verdict(played("idle+tombstone"), [WARNED])], fail_on=fail_on)
+    report = report_of(result)
+    assert (report.has_failed, result.has_warning) == (has_failed, not has_failed)
+    assert ("0 ok, 1 with a warning" in details(report)) is not has_failed
+    assert len(ElementTree.fromstring(junit_text(report)).findall(".//failure")) == has_failed
+    assert "It blocks a partition" in details(report)
+
+
+def test_a_warning_of_the_calm_run_marks_no_drill():
+    verdict = Verdict(played(), [checked("risky-setting", "warning")])
+    verdicts = [verdict] * len(NAMED["zombie"].cells)
+    result = result_of("zombie", verdicts, known=verdict.findings, fail_on="warning")
+    assert (result.result, result.has_warning) == ("ok", False)
+    assert line(result, calm_result(System(options=options(), template=None), verdict)).split() == [
+        "zombie",
+        "ok",
+    ]
+
+
+def test_a_failure_comes_with_its_count_and_the_command_for_its_fewest_troubles():
+    report = report_of(result_of("db.1+reset+sigkill", [CONFIRMED]))
+    for text in (details(report), html_text(report), junit_text(report)):
+        assert "3 of 3" in text
+        assert "kbroker drill --only db.1+reset -- service" in text
+
+
+@pytest.mark.parametrize("step", [1, -1])
+def test_one_cause_is_reported_once_under_the_cell_that_has_confirmed_it(step):
+    same = result_of("db.2+down", [Verdict(played("db.2+down"), [LOST], same_as="db.1+reset")])
+    text = details(report_of(*[result_of("db.1+reset", [CONFIRMED]), same][::step]))
+    assert (text.count("FAILED"), text.split("\n")[1].split()[0]) == (1, "db.1+reset")
+    assert "Seen in db.1+reset and db.2+down." in text
+    assert line(same).endswith("FAILED  as in db.1+reset")
+
+
+def test_a_cell_to_which_a_pair_was_reduced_gives_its_harm_and_does_not_refer_to_itself():
+    again = Verdict(played("db.1+reset"), [LOST], same_as="db.1+reset")
+    single = result_of("db.1+reset", [again])
+    assert line(single) == line(result_of("db.1+reset", [CONFIRMED]))
+    assert (single.same_as, single.confirmed_in) == (None, "db.1+reset")
+    text = details(report_of(single, result_of("db.1+reset+sigkill", [CONFIRMED])))
+    assert (text.count("FAILED"), "3 of 3" in text) == (1, True)
+
+
+def test_the_report_says_what_the_budget_has_left_untried():
+    untried = ["write+second-instance", "commit+second-instance"]
+    report = report_of(result_of("second-instance", [Verdict(played())]), untried=untried)
+    assert "Untried: write+second-instance and commit+second-instance." in details(report)
+    assert "The budget had time for 1 of their 3 cells." in html_text(report)
+    found = json.loads(json_text(report))
+    assert found["untried"] == untried
+    assert [each["result"] for each in found["drills"][1]["cells"]] == ["ok", "untried", "untried"]
+
+
+def test_the_json_keeps_its_results_and_adds_the_cells_and_the_count():
+    warned = result_of("tombstone", [Verdict(played(), [WARNED])])
+    report = report_of(result_of("db.1+reset+sigkill", [CONFIRMED]), warned)
+    _, failed, warned = json.loads(json_text(report))["drills"]
+    assert (warned["result"], warned["has_warning"]) == ("ok", True)
+    assert (failed["failures"], failed["repeats"], failed["confirmed_in"]) == (3, 3, "db.1+reset")
+    parts = {"moment": "db.1", "fault": "reset", "incident": "sigkill", "is_essential": False}
+    assert failed["cells"] == [
+        {"name": "db.1+reset+sigkill", "service": "", "result": "failed", **parts}
+    ]
+
+
+def test_a_mistake_of_several_cells_is_listed_once():
+    verdicts = [Verdict(played(), [replace(LOST, count=each)]) for each in (1, 2, 3)]
+    assert result_of("second-instance", verdicts).findings == [LOST]
+
+
+@pytest.mark.parametrize(
+    ("right", "is_ordered", "does"),
+    [(CALM, True, True), (CALM, False, False), (lines("1", "2"), True, False)],
+)
+def test_a_drill_answers_the_question_of_order_only_if_results_have_one(right, is_ordered, does):
+    result = result_of("zombie", [Verdict(played())], right=right, is_ordered=is_ordered)
+    assert ("order" in result.questions) is does
+
+
+def test_a_backlog_has_its_rate_and_says_that_results_without_ids_were_not_judged():
+    result = result_of("backlog", [Verdict(played("idle+backlog", records_per_second=150))])
+    assert (result.reason, result.unchecked) == ("300 records at 150 per second", [BACKLOG_RESULTS])
+
+
+def test_a_failure_without_its_trouble_says_so():
+    result = result_of("zombie", [Verdict(played(unreached="no moment"), [LOST])])
+    assert result.reason == "the drill's trouble did not happen, but lost: 1 result is missing"
+
+
+def test_a_trouble_that_a_hanging_service_never_met_is_not_said_to_have_failed_to_happen():
+    hung = played("idle+deleted-group", unreached=WAS_MET.missing)
+    del hung.summary.proved[hung.cell.troubles[0], WAS_MET]
+    assert result_of("zombie", [Verdict(hung, [WARNED])]).reason == (
+        "no request of the service met the change; stuck: It blocks a partition"
+    )
+
+
+def test_a_trouble_without_any_evidence_is_said_not_to_have_happened():
+    missed = played("idle+deleted-group", unreached="no group was deleted")
+    missed.summary.proved.clear()
+    assert result_of("zombie", [Verdict(missed, [WARNED])]).reason == (
+        "the drill's trouble did not happen, but stuck: It blocks a partition"
+    )
+
+
+def test_a_drill_without_a_warning_is_ok_even_if_warnings_fail():
+    assert result_of("zombie", [Verdict(played())], fail_on="warning").result == "ok"
+
+
+def test_a_failed_calm_run_is_repeated_by_its_own_name():
+    result = calm_result(System(options=options(), template=None), Verdict(played(), [LOST]))
+    assert (result.result, result.repeat) == ("failed", "kbroker drill --only calm -- service")
+
+
+def test_the_calm_run_says_how_many_results_it_saw_and_where():
+    template = Template(Seed([], {"in": [given()] * 3}), None)
+    baseline = baseline_of([*records("1", "2"), *lines("1")])
+    system = System(options=options(), template=template, baseline=baseline)
+    reason = calm_result(system, Verdict(played())).reason
+    assert reason == "3 records gave 2 results in out and 1 result of --results"
+
+
+def test_a_failure_says_what_causes_its_troubles_in_production():
+    both = cell("db.1+reset+sigkill")
+    causes = zip(both.troubles, ["a proxy restarts", "memory runs out"], strict=True)
+    both = replace(both, troubles=tuple(replace(e, in_production=text) for e, text in causes))
+    failed = Verdict(replace(played(), cell=both), [LOST])
+    said = "In production, this happens when a proxy restarts, and when memory runs out."
+    assert said in details(report_of(result_of("db.1+reset+sigkill", [failed])))
+    assert said not in result_of("db.1+reset+sigkill", [replace(failed, findings=[])]).trouble
+
+
+@pytest.mark.parametrize(
+    ("failures", "said"),
+    [
+        (3, "only when the same start of the service goes on to db.2+reset and idle+sigterm."),
+        (2, "It does not always show, so idle+sigterm alone may also cause it."),
+    ],
+)
+def test_a_history_is_called_necessary_only_if_each_repeat_has_failed(failures, said):
+    history = [cell("db.1+reset"), cell("db.2+reset"), cell("idle+sigterm")]
+    failed = replace(CONFIRMED, failures=failures, history=history)
+    assert result_of("db.1+reset", [failed]).trouble.endswith(said)
+
+
+def test_the_story_of_a_history_marks_the_earlier_round_as_the_trouble():
+    story = [StoryLine(time=1.0, text="instance 1 got SIGTERM", is_trouble=True)]
+    history = [cell("db.1+reset"), cell("idle+sigterm")]
+    failed = replace(CONFIRMED, findings=[replace(LOST, story=story)], history=history)
+    (finding,) = result_of("db.1+reset", [failed]).findings
+    assert [(each.text, each.is_trouble) for each in finding.story] == [
+        ("the service had been through db.1+reset", True),
+        ("instance 1 got SIGTERM", False),
+    ]
+
+
+def test_a_drill_with_a_loss_is_not_ok_even_if_the_calm_run_had_it_too():
+    lost = replace(LOST, level="warning")
+    verdicts = [Verdict(played(), [WARNED]), Verdict(played(), [lost]), Verdict(played())]
+    result = result_of("crash-after-commit", verdicts, known=[lost])
+    assert (result.outcome, result.reason) == ("warning", "lost: 1 result is missing")
+    assert [each.result for each in result.cells] == ["warning", "warning", "ok"]
+
+
+def test_a_drill_tells_its_worst_harm_first():
+    verdicts = [Verdict(played(), [replace(WARNED, level="error")]), Verdict(played(), [LOST])]
+    result = result_of("crash-after-commit", verdicts)
+    assert [each.rule for each in result.findings] == ["lost", "stuck"]
+    assert result.reason.startswith("lost")
+
+
+@pytest.mark.parametrize("others", [(), (cell("write+down"),)])
+def test_a_later_round_of_a_cell_does_not_hide_an_unconfirmed_loss(others):
+    verdicts, tried = FinalVerdicts(), played().cell
+    verdicts.add(tried, (), Verdict(played(), [replace(LOST, level="warning")]), 1.0)
+    verdicts.add(tried, others, Verdict(played(), [WARNED]), 2.0)
+    assert verdicts[tried].has_loss
+
+
+def test_a_failure_of_a_cell_replaces_its_unconfirmed_loss():
+    verdicts, tried = FinalVerdicts(), played().cell
+    verdicts.add(tried, (), Verdict(played(), [replace(LOST, level="warning")]), 1.0)
+    verdicts.add(tried, (), Verdict(played(), [LOST], failures=3, repeats=3), 2.0)
+    assert verdicts[tried].errors == [LOST]
+
+
+def test_the_summary_says_how_much_of_each_part_of_the_search_was_tried():
+    names = ("db.1+reset", "db.2+reset", "idle+unreadable", "idle+gzip", "idle+sigkill+lz4")
+    cells = [cell(each) for each in names]
+    report = DrillReport(
+        command=["x"],
+        is_service=True,
+        drills=[outcomes.drill("calm"), outcomes.drill("db.1+reset")],
+        untried=list(names[1:]),
+        parts=part_results(cells, cells[:1]),
+        order=7,
+    )
+    assert (
+        "It tried 1 of the 2 troubles that reach the service's code (1 of 3 cells), and 0 of the "
+        "2 troubles that its client absorbs (0 of 2 cells)."
+    ) in conclusion(report)

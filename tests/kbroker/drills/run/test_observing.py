@@ -1,0 +1,18 @@
+"""How far each service of a system has got when a round ends."""
+
+from kbroker.drills.events.played import Played
+from kbroker.drills.run.observing import with_end
+from tests.kbroker.drills.readers import FIRST, group
+from tests.kbroker.drills.samples import given, service
+
+from .live_systems import live_system_of
+
+
+async def test_a_service_that_never_rejoins_is_unfinished_although_it_has_committed_all():
+    live = live_system_of({"in": [given()]}, named_services=[service("a"), service("b")])
+    for each in live.services:
+        each.reading.group_ids.add(each.name)
+    live.readings.set_groups([group({FIRST: 0}, name="a"), group({FIRST: 0}, name="b")])
+    live.readings.set_groups([group({FIRST: 0}, name="a"), group({FIRST: 0}, (), name="b")])
+    views = with_end(live, Played(), "stuck").views
+    assert [(each.service, each.is_consumed) for each in views] == [("a", True), ("b", False)]

@@ -1,0 +1,139 @@
+"""The control of harm that no trouble explains, with a scripted service on a virtual clock."""
+
+from contextlib import asynccontextmanager
+from dataclasses import replace
+
+import pytest
+import trio
+
+from kbroker.drills.search import control
+from kbroker.drills.search.untroubled import CONTROL_S_MAX, run_control
+from kbroker.drills.verdicts import FinalVerdicts, Verdict
+from tests.kbroker.drills.run.worlds import World, nothing
+from tests.kbroker.drills.samples import cell, checked, played, record
+
+HARMLESS = ("fetch+short", "idle+backlog")
+REPEAT, LOSS = checked("repeated", "warning"), checked("lost")
+
+
+@pytest.fixture
+async def world(monkeypatch):
+    @asynccontextmanager
+    async def start_system(system, limits):
+        made.starts += 1
+        yield made.live
+
+    made = World(monkeypatch)
+    made.starts, made.live.watch.look_finally = 0, nothing
+    monkeypatch.setattr(control, "start_system", start_system)
+    monkeypatch.setattr(control, "ROUND_S_MIN", 2.0)
+    return made
+
+
+def once_after(seconds, world, action):
+    def on_look():
+        if trio.current_time() >= seconds and world.done < len(world.orders):
+            world.on_look = lambda: None
+            action()
+
+    world.on_look = on_look
+
+
+def repeat(world):
+    world.live.ledger.add(record(world.orders[world.done]))
+
+
+def lose(world):
+    world.done += 1
+
+
+def seen(name, *findings, age_s=20.0, **more):
+    return Verdict(played(name, ended_s=age_s), findings, **more)
+
+
+def verdicts_of(*found):
+    verdicts = FinalVerdicts()
+    for each in found:
+        verdicts.add(each.played.cell, (), each, 1.0)
+    return verdicts
+
+
+async def test_a_timer_that_repeats_records_is_one_failure_and_no_trouble_is_blamed(
+    autojump_clock, world
+):
+    once_after(15, world, lambda: repeat(world))
+    verdicts = verdicts_of(
+        *(seen(each, REPEAT) for each in HARMLESS),
+        seen("commit+sigkill", LOSS, failures=3, repeats=3),
+    )
+    found = await run_control(world.live.system, verdicts)
+    (error,) = found.verdict.errors
+    assert error.message.startswith("The service repeats records without any trouble")
+    assert trio.current_time() < 20
+    found.clear(verdicts)
+    assert [[e.rule for e in each.findings] for each in verdicts.values()] == [[], [], ["lost"]]
+    assert "even without any trouble" in verdicts[cell(HARMLESS[0])].played.unreached
+
+
+async def test_a_timer_that_loses_records_takes_the_blame_from_a_history(autojump_clock, world):
+    once_after(15, world, lambda: lose(world))
+    history = [*map(cell, HARMLESS)]
+    verdicts = verdicts_of(
+        seen(HARMLESS[0], LOSS, failures=3, repeats=3, history=history),
+        seen(HARMLESS[1], LOSS, same_as=HARMLESS[0]),
+        seen("commit+sigkill", LOSS, failures=3, repeats=3, age_s=0.0),
+        seen("write+sigterm", LOSS, same_as="commit+sigkill"),
+    )
+    found = await run_control(world.live.system, verdicts)
+    assert [each.rule for each in found.verdict.errors] == ["lost"]
+    found.clear(verdicts)
+    assert [bool(each.errors) for each in verdicts.values()] == [False, False, True, True]
+
+
+@pytest.mark.parametrize(("age_s", "limit_s"), [(4, 15), (1000, CONTROL_S_MAX + 10)])
+async def test_a_correct_service_passes_in_a_bounded_time(autojump_clock, world, age_s, limit_s):
+    verdicts = verdicts_of(*(seen(each, REPEAT, age_s=age_s) for each in HARMLESS))
+    assert await run_control(world.live.system, verdicts) is None
+    assert min(age_s, CONTROL_S_MAX) <= trio.current_time() < limit_s
+
+
+@pytest.mark.parametrize(
+    "verdict",
+    [
+        seen("commit+sigkill", checked("repeated", "note")),
+        seen("commit+sigkill", checked("repeated"), failures=3, repeats=3),
+        seen("commit+sigkill", LOSS, failures=3, repeats=3),
+        seen("commit+sigkill", checked("stuck"), failures=1, repeats=3),
+        seen(HARMLESS[0], REPEAT, age_s=1000),  # a timer that a control could meet fires more often
+    ],
+)
+async def test_no_control_is_run_for_harm_that_a_trouble_explains(autojump_clock, world, verdict):
+    assert await run_control(world.live.system, verdicts_of(verdict)) is None
+    assert world.starts == 0
+
+
+async def test_a_service_may_repeat_records_after_it_has_exited_by_itself(autojump_clock, world):
+    def restart():
+        world.live.instances.exit_count += 1
+        repeat(world)
+
+    once_after(15, world, restart)
+    assert await run_control(world.live.system, verdicts_of(seen(HARMLESS[0], REPEAT))) is None
+
+
+async def test_results_of_another_kind_that_a_timer_writes_are_no_repeats(autojump_clock, world):
+    once_after(15, world, lambda: world.live.ledger.add(record(f"total {world.orders[-1]}")))
+    assert await run_control(world.live.system, verdicts_of(seen(HARMLESS[0], REPEAT))) is None
+
+
+async def test_a_service_that_gets_one_round_for_each_start_is_left_idle_for_as_long(
+    autojump_clock, world
+):
+    async def look_finally():
+        if trio.current_time() >= 15:
+            world.live.ledger.add(record(world.orders[0]))
+
+    world.live.watch.look_finally = look_finally
+    system = replace(world.live.system, is_continuing=False)
+    found = await run_control(system, verdicts_of(seen(HARMLESS[0], REPEAT)))
+    assert [each.rule for each in found.verdict.errors] == ["repeated"]

@@ -1,0 +1,90 @@
+"""One bug has one identity in all cells, and another bug with the same harm has another."""
+
+from dataclasses import replace
+
+import pytest
+
+from kbroker.drills.bug_keys import bug_of, symptom_of
+from kbroker.drills.findings import own_finding
+from kbroker.drills.judge.attribute.part import Round
+from kbroker.drills.judge.compare.differences import Differences
+from kbroker.drills.judge.rounds import judge_round
+from tests.kbroker.drills.samples import STALLED, checked, options, played, profile, records
+
+LEFT = STALLED | {"has_members": False, "is_polling": False}
+MISSED = {"unreached": "no call came"}
+
+
+def exiting(error):
+    return STALLED | {"end": "exits", "exit": f"exited with status 1: {error}"}
+
+
+def judged(name, fields):
+    harmed = Round(played(name, **fields), profile(), Differences(missing=records("1")))
+    verdict = judge_round(options(), harmed)
+    return verdict.played, verdict.findings[0]
+
+
+@pytest.mark.parametrize(
+    ("one", "other"),
+    [
+        (("commit+eviction", LEFT), ("db.2+reset", LEFT)),
+        (("commit+eviction", LEFT), ("sync-group+server-error", LEFT | MISSED)),
+        (("commit+eviction", STALLED), ("sync-group+server-error", STALLED | MISSED)),
+        (("commit+eviction", STALLED), ("heartbeat+refused", STALLED | {"is_polling": False})),
+        (("db.1+reset", STALLED), ("db.2+down:lasts=7s+sigkill", STALLED)),
+        (
+            ("db.1+reset", exiting("12:01 OSError: cannot reach db-1:5432 for 'ann'")),
+            ("commit+sigkill", exiting("12:07 OSError: cannot reach db-2:6543 for 'bob'")),
+        ),
+        (("db.1+reset", {}), ("db.2+down+large", {})),
+        (("commit+sigkill", {}), ("work.30+sigkill", {})),
+    ],
+)
+def test_failures_that_show_the_same_are_one_bug(one, other):
+    assert bug_of(*judged(*one)) == bug_of(*judged(*other))
+
+
+def test_failures_that_show_something_else_are_different_bugs():
+    rounds = [
+        *(("db.1+reset", each) for each in ({}, MISSED, LEFT, STALLED, STALLED | MISSED)),
+        *(("db.1+reset", exiting(e)) for e in ("OSError: gone", "OSError: full", "KeyError", "")),
+        *((each, {}) for each in ("cache.1+reset", "commit+sigkill", "work.30+sigterm")),
+        *((e, STALLED) for e in ("cache.1+reset", "write+reset", "commit+eviction", "write+move")),
+        ("cache.1+reset", exiting("")),
+    ]
+    assert len({bug_of(*judged(*each)) for each in rounds}) == len(rounds)
+
+
+@pytest.mark.parametrize("fields", [{"has_group": False}, {"exit": "exited with status 1"}])
+def test_a_service_without_a_group_or_between_two_starts_has_not_left_its_group(fields):
+    assert "left its group" not in symptom_of(*judged("db.1+reset", LEFT | fields))
+
+
+def test_a_named_cause_is_one_bug_whatever_its_level_and_its_fix():
+    for found in (own_finding("lost", "", causes=["Early."]), checked("stored-twice")):
+        other = replace(found, level="warning", fix="another fix", cause="Other words.")
+        assert bug_of(played("db.1+reset"), found) == bug_of(played("commit+sigkill"), other)
+
+
+@pytest.mark.parametrize(
+    ("name", "fields", "words"),
+    [
+        ("db.1+reset", LEFT, "The service has left its group, but its process lives on."),
+        ("db.1+reset", STALLED, "The service stands still after a fault at db."),
+        ("write+reset", STALLED, "The service stands still after a trouble of its producer."),
+        ("commit+eviction", STALLED, "The service stands still after a trouble of its consumer."),
+        ("write+move", STALLED, "The service stands still after a trouble of the cluster."),
+        ("db.1+reset", {"end": "unrecovered"}, "The service keeps setting records aside."),
+        ("db.1+reset", exiting("KeyError: 'id'"), "The service keeps exiting with KeyError."),
+        (
+            "db.1+reset",
+            exiting("panic: bad password hunter"),
+            "The service keeps exiting with panic (message 9ed7).",
+        ),
+        ("db.1+reset+sigkill", {}, "The harm comes after a fault at db and sigkill."),
+        ("db.1+reset", MISSED, "The harm comes on the way to a fault at db."),
+    ],
+)
+def test_a_symptom_that_users_may_have_accepted_keeps_its_words(name, fields, words):
+    assert symptom_of(*judged(name, fields)) == words
