@@ -15,7 +15,7 @@ from kbroker.cli.drill_file import with_file
 from tests.manual import DOCS, ROOT, blocks
 
 EXPLAINING = (
-    "drills/explain/diagnosis/*.py",
+    "drills/judge/explain/diagnosis/*.py",
     "drills/troubles/definitions/*.py",
 )
 EXAMPLES = (DOCS / "drill-examples.md").read_text("utf-8").split("\n## ")[1:]

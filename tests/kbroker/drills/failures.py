@@ -1,17 +1,22 @@
-"""FinalVerdicts with failures, and the report on them."""
+"""Builds verdicts with failures, and the report on them."""
 
 from dataclasses import replace
 
-from kbroker.drills.accepting.matching import marked
-from kbroker.drills.accepting.suggesting import with_known
 from kbroker.drills.catalogue import drill_of
 from kbroker.drills.findings import own_finding
+from kbroker.drills.judge.rounds import _accepted
+from kbroker.drills.outcomes.bugs import with_bugs
 from kbroker.drills.outcomes.drills import calm_result, drill_result
 from kbroker.drills.plan.planning import Planned
 from kbroker.drills.results import DrillReport
-from kbroker.drills.run.system import System
 from kbroker.drills.verdicts import FinalVerdicts, Verdict
-from tests.kbroker.drills.samples import baseline_of, options, played, records
+from tests.kbroker.drills.samples import (
+    baseline_of,
+    options,
+    played,
+    records,
+    reference_with,
+)
 
 LOST = own_finding("lost", "1 result is missing", causes=[""], sources=["out"])
 EARLY = replace(LOST, cause="Early.", causes=["Early."])
@@ -21,20 +26,21 @@ def report_on(verdicts, essential=(), rounds=1, **asked):
     given = options(**asked)
 
     def judged(each):
-        return replace(
-            each, findings=[marked(given.accepted, each.played, f) for f in each.findings]
-        )
+        return replace(each, findings=[_accepted(given, each.played, f) for f in each.findings])
 
     by_cell = FinalVerdicts()
     for each in verdicts:
         by_cell.add(each.played.cell, [*each.played.earlier, *each.history], judged(each), 1)
         for _ in range(rounds - 1):
             by_cell.add_repeat(each.played.cell, judged(each), 1)
-    system = System(options=given, template=None, baseline=baseline_of(records("1")))
-    calm = calm_result(System(options=given, template=None), Verdict(played()))
-    drills = [calm, *(drill_result(system, Planned(drill_of(e)), by_cell, []) for e in by_cell)]
+    reference = reference_with(baseline_of(records("1")))
+    calm = calm_result(given, None, Verdict(played()))
+    drills = [
+        calm,
+        *(drill_result(given, reference, Planned(drill_of(e)), by_cell, []) for e in by_cell),
+    ]
     report = DrillReport(command=["x"], is_service=True, drills=drills, essential=list(essential))
-    return with_known(report, given, by_cell)
+    return with_bugs(report, given, by_cell)
 
 
 def failure(name, *findings, same_as=None, **fields):

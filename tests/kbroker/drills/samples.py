@@ -101,12 +101,16 @@ def round_with(**fields):
     return Played(services={UNNAMED: taken(ServiceRound)}, transcript=taken(Transcript), **fields)
 
 
+def reference_with(baseline, its_profile=None, topology=None):
+    return Reference(
+        baseline=baseline, profile=its_profile or profile(), topology=topology or Topology()
+    )
+
+
 def verdict_on(asked, round_, differences=None, its_profile=None, books=None, steps=()):
     """Judge a round of a single service. Its findings have a story only if there are `steps`."""
     books = books or Books()
-    reference = Reference(
-        baseline=books.baseline, profile=its_profile or profile(), topology=Topology()
-    )
+    reference = reference_with(books.baseline, its_profile)
     start = Start(rounds=[round_], ledger=books.ledger, steps={UNNAMED: Steps(steps)})
     return judge_round(asked, round_, differences or Differences(), Blame(asked, reference, start))
 

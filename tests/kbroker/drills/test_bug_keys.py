@@ -6,10 +6,15 @@ import pytest
 
 from kbroker.drills.bug_keys import bug_of, symptom_of
 from kbroker.drills.findings import own_finding
-from kbroker.drills.judge.attribute.part import Round
 from kbroker.drills.judge.compare.differences import Differences
-from kbroker.drills.judge.rounds import judge_round
-from tests.kbroker.drills.samples import STALLED, checked, options, played, profile, records
+from tests.kbroker.drills.samples import (
+    STALLED,
+    checked,
+    options,
+    played,
+    records,
+    verdict_on,
+)
 
 LEFT = STALLED | {"has_members": False, "is_polling": False}
 MISSED = {"unreached": "no call came"}
@@ -20,8 +25,7 @@ def exiting(error):
 
 
 def judged(name, fields):
-    harmed = Round(played(name, **fields), profile(), Differences(missing=records("1")))
-    verdict = judge_round(options(), harmed)
+    verdict = verdict_on(options(), played(name, **fields), Differences(missing=records("1")))
     return verdict.played, verdict.findings[0]
 
 

@@ -4,15 +4,16 @@ from dataclasses import replace
 
 import pytest
 
-from kbroker.drills.accepting.matching import marked
+from kbroker.drills.accepting.matching import entries_covering
 from kbroker.drills.events.played import Played
 from kbroker.drills.findings import own_finding
-from kbroker.drills.judge import findings, verdict
-from kbroker.drills.judge.attribute.evidence import Evidence
-from kbroker.drills.judge.attribute.part import Round
+from kbroker.drills.judge.attribute.habits import habits_of
+from kbroker.drills.judge.attribute.part import Part
 from kbroker.drills.judge.compare.differences import Differences
+from kbroker.drills.judge.explain import findings
 from kbroker.drills.judge.explain.diagnosis.mistakes import Mistake
 from kbroker.drills.judge.explain.diagnosis.stalls import why_stuck
+from kbroker.drills.judge.rounds import _accepted
 from kbroker.drills.results import Accepted
 from tests.kbroker.drills.samples import (
     STALLED,
@@ -24,6 +25,7 @@ from tests.kbroker.drills.samples import (
     profile,
     record,
     records,
+    verdict_on,
 )
 
 UNNAMED = Accepted(reason="r", harm="lost", where=["out"], cells=["db.2+reset"])
@@ -72,40 +74,42 @@ def found(*causes, rule="lost", sources=("out",), **fields):
 )
 def test_an_entry_covers_only_its_harm_from_its_cause(entry, name, finding, is_covered):
     expected = replace(finding, level="note", accepted_by=[1]) if is_covered else finding
-    assert marked([entry], played(name), finding) == expected
+    assert _accepted(options(accepted=[entry]), played(name), finding) == expected
 
 
 def test_an_entry_without_a_cause_or_a_symptom_covers_its_own_cell_whichever_that_is():
     for each in legal_cells()[::7]:
         entry = replace(UNNAMED, cells=[str(each)])
-        assert marked([entry], Played(cell=each), found("")).accepted_by, each
+        assert entries_covering([entry], Played(cell=each), found("")), each
 
 
 def test_several_entries_together_cover_the_causes_and_places_of_a_finding():
     entries = [NAMED, replace(NAMED, where=["audit"]), replace(UNNAMED, where=[])]
     finding = found("Early.", "", sources=["audit", "out"])
-    assert marked(entries, played("db.2+reset"), finding).accepted_by == [1, 2, 3]
+    assert entries_covering(entries, played("db.2+reset"), finding) == [1, 2, 3]
 
 
 def test_an_unnamed_cause_is_not_covered_if_its_trouble_did_not_happen():
-    assert marked([UNNAMED], played("db.2+reset", unreached="no call"), found("")).level == "error"
+    assert not entries_covering([UNNAMED], played("db.2+reset", unreached="no call"), found(""))
 
 
-@pytest.mark.parametrize(("earlier", "level"), [("db.1+down", "note"), ("db.1+reset", "error")])
-def test_the_last_cell_of_a_history_is_covered_only_after_the_others(earlier, level):
+@pytest.mark.parametrize(("earlier", "numbers"), [("db.1+down", [1]), ("db.1+reset", [])])
+def test_the_last_cell_of_a_history_is_covered_only_after_the_others(earlier, numbers):
     entry = replace(UNNAMED, cells=["db.1+down,db.2+reset"])
-    assert marked([entry], played("db.2+reset", earlier=[cell(earlier)]), found("")).level == level
+    last = played("db.2+reset", earlier=[cell(earlier)])
+    assert entries_covering([entry], last, found("")) == numbers
 
 
 def test_a_cause_that_is_only_a_symptom_counts_as_unnamed():
     stalled = played("db.2+reset", has_members=False, **STALLED)
-    assert why_stuck(Evidence(played=stalled, profile=profile())).cause
-    assert findings.stuck(Round(stalled, profile(), Differences())).causes == [""]
+    part = Part(played=stalled, service=stalled.hit, habits=habits_of(profile()))
+    assert why_stuck(part.evidence([])).cause
+    assert findings.stuck(part, []).causes == [""]
 
 
 def judged(missing, *entries, **fields):
-    harmed = Round(played("db.2+reset", **fields), profile(), Differences(missing=missing))
-    return verdict.judge_round(options(accepted=entries), harmed)
+    round_ = played("db.2+reset", **fields)
+    return verdict_on(options(accepted=entries), round_, Differences(missing=missing))
 
 
 def test_a_result_that_another_mistake_has_lost_in_the_same_round_still_fails(monkeypatch):

@@ -6,14 +6,14 @@ from dataclasses import replace
 
 import pytest
 
-from kbroker.drills.accepting.suggesting import with_advice, with_known
+from kbroker.drills.accepting.suggesting import with_advice
 from kbroker.drills.accepting.tables import REASON, read_accepted
 from kbroker.drills.listing import bugs_in
+from kbroker.drills.outcomes.bugs import with_bugs
 from kbroker.drills.outcomes.drills import calm_result
 from kbroker.drills.reports.files import json_text
 from kbroker.drills.reports.text import details, line
 from kbroker.drills.results import Accepted, DrillReport, EssentialResult
-from kbroker.drills.run.system import System
 from kbroker.drills.search.reproducing import unconfirmed
 from kbroker.drills.verdicts import FinalVerdicts, Verdict
 from tests.kbroker.drills.failures import EARLY, LOST, failure, report_on
@@ -87,11 +87,10 @@ def test_a_round_without_results_cannot_be_accepted():
     [("stuck", "Fix it first."), ("stored-twice", "Fix it, or pass --allow stored-twice.")],
 )
 def test_a_failure_of_the_calm_run_says_what_to_do_in_place_of_accepting_it(rule, advice):
-    system = System(options=options(), template=None)
-    calm = with_advice(calm_result(system, Verdict(played(), [checked(rule)])))
+    calm = with_advice(calm_result(options(), None, Verdict(played(), [checked(rule)])))
     report = DrillReport(bugs=bugs_in([calm]), command=["x"], is_service=True, drills=[calm])
     assert advice in details(report)
-    assert advice in details(with_known(report, options(), FinalVerdicts()))
+    assert advice in details(with_bugs(report, options(), FinalVerdicts()))
 
 
 @pytest.mark.parametrize(
@@ -199,7 +198,9 @@ def test_no_report_shows_an_accepted_loss_as_no_loss():
 
 def test_the_lines_for_a_system_accept_a_bug_only_in_the_service_that_has_it():
     def in_service(name):
-        return failure(f"{name}:commit+sigkill", replace(EARLY, service=name))
+        failed = failure(f"{name}:commit+sigkill", replace(EARLY, service=name))
+        services = {name: replace(failed.played.hit, name=name)}
+        return replace(failed, played=replace(failed.played, services=services, target=name))
 
     both = [in_service("orders"), in_service("stock")]
     entries = read_accepted(pasted(report_on(both))["accept"], [], ["orders", "stock"])

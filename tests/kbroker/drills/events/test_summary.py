@@ -1,6 +1,5 @@
 from kbroker.compat.kit.batches import batch
 from kbroker.drills.events.log import EventLog
-from kbroker.drills.events.played import Played
 from kbroker.drills.events.proof import why_not_happened
 from kbroker.drills.events.summary import RoundSummary
 from kbroker.drills.troubles.events import ProcessChange, ProcessChanged, SecondInstanceJoined
@@ -15,7 +14,7 @@ from kbroker.harness.check.events import (
     Served,
     Written,
 )
-from tests.kbroker.drills.samples import cell
+from tests.kbroker.drills.samples import cell, round_with
 
 BY = Origin(0.0, "billing", connection="one")
 INPUT, OTHER = Place("orders", 0), Place("invoices", 0)
@@ -70,7 +69,7 @@ def why_not_ok(*events):
     summary = RoundSummary(["orders"], cell("idle+sigkill").troubles)
     for each in (Served(BY, INPUT, 0, 5, next_offset=5), changed("SIGKILL"), *events):
         summary.feed(each)
-    return why_not_happened(Played(cell=cell("idle+sigkill"), summary=summary))
+    return why_not_happened(round_with(cell=cell("idle+sigkill"), summary=summary))
 
 
 def changed(name):

@@ -2,14 +2,9 @@ from dataclasses import replace
 
 import pytest
 
-from kbroker.drills.events.log import EventLog
 from kbroker.drills.events.summary import RoundSummary
-from kbroker.drills.judge.attribute.part import Round
 from kbroker.drills.judge.attribute.tracing import Trails
 from kbroker.drills.judge.compare.differences import Differences
-from kbroker.drills.judge.compare.ledger import Ledger
-from kbroker.drills.judge.rounds import judge_round, relevant
-from kbroker.drills.judge.topology import Promise
 from kbroker.drills.run.rounds import is_fit_to_go_on
 from kbroker.drills.troubles.moments import Phase, Site
 from kbroker.drills.troubles.trouble import AFTER_FATAL, OTHER_RESULTS, Does, Excuse
@@ -26,6 +21,7 @@ from tests.kbroker.drills.samples import (
     profile,
     record,
     records,
+    verdict_on,
 )
 from tests.kbroker.drills.trails import IN, trail
 
@@ -40,12 +36,9 @@ def outcome(outputs, name="work.45+sigkill", **facts):
 
 def judged(left, calm=CALM, pace=PROMPT, seen=(), **asked):
     page, round_ = left
-    harm = baseline_of(calm).differences_in(page, page.outputs)
-    return list(
-        judge_round(
-            options(**asked), Round(round_, profile(pace=pace, **dict(seen)), harm)
-        ).findings
-    )
+    differences = baseline_of(calm).differences_in(page, page.outputs)
+    seen = profile(pace=pace, **dict(seen))
+    return list(verdict_on(options(**asked), round_, differences, seen).findings)
 
 
 def summary(findings):
@@ -231,15 +224,14 @@ def test_a_service_that_committed_all_of_the_calm_run_is_not_said_to_commit_one_
 
 
 def test_a_write_that_is_stored_twice_without_idempotence_is_a_note():
-    found = relevant(
-        Promise(options()), profile(has_refusable_writes=True), [checked("stored-twice")]
-    )
+    left = outcome(CALM, findings=[checked("stored-twice")])
+    found = judged(left, seen={"has_refusable_writes": True})
     assert summary(found) == [("stored-twice", "note")]
 
 
 def test_the_checkers_other_findings_keep_their_level():
     found = [checked("commit-past-end"), checked("stored-twice", "note")]
-    assert relevant(Promise(options()), profile(), found) == found
+    assert judged(outcome(CALM, findings=found)) == found
 
 
 def test_a_stuck_service_is_not_told_that_it_has_abandoned_a_write():
@@ -299,7 +291,7 @@ def test_errors_come_before_notes():
 
 
 @pytest.mark.parametrize(
-    ("facts", "harm", "is_fit"),
+    ("facts", "differences", "is_fit"),
     [
         ({}, Differences(), True),
         ({}, Differences(missing=CALM[:1]), True),
@@ -311,8 +303,10 @@ def test_errors_come_before_notes():
         (STALLED, Differences(), False),
     ],
 )
-def test_a_service_is_reused_only_if_its_round_left_nothing_to_affect_the_next(facts, harm, is_fit):
-    assert is_fit_to_go_on(played(**facts), harm) is is_fit
+def test_a_service_is_reused_only_if_its_round_left_nothing_to_affect_the_next(
+    facts, differences, is_fit
+):
+    assert is_fit_to_go_on(played(**facts), differences) is is_fit
 
 
 @pytest.mark.parametrize(
@@ -363,8 +357,8 @@ def test_a_failed_call_explains_the_repeats_of_a_service_that_has_read_nothing_a
     ("fields", "rule", "level"), [({}, "lost", "error"), (STALLED, "stuck", "warning")]
 )
 def test_rejected_writes_fail_a_service_only_if_it_loses_records(fields, rule, level):
-    harm = Differences(missing=records("1"))
-    verdict = judge_round(options(), Round(played("write+rejection", **fields), profile(), harm))
+    differences = Differences(missing=records("1"))
+    verdict = verdict_on(options(), played("write+rejection", **fields), differences)
     assert [(each.rule, each.level) for each in verdict.findings] == [(rule, level)]
 
 
@@ -374,9 +368,7 @@ def test_rejected_writes_fail_a_service_only_if_it_loses_records(fields, rule, l
 )
 def test_a_service_may_restart_again_and_again_only_while_a_trouble_lasts(name, rules):
     looped = played(name, findings=[checked("restart-loop")])
-    assert [
-        e.rule for e in judge_round(options(), Round(looped, profile(), Differences())).findings
-    ] == rules
+    assert [e.rule for e in verdict_on(options(), looped).findings] == rules
 
 
 def excusing(excuses, outputs, **facts):
@@ -423,12 +415,11 @@ def test_a_service_that_may_stall_may_not_keep_exiting():
     assert summary(judged(exiting)) == [("stuck", "error")]
 
 
-def test_a_service_that_may_keep_exiting_may_not_commit_a_record_without_its_result():
+def test_a_service_that_may_keep_exiting_may_not_commit_a_record_without_its_result(monkeypatch):
     page, round_ = excusing(Excuse.EXITS, records("1", "2"), **STALLED | {"end": "exits"})
-    trails = Trails(EventLog(), Ledger(None), baseline_of(CALM), 1, 0.0)
-    trails.behind = lambda *_: trail("fetch commit exit")
-    harm = baseline_of(CALM).differences_in(page, page.outputs)
-    found = judge_round(options(), Round(round_, profile(), harm, trails)).findings
+    monkeypatch.setattr(Trails, "behind", lambda *_: trail("fetch commit exit"))
+    differences = baseline_of(CALM).differences_in(page, page.outputs)
+    found = verdict_on(options(), round_, differences).findings
     assert summary(found) == [("lost", "error"), ("stuck", "warning")]
 
 
@@ -443,9 +434,7 @@ def test_a_result_of_an_aborted_record_is_an_error_unless_it_may_be_a_repeat():
         _, round_ = excusing(excuses, CALM)
         trouble = replace(round_.cell.troubles[0], does=Does.ABORT_INPUT)
         round_ = replace(round_, cell=replace(round_.cell, troubles=(trouble,)))
-        verdict = judge_round(
-            options(), Round(round_, profile(), Differences(additional=records("4")))
-        )
+        verdict = verdict_on(options(), round_, Differences(additional=records("4")))
         assert summary(verdict.findings) == [("repeated", level)]
 
 
@@ -453,10 +442,11 @@ def test_a_result_of_an_aborted_record_is_an_error_unless_it_may_be_a_repeat():
     ("words", "level"),
     [("fetch commit term fetch", "warning"), ("fetch term fetch commit", "note")],
 )
-def test_at_least_once_does_not_allow_starting_over_after_a_failed_offset_fetch(words, level):
+def test_at_least_once_does_not_allow_starting_over_after_a_failed_offset_fetch(
+    words, level, monkeypatch
+):
     facts = {"errors": [("OffsetFetch", "X")], "summary": RoundSummary((), rewinds={IN: 0})}
     round_ = played("start.offsets+old-coordinator", **facts)
-    trails = Trails(EventLog(), Ledger(None), baseline_of(CALM), 1, 0.0)
-    trails.behind = lambda *_: trail(words)
-    verdict = judge_round(options(), Round(round_, profile(), Differences(repeated=CALM), trails))
+    monkeypatch.setattr(Trails, "behind", lambda *_: trail(words))
+    verdict = verdict_on(options(), round_, Differences(repeated=CALM))
     assert summary(verdict.findings) == [("repeated", level)]

@@ -3,12 +3,9 @@
 import pytest
 
 from kbroker.drills.events.played import Waited
-from kbroker.drills.judge.attribute.part import Round
-from kbroker.drills.judge.compare.differences import Differences
-from kbroker.drills.judge.rounds import judge_round
 from kbroker.drills.plan.planning import why_impossible
 from kbroker.drills.troubles.cells import why_illegal
-from tests.kbroker.drills.samples import cell, options, played, profile
+from tests.kbroker.drills.samples import cell, options, played, profile, verdict_on
 
 
 @pytest.mark.parametrize(("results", "rule"), [(["out: 1"], "stuck"), ([], "uncommitted")])
@@ -27,8 +24,7 @@ def test_a_wait_fails_only_if_the_service_has_done_without_it(
 ):
     waited = Waited("payments", results, 60, is_separate, has_state, is_avoidable)
     ended = played("idle+sigterm+quiet-topic", waits=[waited])
-    judged = Round(ended, profile(), Differences())
-    (found,) = judge_round(options(fail_on=fail_on), judged).findings
+    (found,) = verdict_on(options(fail_on=fail_on), ended).findings
     assert (found.rule, found.level) == (rule, level)
 
 

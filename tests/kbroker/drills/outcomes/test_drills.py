@@ -14,22 +14,20 @@ from kbroker.drills.reports.files import json_text, junit_text
 from kbroker.drills.reports.page import html_text
 from kbroker.drills.reports.text import details, line
 from kbroker.drills.results import DrillReport, StoryLine
-from kbroker.drills.run.system import System
-from kbroker.drills.seed.inputs import Template
 from kbroker.drills.troubles.definitions.changes import WAS_MET
 from kbroker.drills.verdicts import FinalVerdicts, Verdict
 from kbroker.drills.wording import conclusion
-from kbroker.harness.control.seed import Seed
 from tests.kbroker.drills.reports import outcomes
 from tests.kbroker.drills.samples import (
     baseline_of,
     cell,
     checked,
-    given,
     lines,
     options,
     played,
+    profile,
     records,
+    reference_with,
 )
 
 CALM = records("1", "2", "3")
@@ -41,14 +39,13 @@ CONFIRMED = Verdict(played("db.1+reset"), [LOST], failures=3, repeats=3)
 def result_of(name, verdicts, known=(), right=CALM, reason=None, **asked):
     """Return a drill's result. The `verdicts` are those of its first cells."""
     drill = NAMED.get(name) or drill_of(cell(name))
-    template = Template(Seed([], {"in": [given()] * 3}), None)
-    system = System(options=options(**asked), template=template, baseline=baseline_of(right))
+    reference = reference_with(baseline_of(right), profile(seed_records=3, separates_copies=False))
     by_cell = dict(zip(drill.cells, verdicts, strict=False))
-    return drill_result(system, Planned(drill, reason), by_cell, known)
+    return drill_result(options(**asked), reference, Planned(drill, reason), by_cell, known)
 
 
 def report_of(*results, untried=()):
-    drills = [calm_result(System(options=options(), template=None), Verdict(played())), *results]
+    drills = [calm_result(options(), None, Verdict(played())), *results]
     return outcomes.report(*drills, command=["service"], is_service=True, untried=untried)
 
 
@@ -96,7 +93,7 @@ def test_a_warning_of_the_calm_run_marks_no_drill():
     verdicts = [verdict] * len(NAMED["zombie"].cells)
     result = result_of("zombie", verdicts, known=verdict.findings, fail_on="warning")
     assert (result.result, result.has_warning) == ("ok", False)
-    assert line(result, calm_result(System(options=options(), template=None), verdict)).split() == [
+    assert line(result, calm_result(options(), None, verdict)).split() == [
         "zombie",
         "ok",
     ]
@@ -175,7 +172,7 @@ def test_a_failure_without_its_trouble_says_so():
 
 def test_a_trouble_that_a_hanging_service_never_met_is_not_said_to_have_failed_to_happen():
     hung = played("idle+deleted-group", unreached=WAS_MET.missing)
-    del hung.summary.proved[hung.cell.troubles[0], WAS_MET]
+    del hung.hit.summary.proved[hung.cell.troubles[0], WAS_MET]
     assert result_of("zombie", [Verdict(hung, [WARNED])]).reason == (
         "no request of the service met the change; stuck: It blocks a partition"
     )
@@ -183,7 +180,7 @@ def test_a_trouble_that_a_hanging_service_never_met_is_not_said_to_have_failed_t
 
 def test_a_trouble_without_any_evidence_is_said_not_to_have_happened():
     missed = played("idle+deleted-group", unreached="no group was deleted")
-    missed.summary.proved.clear()
+    missed.hit.summary.proved.clear()
     assert result_of("zombie", [Verdict(missed, [WARNED])]).reason == (
         "the drill's trouble did not happen, but stuck: It blocks a partition"
     )
@@ -194,15 +191,14 @@ def test_a_drill_without_a_warning_is_ok_even_if_warnings_fail():
 
 
 def test_a_failed_calm_run_is_repeated_by_its_own_name():
-    result = calm_result(System(options=options(), template=None), Verdict(played(), [LOST]))
+    result = calm_result(options(), None, Verdict(played(), [LOST]))
     assert (result.result, result.repeat) == ("failed", "kbroker drill --only calm -- service")
 
 
 def test_the_calm_run_says_how_many_results_it_saw_and_where():
-    template = Template(Seed([], {"in": [given()] * 3}), None)
     baseline = baseline_of([*records("1", "2"), *lines("1")])
-    system = System(options=options(), template=template, baseline=baseline)
-    reason = calm_result(system, Verdict(played())).reason
+    reference = reference_with(baseline, profile(seed_records=3))
+    reason = calm_result(options(), reference, Verdict(played())).reason
     assert reason == "3 records gave 2 results in out and 1 result of --results"
 
 

@@ -94,7 +94,7 @@ def test_topics_with_ids_and_chosen_ones_go_side_by_side_and_others_are_tables(t
 
 
 def test_a_compacted_input_is_complete_before_the_other_begins(template_of):
-    table = '{"topic": "b", "configs": {"cleanup.policy": "compact"}}'
+    table = '{"topic": "b", "configs": {"cleanup.policy": "compact,delete"}}'
     keyed = '{"topic": "b", "key": "k", "value": "{{id}}"}'
     template = template_of(table, *[line("a", "{{id}}")] * 2, keyed, keyed)
     assert "".join(each.topic for each in template.copy(COUNTS).inputs) == "bbaa"

@@ -3,19 +3,19 @@
 from dataclasses import replace
 
 import pytest
-from kbroker.drills.judge.attribute.topology import Node
 
 from kbroker.drills.events.log import EventLog, mark_of
-from kbroker.drills.events.played import Played, Violation
+from kbroker.drills.events.played import Played, ServiceRound, Violation
 from kbroker.drills.events.trail import Location
-from kbroker.drills.judge import blame
+from kbroker.drills.judge.attribute import blame
 from kbroker.drills.judge.attribute.blame import Blame
-from kbroker.drills.judge.attribute.handovers import Crossing, ServiceTrails
-from kbroker.drills.judge.attribute.part import Round
+from kbroker.drills.judge.attribute.handovers import Handovers
+from kbroker.drills.judge.attribute.system_tracing import SystemTrails
 from kbroker.drills.judge.compare.baseline import Baseline
 from kbroker.drills.judge.compare.outputs import Output
+from kbroker.drills.judge.inputs import Start
 from kbroker.drills.judge.rounds import judge_round
-from kbroker.drills.judge.topology import Topology, Write
+from kbroker.drills.judge.topology import Connections, Topology, Write
 from kbroker.drills.options import Options
 from kbroker.drills.options.services import ServiceOptions
 from kbroker.drills.troubles.events import (
@@ -31,12 +31,12 @@ from kbroker.drills.troubles.events import (
     Wrote,
 )
 from kbroker.drills.troubles.moments import Link
-from tests.kbroker.drills.samples import Books, checked, played, profile, record
+from tests.kbroker.drills.samples import Books, checked, played, profile, record, reference_with
 
-NODES = {
-    "orders": Node({"in"}, {"placed"}),
-    "payments": Node({"placed"}, {"paid"}, {"bank": "bank"}, {"bank": 1}),
-    "bank": Node(),
+SERVICES = {
+    "orders": Connections({"in"}, {"placed"}),
+    "payments": Connections({"placed"}, {"paid"}, {"bank": "bank"}, {"bank": 1}),
+    "bank": Connections(),
 }
 BANK = Link("bank")
 
@@ -62,14 +62,14 @@ class Shop:
         self.baseline = Baseline(calm, books.ids, (), (), may_differ="invariant" in asked)
         writers = {"placed": "orders", "paid": "payments"}
         writes = {e: Write(at, writers[e.source]) for at, e in enumerate(calm.records)}
-        self.chain = Topology(NODES, writes)
-        services = [ServiceOptions(name=e, command=[e], **(own or {}).get(e, {})) for e in NODES]
+        self.topology = Topology(SERVICES, writes)
+        services = [ServiceOptions(name=e, command=[e], **(own or {}).get(e, {})) for e in SERVICES]
         self.options = Options(command=[], is_service=True, named_services=services, **asked)
         self.page, self.orders = books.open()
         self.page.given_count = len(self.orders)
         self.page.locations = {at: Location(("in", 0), at) for at in range(3)}
         self.cell, self.pages, self.hits_all = "commit+sigkill", [self.page], False
-        self.logs = {name: EventLog() for name in NODES}
+        self.logs = {name: EventLog() for name in SERVICES}
         self.time_s, self.ends = 10.0, {"placed": 0, "paid": 0}
 
     def add(self, service, kind, *fields, **named):
@@ -110,21 +110,27 @@ class Shop:
     def kill(self, service):
         self.add(service, ProcessChanged, 1, ProcessChange.SIGKILL)
 
+    def observed(self, round_):
+        """Return the reference and the start, as the judge gets them after this round."""
+        seen = profile(services={e: profile(is_downstream=e != "orders") for e in SERVICES})
+        steps = {name: log.kept() for name, log in self.logs.items()}
+        start = Start(
+            rounds=[round_], ledger=self.books.ledger, steps=steps, observed_s=self.time_s
+        )
+        return reference_with(self.baseline, seen, self.topology), start
+
     def findings(self, target, own=None, **fields):
         for each in self.orders[1:]:
             self.handle(each)
-        ledger = self.books.ledger
-        ledger.end_round(1)
-        whole = played(self.cell, service=target, **fields)
-        services = {e: Played(service=e, **(own or {}).get(e, {})) for e in NODES}
-        cell = replace(whole.cell, service="" if self.hits_all else target)
-        whole = replace(whole, cell=cell, services=services)
-        crossing = Crossing(self.chain, self.logs, ledger, self.baseline)
-        trails = {each: ServiceTrails(crossing, each, 1, self.time_s) for each in NODES}
-        harm = self.baseline.differences_by_round(self.pages, {"in", "placed"})[1]
-        seen = profile(services={e: profile(is_downstream=e != "orders") for e in NODES})
-        judged = Round(whole, seen, harm, trails[target])
-        return judge_round(self.options, judged, Blame(self.options, crossing, trails)).findings
+        self.books.ledger.end_round(1)
+        round_ = played(self.cell, **fields)
+        services = {e: ServiceRound(name=e, **(own or {}).get(e, {})) for e in SERVICES}
+        services[target] = replace(services[target], summary=round_.hit.summary)
+        cell = replace(round_.cell, service="" if self.hits_all else target)
+        round_ = replace(round_, cell=cell, services=services, target=target)
+        differences = self.baseline.differences_by_round(self.pages, {"in", "placed"})[1]
+        its_blame = Blame(self.options, *self.observed(round_))
+        return judge_round(self.options, round_, differences, its_blame).findings
 
 
 def errors(findings):
@@ -159,8 +165,8 @@ def test_the_story_of_a_later_loss_begins_in_the_service_before():
 
 def test_a_record_that_reaches_a_service_in_two_topics_is_told_from_the_one_that_it_skipped():
     shop = Shop()
-    reads_both = NODES["payments"]._replace(reads={"in", "placed"})
-    shop.chain = replace(shop.chain, nodes={**NODES, "payments": reads_both})
+    reads_both = SERVICES["payments"]._replace(reads={"in", "placed"})
+    shop.topology = replace(shop.topology, services={**SERVICES, "payments": reads_both})
     shop.add("payments", Skipped, ("in", 0), 1)
     shop.place(shop.orders[0])
     shop.fetch()
@@ -208,8 +214,12 @@ def test_a_repeat_fails_only_at_the_end_of_the_chain_and_names_both_services():
 
 def test_a_repeat_that_a_service_has_only_passed_on_names_the_one_where_it_began():
     shop = Shop(expect="exactly-once")
-    nodes = {**NODES, "payments": Node({"placed"}, {"paid"}), "bank": Node({"paid"})}
-    shop.chain = replace(shop.chain, nodes=nodes)
+    services = {
+        **SERVICES,
+        "payments": Connections({"placed"}, {"paid"}),
+        "bank": Connections({"paid"}),
+    }
+    shop.topology = replace(shop.topology, services=services)
     (found,) = (each for each in repeating(shop, charges_again=True) if each.level == "error")
     assert found.headline.endswith(
         "orders was killed and wrote it to placed again, and payments wrote it to paid again, "
@@ -239,7 +249,7 @@ def test_only_the_service_that_is_behind_is_stuck_even_if_input_was_withheld():
     shop = Shop()
     shop.place(shop.orders[0])
     shop.page.given_count, shop.orders = 1, []
-    own = {"payments": {"is_consumed": False, "behind": [("payments", ("placed", 0), 0)]}}
+    own = {"payments": {"has_caught_up": False, "behind": [("payments", ("placed", 0), 0)]}}
     found = shop.findings("orders", own, end="stuck", is_consumed=False)
     assert [(e.service, e.rule) for e in found] == [("payments", "stuck")]
 
@@ -276,7 +286,9 @@ def test_a_failed_invariant_that_no_difference_explains_blames_no_service():
 
 def test_a_batch_that_is_stored_twice_fails_only_in_a_topic_with_a_promise():
     shop = Shop(expect="exactly-once", exactly_once=["paid"])
-    shop.chain = replace(shop.chain, nodes=NODES | {"orders": Node({"in"}, {"placed", "paid"})})
+    shop.topology = replace(
+        shop.topology, services=SERVICES | {"orders": Connections({"in"}, {"placed", "paid"})}
+    )
     shop.handle(shop.orders[0])
     twice = [checked("stored-twice", topic=each) for each in ("placed", "paid")]
     found = shop.findings("orders", {"orders": {"findings": twice}})
@@ -285,7 +297,9 @@ def test_a_batch_that_is_stored_twice_fails_only_in_a_topic_with_a_promise():
 
 def test_a_promised_topic_binds_a_service_that_did_not_write_it_in_the_calm_run():
     shop = Shop(exactly_once=["paid"])
-    shop.chain = replace(shop.chain, nodes=NODES | {"bank": Node(writes={"paid"})})
+    shop.topology = replace(
+        shop.topology, services=SERVICES | {"bank": Connections(writes={"paid"})}
+    )
     shop.handle(shop.orders[0])
     shop.write("orders", paid(shop.orders[0]), shop.orders[0])
     assert errors(shop.findings("orders")) == [("orders", "repeated", ["paid"])]
@@ -294,7 +308,9 @@ def test_a_promised_topic_binds_a_service_that_did_not_write_it_in_the_calm_run(
 @pytest.mark.parametrize("reads", [{"in"}, {"in", "paid"}], ids=["chain", "cycle"])
 def test_only_the_service_that_reads_aborted_input_is_blamed_for_its_results(reads):
     shop = Shop()
-    shop.chain = replace(shop.chain, nodes=NODES | {"orders": Node(reads, {"placed"})})
+    shop.topology = replace(
+        shop.topology, services=SERVICES | {"orders": Connections(reads, {"placed"})}
+    )
     shop.handle(shop.orders[0])
     page, (aborted, *_) = shop.books.open(is_aborted=True)
     shop.cell, shop.pages = "idle+aborted-input", [shop.page, page]
@@ -304,8 +320,8 @@ def test_only_the_service_that_reads_aborted_input_is_blamed_for_its_results(rea
 
 def test_two_services_that_lose_a_record_independently_are_both_blamed():
     shop = Shop()
-    beside = {"payments": Node({"placed"}, {"paid"}), "bank": Node({"placed"})}
-    shop.chain = replace(shop.chain, nodes=NODES | beside)
+    beside = {"payments": Connections({"placed"}, {"paid"}), "bank": Connections({"placed"})}
+    shop.topology = replace(shop.topology, services=SERVICES | beside)
     shop.place(shop.orders[0])
     assert sorted(errors(shop.findings("orders"))) == [
         ("bank", "lost", ["bank:results"]),
@@ -313,7 +329,7 @@ def test_two_services_that_lose_a_record_independently_are_both_blamed():
     ]
 
 
-STALLED = {"is_consumed": False, "behind": [("payments", ("placed", 0), 0)]}
+STALLED = {"has_caught_up": False, "behind": [("payments", ("placed", 0), 0)]}
 
 
 def test_a_service_waits_at_the_record_that_has_got_the_offset_in_a_recreated_topic():
@@ -323,9 +339,12 @@ def test_a_service_waits_at_the_record_that_has_got_the_offset_in_a_recreated_to
     shop.add("payments", Truncated, ("placed", 0), 0)
     shop.ends["placed"] = 0
     shop.place(new)
-    crossing = Crossing(shop.chain, shop.logs, shop.books.ledger, shop.baseline)
-    trails = ServiceTrails(crossing, "payments", 1, shop.time_s)
-    trail = trails.at(played(service="payments", ended_s=shop.time_s), ("placed", 0), 0)
+    services = {name: ServiceRound(name=name) for name in SERVICES}
+    round_ = Played(services=services, target="payments", ended_s=shop.time_s)
+    reference, start = shop.observed(round_)
+    trail = SystemTrails(Handovers(reference, start), start, "payments").at(
+        round_, ("placed", 0), 0
+    )
     assert (trail.subject.name, trail.deliveries, trail.release) == (f"Record {new}", [], None)
 
 
@@ -340,7 +359,9 @@ def test_the_loss_of_one_service_does_not_hide_that_another_is_stuck():
 
 def test_a_called_service_is_not_blamed_while_a_caller_without_a_link_is_stuck():
     shop = Shop()
-    shop.chain = replace(shop.chain, nodes=NODES | {"payments": Node({"placed"}, {"paid"})})
+    shop.topology = replace(
+        shop.topology, services=SERVICES | {"payments": Connections({"placed"}, {"paid"})}
+    )
     shop.place(shop.orders[0])
     shop.fetch()
     shop.write("payments", paid(shop.orders[0]), shop.orders[0])
@@ -399,8 +420,8 @@ def test_an_invariant_is_broken_by_the_service_that_ignores_an_unusual_outcome()
 def test_a_dead_letter_excuses_only_its_writer_and_the_services_behind_that(is_beside):
     shop = Shop()
     if is_beside:
-        beside = {"payments": Node({"placed"}, {"paid"}), "bank": Node({"placed"})}
-        shop.chain = replace(shop.chain, nodes=NODES | beside)
+        beside = {"payments": Connections({"placed"}, {"paid"}), "bank": Connections({"placed"})}
+        shop.topology = replace(shop.topology, services=SERVICES | beside)
     shop.place(order := shop.orders[0])
     shop.ends["payments-dlq"] = 0
     shop.write("payments", record({"order": order}, topic="payments-dlq"), order)

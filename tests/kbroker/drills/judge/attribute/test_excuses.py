@@ -2,11 +2,7 @@
 
 import pytest
 
-from kbroker.drills.events.log import EventLog
 from kbroker.drills.events.trail import Location
-from kbroker.drills.judge.attribute.part import Round
-from kbroker.drills.judge.attribute.tracing import Trails
-from kbroker.drills.judge.rounds import judge_round
 from kbroker.drills.troubles.definitions import TROUBLES
 from kbroker.drills.troubles.events import Called, Committed, Fetched
 from tests.kbroker.drills.samples import (
@@ -19,6 +15,7 @@ from tests.kbroker.drills.samples import (
     played,
     profile,
     record,
+    verdict_on,
 )
 
 IN = ("in", 0)
@@ -42,14 +39,12 @@ def found_in(name, done, steps=lambda _: (), seen=(), asked=(), more=(), **facts
     page.locations |= {at: Location(IN, at) for at in range(3)}
     books.add(*(invoice(orders[at]) for at in done))
     books.add(*(invoice(orders[at], changed=True) for at in more))
-    log, number = EventLog(), page.copy.number
-    for each in (FETCH, *steps(orders)):
-        log.add(each)
+    number = page.copy.number
     round_ = played(name, given={number: range(2)}, doubled={number: {0}}, **facts)
-    harm = books.baseline.differences_in(page, page.outputs)
-    trails = Trails(log, books.ledger, books.baseline, 1, 20)
-    judged = Round(round_, profile(**dict(seen)), harm, trails)
-    return [(e.rule, e.level) for e in judge_round(options(**dict(asked)), judged).findings]
+    differences = books.baseline.differences_in(page, page.outputs)
+    asked, seen = options(**dict(asked)), profile(**dict(seen))
+    verdict = verdict_on(asked, round_, differences, seen, books, [FETCH, *steps(orders)])
+    return [(each.rule, each.level) for each in verdict.findings]
 
 
 @pytest.mark.parametrize("name", BAD_RECORDS)
@@ -150,6 +145,8 @@ def test_without_commits_a_total_that_a_stop_has_left_short_only_warns():
     books = Books(lambda orders: [record({"round": orders[0], "total": 3})])
     page, orders = books.open()
     books.add(record({"round": orders[0], "total": 1}))
-    harm = books.baseline.differences_in(page, page.outputs)
-    verdict = judge_round(options(), Round(played("idle+tombstone"), profile(pace=NEVER), harm))
+    differences = books.baseline.differences_in(page, page.outputs)
+    verdict = verdict_on(
+        options(), played("idle+tombstone"), differences, profile(pace=NEVER), books
+    )
     assert [(each.rule, each.level) for each in verdict.findings] == [("wrong", "warning")]

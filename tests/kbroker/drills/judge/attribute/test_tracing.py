@@ -1,14 +1,19 @@
+from collections import namedtuple
+
 import pytest
 
 from kbroker.drills.events import log as module
 from kbroker.drills.events.log import EventLog, mark_of
+from kbroker.drills.events.played import Played
 from kbroker.drills.events.trail import Location, Trail
-from kbroker.drills.judge.attribute.part import Round
+from kbroker.drills.judge.attribute.blame import Blame
 from kbroker.drills.judge.attribute.tracing import Trails
 from kbroker.drills.judge.compare.baseline import Baseline
 from kbroker.drills.judge.compare.differences import Differences
 from kbroker.drills.judge.compare.ledger import Ledger, Page
+from kbroker.drills.judge.inputs import Start
 from kbroker.drills.judge.rounds import judge_round
+from kbroker.drills.options.services import UNNAMED
 from kbroker.drills.seed.ids import Ids
 from kbroker.drills.seed.inputs import Copy, Input
 from kbroker.drills.troubles.definitions import TROUBLES
@@ -32,35 +37,53 @@ from tests.kbroker.drills.samples import (
     lines,
     options,
     played,
-    profile,
     record,
+    reference_with,
 )
 
 IN, OTHER = ("in", 0), ("in", 1)
+BooksWithoutIds = namedtuple("BooksWithoutIds", ["ledger", "baseline"])
 
 
-def fates_of(ledger, baseline, *steps):
+def start_with(ledger, *steps):
+    """Return a start of 41 rounds, in which each copy of the seed lies in the partition IN."""
     log = EventLog()
     for page in (each for each in ledger.pages.values() if not each.is_aborted):
         page.locations |= {at: Location(IN, 10 * page.copy.number + at) for at in range(3)}
     for each in steps:
         log.add(each)
-    return Trails(log, ledger, baseline, round_count=41, now_s=20)
+    return Start(
+        rounds=[Played(number=41)], ledger=ledger, steps={UNNAMED: log.kept()}, observed_s=20
+    )
 
 
-def without_ids(results, *steps):
+def trails_of(books, *steps):
+    return Trails(books.baseline, start_with(books.ledger, *steps), UNNAMED)
+
+
+def findings_on(books, steps, round_, differences, **asked):
+    asked = options(**asked)
+    blame = Blame(asked, reference_with(books.baseline), start_with(books.ledger, *steps))
+    return judge_round(asked, round_, differences, blame).findings
+
+
+def books_without_ids(results):
     orders = [(b"ada", b'{"id": "o1"}'), (b"bob", b'{"id": "o2"}'), (b"bob", b'{"id": "o3"}')]
     copy = Copy(0, [Input("in", given(*each), at) for at, each in enumerate(orders)])
     ledger = Ledger(None)
     page = ledger.open_page(Page(copy, records=results))
-    return fates_of(ledger, Baseline(page, Ids(FIRST_ID, 3), (), ()), *steps)
+    return BooksWithoutIds(ledger=ledger, baseline=Baseline(page, Ids(FIRST_ID, 3), (), ()))
+
+
+def without_ids(results, *steps):
+    return trails_of(books_without_ids(results), *steps)
 
 
 def test_the_story_follows_the_lost_record_that_the_trouble_hit():
     books = Books()
     _, orders = books.open()
     steps = Fetched(1, IN, range(10, 13)), Called(5, DB, {orders[1]}, LinkEffect(resets=True))
-    trails = fates_of(books.ledger, books.baseline, *steps)
+    trails = trails_of(books, *steps)
     trail = trails.behind(played(), [*map(invoice, orders)])
     assert (trail.subject.name, trail.locations) == (f"Record {orders[1]}", [Location(IN, 11)])
     assert (trail.later_rounds, trail.waited_s, trail.has_blind_calls) == (40, 15, False)
@@ -144,7 +167,7 @@ def test_the_missing_results_of_a_backlog_are_not_compared_with_each_result_that
     books, compared = Books(), []
     orders = [each for _ in range(100) for each in books.open()[1]]
     books.add(*map(invoice, orders[:150]))
-    trails = fates_of(books.ledger, books.baseline)
+    trails = trails_of(books)
     for page in books.ledger.pages.values():
         page.locations = {at: Location(IN, Offset(e.offset)) for at, e in page.locations.items()}
     assert not any(trails.is_overtaken(invoice(each)) for each in orders[150:])
@@ -171,10 +194,8 @@ def test_an_offset_is_another_records_only_beyond_a_truncation_that_removes_it(t
     assert Location(IN, 3, 8).holds_at(2, [truncation]) is holds
 
 
-def found(books, steps, round_, **harm):
-    trails = fates_of(books.ledger, books.baseline, *steps)
-    judged = Round(round_, profile(), Differences(**harm), trails)
-    return judge_round(options(expect="exactly-once"), judged).findings[0]
+def found(books, steps, round_, **differences):
+    return findings_on(books, steps, round_, Differences(**differences), expect="exactly-once")[0]
 
 
 def test_a_commit_of_a_records_own_offset_does_not_release_it():
@@ -191,9 +212,11 @@ def test_a_result_of_aborted_input_is_blamed_on_the_client():
 
 def test_without_ids_a_result_too_many_amid_aborted_input_is_blamed_on_the_client():
     results = [record("bill o1")]
-    trails = without_ids(results, Fetched(1, IN, range(3)))
-    judged = Round(played("idle+aborted-input"), profile(), Differences(repeated=results), trails)
-    assert "aborted transactions" in judge_round(options(), judged).findings[0].cause
+    books, steps = books_without_ids(results), [Fetched(1, IN, range(3))]
+    findings = findings_on(
+        books, steps, played("idle+aborted-input"), Differences(repeated=results)
+    )
+    assert "aborted transactions" in findings[0].cause
 
 
 def test_a_repeat_is_not_told_as_the_story_of_a_record_that_is_merely_waiting():
@@ -246,7 +269,7 @@ def test_a_partition_is_passed_over_if_it_has_records_left_and_others_are_fetche
     books = Books()
     books.open()
     steps = [Fetched(at, where, range(*span)) for at, (where, *span) in enumerate(fetches)]
-    trail = fates_of(books.ledger, books.baseline, *steps).at(played(), IN, 10)
+    trail = trails_of(books, *steps).at(played(), IN, 10)
     assert trail.is_passed_over is is_passed_over
 
 
@@ -263,14 +286,14 @@ def test_the_story_and_the_message_are_about_the_partition_of_the_bad_record(end
     books = Books()
     page, orders = books.open()
     steps = UnusualInputWritten(1, TROUBLES["unreadable"], OTHER), Fetched(2, OTHER, range(4, 6))
-    trails = fates_of(books.ledger, books.baseline, *steps)
+    start = start_with(books.ledger, *steps)
     page.locations[2] = Location(OTHER, 5)
     behind = {"end": end, "behind": [("g", IN, 10), ("g", OTHER, 4)]}
-    round_, harm = (
-        played("idle+unreadable", **STALLED | behind),
-        Differences([*map(invoice, orders)]),
-    )
-    (finding,) = judge_round(options(), Round(round_, profile(), harm, trails)).findings
+    round_ = played("idle+unreadable", **STALLED | behind)
+    blame = Blame(options(), reference_with(books.baseline), start)
+    (finding,) = judge_round(
+        options(), round_, Differences([*map(invoice, orders)]), blame
+    ).findings
     assert "stays at offset 4 of in-1" in finding.message
     assert finding.story[0].text.endswith("was put amid the input of in-1")
     assert finding.story[1].text.startswith("fetched from in-1")

@@ -2,14 +2,17 @@ from dataclasses import fields
 
 import pytest
 
-from kbroker.common.inputs import TopicArgument
-from kbroker.drills.events.played import Played, Violation
-from kbroker.drills.judge.calm.failures import calm_difference, calm_failure, tables_of
+from kbroker.drills.events.played import Violation
+from kbroker.drills.judge.calm.failures import calm_difference, calm_failure
+from kbroker.drills.judge.calm.run import judge_calm
 from kbroker.drills.judge.calm.unchecked import FEW_ACKS, TIMED, alike, unchecked_by
-from kbroker.drills.judge.inputs import CalmRound
+from kbroker.drills.judge.inputs import CalmRound, CalmRun
+from kbroker.drills.judge.topology import Topology
+from kbroker.drills.seed.ids import Ids
 from kbroker.drills.troubles.moments import Site
 from tests.kbroker.drills.samples import (
     DB,
+    FIRST_ID,
     STALLED,
     baseline_of,
     expected,
@@ -19,6 +22,8 @@ from tests.kbroker.drills.samples import (
     profile,
     record,
     records,
+    reference_with,
+    round_with,
     working,
 )
 
@@ -26,9 +31,13 @@ CALM = records("1", "2", "3")
 GONE = {"is_polling": False, "fetched_topics": ["in"]}
 
 
+def unchecked(baseline, seen):
+    return unchecked_by(options(), reference_with(baseline, seen))
+
+
 def outcome(outputs, **facts):
     own = {each.name: facts.pop(each.name) for each in fields(CalmRound) if each.name in facts}
-    return CalmRound(played=Played(**facts), page=page_with(outputs), **own)
+    return CalmRound(played=round_with(**facts), page=page_with(outputs), **own)
 
 
 @pytest.mark.parametrize(
@@ -113,12 +122,20 @@ def test_lines_that_were_left_from_the_first_calm_run_point_to_setup():
     assert found.cause == "The second run saw what the first had left."
 
 
-def test_compacted_topics_and_merged_updates_of_a_service_with_state_are_tables():
-    compacted = TopicArgument("names", 1, {"cleanup.policy": "compact,delete"})
-    asked = options([compacted, TopicArgument("out", 1, {})])
+@pytest.mark.parametrize(("has_state", "tables"), [(False, {"names"}), (True, {"names", "counts"})])
+def test_compacted_topics_and_merged_updates_of_a_service_with_state_are_tables(has_state, tables):
     outputs = CALM + records("3", topic="counts") + lines("a")
-    assert tables_of(asked, outcome(outputs)) == {"names"}
-    assert tables_of(asked, outcome(outputs, has_state=True)) == {"names", "counts"}
+    run = CalmRun(
+        rounds=[outcome(outputs), outcome(outputs)],
+        is_on_one_start=False,
+        profile=profile(has_state=has_state),
+        topology=Topology(),
+        ids=Ids(FIRST_ID, 3),
+        input_topics=["in"],
+        compacted_topics=["names"],
+    )
+    _, reference = judge_calm(options(), run)
+    assert set(reference.baseline.expected.tables) == tables
 
 
 def test_calm_runs_that_differ_in_a_field_are_equal_once_it_is_masked_and_the_report_says_so():
@@ -129,7 +146,7 @@ def test_calm_runs_that_differ_in_a_field_are_equal_once_it_is_masked_and_the_re
     assert calm_difference(baseline_of(first, "id"), outcome(second)) is None
     baseline.learn(page_with(second))
     assert calm_difference(baseline, outcome(second)) is None
-    assert unchecked_by(baseline, profile()) == [
+    assert unchecked(baseline, profile()) == [
         "What differs between calm rounds: the field at of out."
     ]
 
@@ -141,22 +158,22 @@ def test_calm_runs_that_differ_in_every_field_cannot_be_masked():
 
 
 def test_the_calm_run_says_what_its_results_cannot_show():
-    (same,) = unchecked_by(baseline_of(lines("a", "a")), profile())
+    (same,) = unchecked(baseline_of(lines("a", "a")), profile())
     assert same.partition(":")[0] == "A loss that a repeat hides"
 
 
 @pytest.mark.parametrize(("callee", "said"), [(Site.COMMIT, [TIMED]), (Site.WRITE, []), (DB, [])])
 def test_a_service_that_calls_nothing_while_it_works_is_said_to_have_timed_moments(callee, said):
     seen = profile(calls=working(Site.FETCH, callee))
-    assert unchecked_by(baseline_of(CALM), seen) == said
+    assert unchecked(baseline_of(CALM), seen) == said
 
 
 def test_a_service_that_writes_without_all_acks_is_told_that_no_leader_will_crash():
-    (said,) = unchecked_by(baseline_of(CALM), profile(acks=frozenset({-1, 1})))
+    (said,) = unchecked(baseline_of(CALM), profile(acks=frozenset({-1, 1})))
     assert said == f"{FEW_ACKS} The cell write+isolated-node shows such a loss."
 
 
 def test_a_service_with_acks_0_is_not_pointed_to_a_cell_that_it_cannot_meet():
-    (said,) = unchecked_by(baseline_of(CALM), profile(acks=frozenset({0})))
+    (said,) = unchecked(baseline_of(CALM), profile(acks=frozenset({0})))
     assert said == FEW_ACKS
     assert "isolated-node" not in said

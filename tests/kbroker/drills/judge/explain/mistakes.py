@@ -2,15 +2,16 @@
 
 from dataclasses import fields
 
-from kbroker.drills.events.played import Played
+from kbroker.drills.events.played import Played, ServiceRound
 from kbroker.drills.judge.attribute.evidence import Evidence
+from kbroker.drills.judge.attribute.habits import habits_of
 from kbroker.drills.troubles.profile import Profile
-from tests.kbroker.drills.samples import cell, checked, profile
+from tests.kbroker.drills.samples import cell, checked, profile, round_with
 from tests.kbroker.drills.trails import trail
 
 TOPIC = {"topic": "out"}
 EXACT = {"has_transactional_offsets": True}
-OF_FATE = ("is_exact", "name", "has_blind_calls", "is_passed_over", "committed")
+OF_TRAIL = ("is_exact", "name", "has_blind_calls", "is_passed_over", "committed")
 NO_OFFSETS = {"errors": [("OffsetFetch", "NOT_COORDINATOR")]}
 
 
@@ -24,10 +25,11 @@ def at(name):
 
 def mistake(why, words, facts):
     left = dict(facts)
+    of_trail = {key: left.pop(key) for key in OF_TRAIL if key in left}
     of_habits, of_round = (
-        {each.name: left.pop(each.name) for each in fields(kind) if each.name in left}
-        for kind in (Profile, Played)
+        {each.name: left.pop(each.name) for each in its_fields if each.name in left}
+        for its_fields in (fields(Profile), fields(Played) + fields(ServiceRound))
     )
-    of_fate = {key: left.pop(key) for key in OF_FATE if key in left}
-    played, seen = Played(**of_round), profile(**of_habits)
-    return why(Evidence(played=played, profile=seen, trail=trail(words, **of_fate), **left))
+    played, habits = round_with(**of_round), habits_of(profile(**of_habits))
+    its_trail = trail(words, **of_trail)
+    return why(Evidence(played=played, service=played.hit, habits=habits, trail=its_trail, **left))

@@ -4,19 +4,26 @@ import pytest
 
 from kbroker.drills.catalogue import NAMED
 from kbroker.drills.events.summary import RoundSummary
-from kbroker.drills.judge.attribute.part import Round
 from kbroker.drills.judge.compare.differences import Differences
 from kbroker.drills.judge.explain.diagnosis.libraries import FACTS
 from kbroker.drills.judge.explain.diagnosis.losses import why_lost
 from kbroker.drills.judge.explain.diagnosis.repeats import why_repeated
 from kbroker.drills.judge.explain.diagnosis.stalls import why_stuck
-from kbroker.drills.judge.rounds import judge_round
 from kbroker.drills.results import Accepted
 from kbroker.drills.troubles.cells import why_illegal
 from kbroker.harness.check.libraries import FRAMEWORKS, LIBRARIES
 from kbroker.harness.check.libraries.known_bugs import KNOWN_BUGS
 from kbroker.harness.check.libraries.rows import Fact
-from tests.kbroker.drills.samples import STALLED, cell, checked, options, played, profile, record
+from tests.kbroker.drills.samples import (
+    STALLED,
+    cell,
+    checked,
+    options,
+    played,
+    profile,
+    record,
+    verdict_on,
+)
 from tests.kbroker.drills.trails import IN
 
 from .mistakes import EXACT, NO_OFFSETS, TOPIC, at, mistake, saw
@@ -111,8 +118,8 @@ def test_a_library_is_not_blamed_unless_all_three_fit(why, words, facts):
 def findings_at_panic(**given):
     loop = checked("restart-loop", fix="catch the failure")
     ended = played("idle+empty-markers", **STALLED | PANIC, findings=[loop])
-    judged = Round(ended, profile(reader="kafka-go"), Differences(missing=[record("a")]))
-    return judge_round(options(**given), judged).findings
+    differences = Differences(missing=[record("a")])
+    return verdict_on(options(**given), ended, differences, profile(reader="kafka-go")).findings
 
 
 def test_no_finding_tells_a_service_to_catch_its_librarys_panic():
