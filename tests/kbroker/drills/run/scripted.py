@@ -5,8 +5,12 @@ from dataclasses import replace
 
 import trio
 
+from kbroker.drills.events.log import Steps
 from kbroker.drills.judge.compare.baseline import Baseline
 from kbroker.drills.judge.compare.ledger import Page
+from kbroker.drills.judge.inputs import Start
+from kbroker.drills.judge.rounds import judge_start
+from kbroker.drills.options.services import UNNAMED
 from kbroker.drills.run.scene.feed import BAD_KEY
 from kbroker.drills.seed.inputs import visible
 from kbroker.drills.troubles.events import Fetched
@@ -16,6 +20,13 @@ from tests.kbroker.drills.samples import given, record
 from .live_systems import Processes, live_system_of
 
 ORDERS = 10
+
+
+def judged(live, played):
+    """Return the verdict on a round by its results alone, since no request is scripted."""
+    start = Start(rounds=[played], ledger=live.ledger, steps={UNNAMED: Steps()})
+    (verdict,) = judge_start(live.system.options, live.system.reference, start)
+    return verdict
 
 
 class Instances(Processes):

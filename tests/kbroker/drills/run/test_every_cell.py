@@ -11,9 +11,6 @@ from itertools import count, filterfalse
 import pytest
 
 from kbroker.drills.events.summary import RoundSummary
-from kbroker.drills.judge.attribute.part import Round
-from kbroker.drills.judge.compare.differences import Differences
-from kbroker.drills.judge.rounds import judge_round
 from kbroker.drills.outcomes.drills import drill_result
 from kbroker.drills.plan.planning import plan, why_impossible
 from kbroker.drills.run import rounds
@@ -31,12 +28,14 @@ from kbroker.drills.troubles.trouble import Target, Trouble, performed
 from tests.kbroker.drills.readers import FIRST
 from tests.kbroker.drills.samples import (
     DB,
+    Books,
     cell,
     has_opposite_needs,
     legal_cells,
     options,
     played,
     profile,
+    verdict_on,
 )
 from tests.manual import DOCS, blocks
 
@@ -101,18 +100,21 @@ async def test_a_cell_is_not_ok_if_nothing_that_the_drill_does_has_an_effect(
 
 def test_no_cell_is_ok_without_any_one_of_its_proofs_or_without_work_afterwards():
     def judged(round_):
-        return judge_round(asked, Round(round_, seen, harm)).played.unreached
+        return verdict_on(asked, round_, its_profile=seen, books=books).played.unreached
 
-    asked, seen, harm = options(), profile(), Differences()
+    def judged_with(**changes):
+        return judged(whole.with_service(replace(whole.hit, summary=replace(summary, **changes))))
+
+    asked, seen, books = options(), profile(), Books()
     assert len(legal_cells()) > 1000
     for each in legal_cells():
         whole = played(str(each))
-        summary = whole.summary
+        summary = whole.hit.summary
         assert judged(whole) is None, each
         for left_out in summary.proved:
             proved = {key: at for key, at in summary.proved.items() if key != left_out}
-            assert judged(replace(whole, summary=replace(summary, proved=proved))), each
-        assert "no input after" in judged(replace(whole, summary=replace(summary, input_s=0.5)))
+            assert judged_with(proved=proved), each
+        assert "no input after" in judged_with(input_s=0.5)
         assert "did not finish" in judged(replace(whole, end="timeout"))
 
 
@@ -138,8 +140,8 @@ async def test_a_service_is_killed_while_its_backlog_waits(autojump_clock, new_w
     world.works = lambda: world.live.instances.running and len(world.live.log.steps()) > 1
     verdict = await world.verdict_on(cell("idle+sigkill+backlog"))
     assert (ended_with(verdict), len(world.orders)) == ((None, []), 100 * ORDERS)
-    assert verdict.played.troubles == ["instance 1 got SIGKILL"]
-    assert verdict.played.records_per_second is None
+    assert verdict.played.transcript.troubles == ["instance 1 got SIGKILL"]
+    assert verdict.played.transcript.records_per_second is None
 
 
 @pytest.mark.parametrize("recovers", [True, False])
@@ -181,7 +183,8 @@ async def test_a_new_definition_is_planned_chosen_played_and_reported(
     assert "write+election" in [e.drill.name for e in plan(profile(), [], [], has_cluster=False)]
     (planned,) = plan(profile(), ["write+election"], [], has_cluster=False)
     verdicts = {each: await world.verdict_on(each) for each in planned.drill.cells}
-    result = drill_result(world.live.system, planned, verdicts, ())
+    system = world.live.system
+    result = drill_result(system.options, system.reference, planned, verdicts, ())
     assert (result.result, result.cells[0].incident) == ("ok", "election")
     assert result.trouble == "A write is under way, and the leaders are elected."
     assert result.troubles == ["the leaders were elected"]

@@ -3,11 +3,9 @@
 import pytest
 import trio
 
-from kbroker.drills.judge.attribute.part import Round
 from kbroker.drills.judge.compare.ledger import Ledger
-from kbroker.drills.judge.rounds import judge_round
 from kbroker.drills.run import leftovers, rounds
-from tests.kbroker.drills.run.scripted import ORDERS, Scripted
+from tests.kbroker.drills.run.scripted import ORDERS, Scripted, judged
 from tests.kbroker.drills.samples import cell
 
 
@@ -23,8 +21,7 @@ def _without_brokers(monkeypatch):
 async def last_verdict(live, played):
     """Return why the round is not reached, and the rule and the count of each finding."""
     (played,) = await rounds.conclude(live, [played])
-    harm = live.system.baseline.differences_by_round(live.ledger.pages.values(), ())[played.number]
-    verdict = judge_round(live.system.options, Round(played, live.system.profile, harm))
+    verdict = judged(live, played)
     return verdict.played.unreached, [(each.rule, each.count) for each in verdict.findings]
 
 

@@ -71,7 +71,7 @@ async def test_a_service_that_misses_a_new_partition_is_restarted_unless_it_had_
 ):
     monkeypatch.setattr(brokers, "has_request", nothing)
     verdict = await world.verdict_on(cell(f"idle+more-partitions:lasts={lasts_s}s"))
-    assert any("SIGTERM" in each for each in verdict.played.troubles) == is_restarted
+    assert any("SIGTERM" in each for each in verdict.played.transcript.troubles) == is_restarted
     assert trio.current_time() >= lasts_s
 
 

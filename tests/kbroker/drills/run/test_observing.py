@@ -1,7 +1,6 @@
 """How far each service of a system has got when a round ends."""
 
-from kbroker.drills.events.played import Played
-from kbroker.drills.run.observing import with_end
+from kbroker.drills.run.observing import new_round, with_end
 from tests.kbroker.drills.readers import FIRST, group
 from tests.kbroker.drills.samples import given, service
 
@@ -14,5 +13,5 @@ async def test_a_service_that_never_rejoins_is_unfinished_although_it_has_commit
         each.reading.group_ids.add(each.name)
     live.readings.set_groups([group({FIRST: 0}, name="a"), group({FIRST: 0}, name="b")])
     live.readings.set_groups([group({FIRST: 0}, name="a"), group({FIRST: 0}, (), name="b")])
-    views = with_end(live, Played(), "stuck").views
-    assert [(each.service, each.is_consumed) for each in views] == [("a", True), ("b", False)]
+    ended = with_end(live, new_round(live), "stuck").services.values()
+    assert [(each.name, each.has_caught_up) for each in ended] == [("a", True), ("b", False)]

@@ -7,10 +7,8 @@ from itertools import count
 import pytest
 import trio
 
-from kbroker.drills.judge.attribute.part import Round
-from kbroker.drills.judge.rounds import judge_round
 from kbroker.drills.plan.waiting import LOST_S, SUSPECT_LOST_S, Limits, limits_of
-from kbroker.drills.run import leftovers, recording, rounds
+from kbroker.drills.run import leftovers, observing, rounds
 from kbroker.drills.run.feeding import TopicFeeder
 from kbroker.drills.run.interceptor import Call
 from kbroker.drills.run.scene import brokers
@@ -27,7 +25,7 @@ from kbroker.harness.control.chaos.facts import Facts
 from kbroker.harness.control.errors import InvalidArgument
 from tests.kbroker.drills.links.relays import unopened_relay
 from tests.kbroker.drills.readers import BY, FIRST
-from tests.kbroker.drills.run.scripted import ORDERS, Scripted
+from tests.kbroker.drills.run.scripted import ORDERS, Scripted, judged
 from tests.kbroker.drills.samples import DB, cell, profile
 
 
@@ -46,8 +44,7 @@ async def verdict_on(system, name):
         nursery.start_soon(call_for_ever, live.interceptor)
         played = await rounds.play(live, cell(name))
         nursery.cancel_scope.cancel()
-    harm = live.system.baseline.differences_by_round(live.ledger.pages.values(), ())[played.number]
-    return judge_round(live.system.options, Round(played, live.system.profile, harm))
+    return judged(live, played)
 
 
 async def call_for_ever(interceptor):
@@ -197,9 +194,9 @@ async def test_three_evictions_without_a_commit_end_a_backlog(autojump_clock):
 @pytest.mark.parametrize("name", ["idle+sigkill", "write+sigterm"])
 def test_the_member_of_an_instance_that_has_ended_is_not_called_evicted(name):
     seen = evicted, again = [Incident(kind="evicted"), Incident(kind="redelivered", cause=EVICTION)]
-    assert recording._as_caused(evicted, cell(name)) is None
-    assert recording._as_caused(again, cell(name)).cause == NEW_START
-    assert [recording._as_caused(each, cell("commit+eviction")) for each in seen] == seen
+    assert observing._as_caused(evicted, cell(name)) is None
+    assert observing._as_caused(again, cell(name)).cause == NEW_START
+    assert [observing._as_caused(each, cell("commit+eviction")) for each in seen] == seen
 
 
 async def test_input_that_a_round_had_no_time_to_write_is_not_lost(autojump_clock):

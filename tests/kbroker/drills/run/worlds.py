@@ -6,8 +6,6 @@ from dataclasses import replace
 
 import trio
 
-from kbroker.drills.judge.attribute.part import Round
-from kbroker.drills.judge.rounds import judge_round
 from kbroker.drills.run import leftovers, rounds
 from kbroker.drills.run.scene import brokers
 from kbroker.drills.troubles.definitions import shares
@@ -19,7 +17,7 @@ from tests.kbroker.drills.links.relays import unopened_relay
 from tests.kbroker.drills.readers import FIRST, group
 from tests.kbroker.drills.samples import DB, profile
 
-from .scripted import Instances, Scripted
+from .scripted import Instances, Scripted, judged
 
 APIS = {site: api for api, site in reversed(SITE_OF_API.items())}
 APIS[Site.PRODUCER_ID] = "InitProducerId"
@@ -93,8 +91,7 @@ class World(Scripted):
                 nursery.start_soon(self._call, Site.COMMIT if callee is Site.DUE_COMMIT else callee)
             ended = await rounds.play(live, tried, cut_s)
             nursery.cancel_scope.cancel()
-        harm = live.system.baseline.differences_by_round(live.ledger.pages.values(), ())[1]
-        return judge_round(live.system.options, Round(ended, live.system.profile, harm))
+        return judged(live, ended)
 
     async def _call(self, callee):
         interceptor = self.live.interceptor

@@ -52,7 +52,7 @@ class World:
             yield live
             self.open_count -= 1
 
-    async def play(self, live, cell, cut_s=None):
+    async def play(self, live, cell, cut_s=None, **fields):
         await trio.sleep(self.round_s + cell.is_drawn * cell.wait_s)
         live.names.append(name := str(cell))
         self.books.ledger = live.ledger
@@ -61,7 +61,8 @@ class World:
             live.late.append(orders.pop(1))
         self.books.add(*map(invoice, orders))
         live.ledger.end_round(number := len(live.names))
-        return played(name, number=number, findings=self.findings(name), output="printed")
+        usual = {"findings": self.findings(name), "output": "printed"}
+        return played(name, number=number, **usual | fields)
 
     async def conclude(self, live, rounds):
         if live.late and self.delay_s is not None and self.delay_s <= live.limits.lost_s:

@@ -2,14 +2,13 @@
 
 import random
 import tomllib
-from dataclasses import replace
 
 import pytest
 
-from kbroker.drills.accepting.suggesting import with_known
 from kbroker.drills.accepting.tables import REASON, read_accepted
 from kbroker.drills.catalogue import drill_of
 from kbroker.drills.events.proof import INHERITED
+from kbroker.drills.outcomes.bugs import with_bugs
 from kbroker.drills.outcomes.coverage import essential_results
 from kbroker.drills.outcomes.drills import calm_result, drill_result
 from kbroker.drills.plan.fixed import Fixed
@@ -49,23 +48,23 @@ def run(monkeypatch):
         async def play(live, cell, cut_s=None):
             end = end_of([*live.names, str(cell)])
             world.loses = lambda _: end is not None
-            return replace(await world.play(live, cell), **end or {})
+            return await world.play(live, cell, **end or {})
 
         world = run.world = World(monkeypatch)
         monkeypatch.setattr(player, "play", play)
         await world.run(names, budget_s=10_000, essential=essential, **asked)
         given, verdicts = options(**asked), world.search.verdicts
-        calm = calm_result(System(options=given, template=None), Verdict(played()))
-        system = System(options=given, template=None, baseline=world.books.baseline)
+        calm = calm_result(given, None, Verdict(played()))
+        reference = System(options=given, template=None, baseline=world.books.baseline).reference
         drills = [
             calm,
-            *(drill_result(system, Planned(drill_of(e)), verdicts, []) for e in verdicts),
+            *(drill_result(given, reference, Planned(drill_of(e)), verdicts, []) for e in verdicts),
         ]
         fixed = [Fixed(each, (cell(each),)) for each in essential]
         schedule = Schedule(cells=[], search_s=0, essential=[*map(cell, essential)], fixed=fixed)
         found = essential_results(schedule, verdicts, "")
         report = DrillReport(command=["x"], is_service=True, drills=drills, essential=found)
-        return with_known(report, given, verdicts)
+        return with_bugs(report, given, verdicts)
 
     return run
 

@@ -17,7 +17,16 @@ from kbroker.drills.troubles.moments import Site
 from kbroker.harness.control.seed import Seed
 from tests.kbroker.drills.readers import OTHER, group
 from tests.kbroker.drills.run.scripted import ORDERS, Scripted
-from tests.kbroker.drills.samples import NEVER, checked, given, lines, options, profile, record
+from tests.kbroker.drills.samples import (
+    NEVER,
+    checked,
+    given,
+    lines,
+    options,
+    profile,
+    record,
+    round_with,
+)
 
 WITH_IDS, WITHOUT_IDS = b"999271828", b"v"
 
@@ -34,7 +43,7 @@ class Rounds:
 
     @asynccontextmanager
     async def start_system(self, system, limits, usage=None):
-        self.system = system
+        self.system = replace(system, profile=replace(system.profile, has_state=self.has_state))
         self.ledger = Ledger(system.template.ids if system.is_continuing else None)
         yield self
 
@@ -54,10 +63,8 @@ class Rounds:
         self._held += self.results_of(kind, [each.value.decode() for each in page.copy.records])
         if not self.shows_results_late:
             self._show()
-        played = replace(Played(), findings=self.findings.get(kind, ()))
-        return CalmRound(
-            played=played, page=page, has_state=self.has_state, is_committed=self.commits
-        )
+        played = round_with(findings=self.findings.get(kind, ()))
+        return CalmRound(played=played, page=page, is_committed=self.commits)
 
     def _show(self):
         while self._held:
@@ -139,7 +146,7 @@ async def test_results_that_appear_only_at_the_stop_need_a_new_start_for_each_ro
     rounds.shows_results_late = True
     verdict, system = await run(WITH_IDS)
     assert (verdict.findings, system.is_continuing) == ([], False)
-    assert "only when the service had stopped" in verdict.played.unchecked[-1]
+    assert "only when the service had stopped" in verdict.played.transcript.unchecked[-1]
 
 
 async def test_a_service_that_has_results_only_for_later_input_has_lost_the_first(rounds):
@@ -226,7 +233,7 @@ async def test_a_commit_that_only_the_second_round_has_met_is_no_moment_for_a_tr
     live, summary = system.live, RoundSummary((), commits=first_commits)
     system.on_look = lambda: live.round.calls.update([Site.COMMIT])
     page = Page(live.system.template.copy({"in": 1}))
-    await calm._in_portions(live, CalmRound(played=Played(summary=summary), page=page))
+    await calm._in_portions(live, CalmRound(played=round_with(summary=summary), page=page))
     essential = [
         e for each in fixed_part(live.profile, [], [], has_cluster=True) for e in each.cells
     ]

@@ -69,7 +69,7 @@ async def test_a_failure_is_reduced_to_the_fewest_troubles_that_repeat_it(failur
 async def test_a_service_that_only_needs_longer_is_cleared(rule):
     verdict, slow_s, _ = await confirmed({PAIR: "000"}, slow_s=20, rule=rule)
     assert (verdict.findings, slow_s) == ([], 20)
-    (doubt,) = verdict.played.unchecked
+    (doubt,) = verdict.played.transcript.unchecked
     assert f"{PAIR}, one round ended with this: {rule}" in doubt
 
 

@@ -7,13 +7,24 @@ from itertools import pairwise
 import pytest
 import trio
 
-from kbroker.drills.judge.attribute.tracing import Trails
+from kbroker.drills.judge.grade.facts import Fact
+from kbroker.drills.judge.grade.levels import CHECKER, level_of
+from kbroker.drills.judge.rounds import judge_start
 from kbroker.drills.search import player
 from kbroker.drills.search.search import GIVING_WAY_S
 from kbroker.drills.search.suspicions import CONFIRMATIONS_MAX
 from tests.kbroker.drills.samples import cell, checked, invoice
 
 from .searches import RESETS, World, accepting, failed
+
+# The checker's rules whose errors stay errors, whatever the service has promised.
+ERROR_RULES = [each for each in CHECKER if level_of(each, Fact.NONE) == "error"]
+OLD, NEW = "commit-past-end", "producer-per-record"
+
+
+def error_of(name):
+    """Return an error under a rule that no nearby cell of RESETS has."""
+    return checked(ERROR_RULES[RESETS.index(name) % len(ERROR_RULES)])
 
 
 @pytest.fixture
@@ -191,7 +202,7 @@ async def test_a_slow_service_is_cleared_and_then_gets_the_time_that_it_needs(
 
 
 async def test_suspicions_beyond_the_limit_of_confirmations_stay_warnings(autojump_clock, world):
-    world.findings = lambda name: [checked(name)]
+    world.findings = lambda name: [error_of(name)]
     verdicts = await world.run(RESETS[: CONFIRMATIONS_MAX + 1])
     assert list(failed(verdicts)) == RESETS[:CONFIRMATIONS_MAX]
     assert "was not repeated" in verdicts[RESETS[CONFIRMATIONS_MAX]].findings[0].message
@@ -220,15 +231,15 @@ async def test_a_wrong_result_in_any_round_is_checked_by_another_calm_round(
 async def test_the_time_of_another_calm_round_does_not_count_as_a_wait_for_results(
     autojump_clock, world, monkeypatch
 ):
-    def trails(*parts):
-        times_s.append(parts[-1])
-        return Trails(*parts)
+    def judge(options, reference, start):
+        times_s.append(start.observed_s)
+        return judge_start(options, reference, start)
 
     async def control_run(service):
         controls_s.append(time.monotonic())
 
     times_s, controls_s = [], []
-    monkeypatch.setattr(player, "Trails", trails)
+    monkeypatch.setattr(player, "judge_start", judge)
     monkeypatch.setattr(player, "control_run", control_run)
     monkeypatch.setattr(player.Rounds, "has_wrong_results", lambda _: True)
     await world.run(RESETS[:1])
@@ -249,13 +260,13 @@ async def test_a_cell_is_tried_once_more_if_its_round_has_shown_nothing(
     monkeypatch.setattr(player, "play", play)
     (verdict,) = (await world.run(RESETS[:1])).values()
     assert (verdict.played.unreached is None, len(world.starts)) == (is_reached, 2)
-    assert verdict.played.output == ("" if is_reached else "printed")
+    assert verdict.played.hit.output == ("" if is_reached else "printed")
 
 
 async def test_only_the_rounds_that_a_report_shows_keep_their_output(autojump_clock, world):
-    world.findings = lambda name: [checked("x", "warning")] * (name == RESETS[1])
+    world.findings = lambda name: [checked(NEW, "warning")] * (name == RESETS[1])
     verdicts = await world.run(RESETS[:3], detailed=RESETS[:1])
-    assert [each.played.output for each in verdicts.values()] == ["printed", "printed", ""]
+    assert [each.played.hit.output for each in verdicts.values()] == ["printed", "printed", ""]
 
 
 async def test_a_pair_is_charged_to_the_trouble_that_does_the_same_harm_alone(
@@ -289,7 +300,7 @@ async def test_a_loss_that_an_earlier_round_has_caused_is_blamed_on_that_round(
     assert failed(verdicts) == {history[0]: (3, None)}
     assert [str(each) for each in verdicts[history[0]].history] == history
     assert verdicts[history[-1]].findings == []
-    assert sum(each.played.seconds for each in verdicts.values()) == trio.current_time()
+    assert sum(each.played.transcript.seconds for each in verdicts.values()) == trio.current_time()
 
 
 async def test_a_loss_that_its_history_does_not_bring_back_is_only_a_warning(autojump_clock, world):
@@ -325,7 +336,7 @@ async def test_a_cell_has_the_time_of_its_last_wait_and_its_repeats_and_long_wor
     told, world.loses = [], lambda name: name == RESETS[1]
     monkeypatch.setattr(player, "conclude", conclude)
     verdicts = await world.run(RESETS[:2], on_long_work=told.append)
-    assert [each.played.seconds for each in verdicts.values()] == [1, 4 * 40]
+    assert [each.played.transcript.seconds for each in verdicts.values()] == [1, 4 * 40]
     assert [each for each in told if each.startswith("Still")][:3] == [
         "Still waiting for the last results of db.2+reset, after 30 s.",
         "Still confirming the failure in db.2+reset, after 30 s.",
@@ -380,7 +391,7 @@ async def test_a_slow_machine_begins_no_round_that_would_end_after_the_budget(
 async def test_each_bug_of_the_essential_troubles_is_confirmed_without_a_budget(
     autojump_clock, world
 ):
-    names, world.findings = RESETS[: CONFIRMATIONS_MAX + 2], lambda name: [checked(name)]
+    names, world.findings = RESETS[: CONFIRMATIONS_MAX + 2], lambda name: [error_of(name)]
     assert list(failed(await world.run(names, budget_s=0, essential=names))) == names
 
 
@@ -394,7 +405,7 @@ async def test_a_further_bug_with_a_known_harm_is_confirmed_only_within_the_budg
 
 
 async def test_a_new_kind_of_harm_is_confirmed_after_the_budget(autojump_clock, world):
-    world.round_s, world.findings = 30, lambda name: [checked(name)]
+    world.round_s, world.findings = 30, lambda name: [error_of(name)]
     verdicts = await world.run(RESETS[:2], budget_s=40, essential=RESETS[:1])
     assert failed(verdicts) == dict.fromkeys(RESETS[:2], (3, None))
 
@@ -408,12 +419,12 @@ async def test_a_new_harm_beside_a_known_bug_needs_repeats_of_its_own(
 ):
     def findings(name):
         rounds = sum(each.count(RESETS[1]) for each in world.starts)
-        return [checked("old"), *[checked("new")] * (name == RESETS[1] and rounds <= times)]
+        return [checked(OLD), *[checked(NEW)] * (name == RESETS[1] and rounds <= times)]
 
     world.findings = findings
     verdicts = await world.run(RESETS[:2], is_continuing=False)
     assert [each.level for each in verdicts[RESETS[1]].findings] == levels
-    assert {each.rule for each in verdicts[RESETS[1]].findings} == {"old", "new"}
+    assert {each.rule for each in verdicts[RESETS[1]].findings} == {OLD, NEW}
     assert failed(verdicts)[RESETS[1]] == outcome
 
 
@@ -454,7 +465,7 @@ async def test_an_essential_failure_is_confirmed_after_any_number_of_false_alarm
     def findings(name):
         is_failing = name == names[-1] or name not in seen
         seen.add(name)
-        return [checked(name)] * is_failing
+        return [error_of(name)] * is_failing
 
     world.findings = findings
     assert list(failed(await world.run(names, budget_s=0, essential=names))) == names[-1:]
@@ -564,11 +575,11 @@ async def test_an_interrupted_search_does_not_warn_again_of_a_bug_that_it_has_co
     autojump_clock, world, has_new_error
 ):
     world.loses, world.interrupted_at_s = lambda name: name in (RESETS[0], RESETS[2]), 7.5
-    world.findings = lambda name: [checked("x", "error")] * (has_new_error and name == RESETS[2])
+    world.findings = lambda name: [checked(NEW, "error")] * (has_new_error and name == RESETS[2])
     verdicts = await world.run(RESETS)
     assert failed(verdicts) == {RESETS[0]: (3, None), RESETS[2]: (0, RESETS[0])}
     found = [(each.rule, each.level) for each in verdicts[RESETS[2]].findings]
-    assert found == [("lost", "error"), *[("x", "warning")] * has_new_error]
+    assert found == [("lost", "error"), *[(NEW, "warning")] * has_new_error]
 
 
 async def test_a_run_tells_its_time_first_and_then_its_progress(autojump_clock, world):
@@ -586,9 +597,9 @@ async def test_a_pass_in_one_kept_history_does_not_replace_a_finding_of_the_same
     autojump_clock, world
 ):
     histories = [[RESETS[0], RESETS[2]], [RESETS[1], RESETS[2]]]
-    world.findings = lambda _: [checked("x", "warning")] * (world.starts[-1] == histories[0])
+    world.findings = lambda _: [checked(NEW, "warning")] * (world.starts[-1] == histories[0])
     verdicts = await world.run(RESETS[:3], essential=RESETS[:3], histories=histories)
-    assert [each.rule for each in verdicts[RESETS[2]].findings] == ["x"]
+    assert [each.rule for each in verdicts[RESETS[2]].findings] == [NEW]
     rounds = world.search.verdicts.on_rounds(cell(RESETS[2]))
     assert [(str(*e.played.earlier), len(e.findings)) for e in rounds] == [
         (RESETS[0], 1),
@@ -600,7 +611,7 @@ async def test_two_kept_histories_that_fail_after_the_same_first_cell_each_keep_
     autojump_clock, world
 ):
     histories = [[RESETS[0], each] for each in RESETS[1:3]]
-    world.findings = lambda name: [checked(name)] * (world.starts[-1] in histories)
+    world.findings = lambda name: [error_of(name)] * (world.starts[-1] in histories)
     await world.run(RESETS[:3], essential=RESETS[:3], histories=histories)
     rounds = world.search.verdicts.on_rounds(cell(RESETS[0]))
     assert [[*map(str, each.history)] for each in rounds if each.errors] == histories

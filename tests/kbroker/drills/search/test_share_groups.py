@@ -14,13 +14,12 @@ from kbroker.drills.events.log import EventLog
 from kbroker.drills.events.reading import IDLE_POLLS, Reading
 from kbroker.drills.events.readings import Readings
 from kbroker.drills.judge.attribute.evidence import Evidence
-from kbroker.drills.judge.attribute.part import Round
+from kbroker.drills.judge.attribute.habits import habits_of
 from kbroker.drills.judge.compare.ledger import Ledger
 from kbroker.drills.judge.explain.diagnosis.losses import why_lost
 from kbroker.drills.judge.explain.diagnosis.order import why_reordered
 from kbroker.drills.judge.explain.diagnosis.repeats import why_repeated
 from kbroker.drills.judge.explain.story import story_of
-from kbroker.drills.judge.rounds import judge_round
 from kbroker.drills.plan.planning import plan, why_impossible
 from kbroker.drills.run.lines import Lines
 from kbroker.drills.run.watch import Watch
@@ -40,6 +39,7 @@ from tests.kbroker.drills.samples import (
     played,
     profile,
     records,
+    verdict_on,
 )
 from tests.kbroker.drills.trails import trail
 
@@ -76,10 +76,10 @@ class Followed:
     async def findings(self):
         """Judge the round as if only the first record had a result."""
         await self.watch.look_at_brokers()
-        harm = baseline_of(records(1, 2, 3)).differences_in(
+        differences = baseline_of(records(1, 2, 3)).differences_in(
             self.page, records(1) + self.page.outputs
         )
-        found = judge_round(options(), Round(played(), SHARED, harm)).findings
+        found = verdict_on(options(), played(), differences, SHARED).findings
         return [(each.rule, each.level, each.message.partition(":")[0]) for each in found]
 
 
@@ -241,7 +241,8 @@ def test_the_heartbeat_with_which_a_member_joins_is_a_moment():
     ],
 )
 def test_a_mistake_is_named_only_if_the_acknowledgements_show_it(why, words, cause):
-    found = why(Evidence(played=played(), profile=SHARED, trail=trail(words)))
+    round_, habits = played(), habits_of(SHARED)
+    found = why(Evidence(played=round_, service=round_.hit, habits=habits, trail=trail(words)))
     assert (cause in found.cause, bool(found.cause)) == (True, bool(cause))
     assert "offset" not in found.fix
 

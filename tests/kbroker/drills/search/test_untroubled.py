@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 import trio
 
-from kbroker.drills.search import control
+from kbroker.drills.search import untroubled
 from kbroker.drills.search.untroubled import CONTROL_S_MAX, run_control
 from kbroker.drills.verdicts import FinalVerdicts, Verdict
 from tests.kbroker.drills.run.worlds import World, nothing
@@ -25,8 +25,8 @@ async def world(monkeypatch):
 
     made = World(monkeypatch)
     made.starts, made.live.watch.look_finally = 0, nothing
-    monkeypatch.setattr(control, "start_system", start_system)
-    monkeypatch.setattr(control, "ROUND_S_MIN", 2.0)
+    monkeypatch.setattr(untroubled, "start_system", start_system)
+    monkeypatch.setattr(untroubled, "ROUND_S_MIN", 2.0)
     return made
 
 
