@@ -12,7 +12,10 @@ from .wording import COMMAND_FAILED, OWN_RULES
 
 
 def own_finding(rule: str, message: str, **fields: Any) -> DrillFinding:
-    """Return a finding of the drill itself. It is an error unless `judge/grade` lowers it."""
+    """Create a finding that comes from the drill itself, and not from the checker.
+
+    It is an error unless `judge/grade` lowers its level.
+    """
     texts = dict.fromkeys(("cause", "fix", "client_id", "software"), "")
     place = dict.fromkeys(("topic", "partition", "group"))
     rest = {"level": "error", "offsets": [], "provoked_by": [], "count": 1}
@@ -20,13 +23,13 @@ def own_finding(rule: str, message: str, **fields: Any) -> DrillFinding:
 
 
 def worst_first(finding: DrillFinding) -> tuple[int, int, int]:
-    """Return a sort key: by level, then harm that was done before a mere risk, and then by harm."""
+    """Return a sort key: errors first, then actual harm before a risk, then the worst harm."""
     is_risk = finding.rule not in OWN_RULES
     return LEVELS.index(finding.level), is_risk, get_args(Harm).index(harm_of(finding))
 
 
 def clause_of(finding: DrillFinding) -> str:
-    """Return a finding as the clause with which a drill's line gives its reason."""
+    """Format a finding as the reason that is printed after a drill's name and result."""
     message = finding.message.removesuffix(".")
     if finding.rule == COMMAND_FAILED:
         return message[:1].lower() + message[1:]

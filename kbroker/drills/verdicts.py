@@ -1,4 +1,4 @@
-"""Defines the verdict on a round, and keeps the final verdicts of a search. It does no I/O."""
+"""Defines the verdict on a round, and keeps the final verdict on each cell. It does no I/O."""
 
 from __future__ import annotations
 
@@ -18,16 +18,17 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Verdict:
-    """The outcome of one round. An error is only a suspicion until it is confirmed."""
+    """The findings of one round. An error is only a suspicion until a repeat confirms it."""
 
     played: Played
     findings: Sequence[DrillFinding] = ()  # errors first, and among them the worst harm
-    failures: int = 0  # among the repeats on a fresh service
+    failures: int = 0  # how many of the repeats on a fresh service have failed
     repeats: int = 0
     same_as: str | None = None  # the cell in which its cause was confirmed
-    history: Sequence[Cell] = ()  # the rounds that it needs on one start, if one is not enough
+    history: Sequence[Cell] = ()  # the cells to play in a row, if the failure needs several
     suspected: Sequence[DrillFinding] = ()  # errors that were not confirmed, and are warnings now
-    # Its further repeats that failed, and then the rounds that led to them. Errors may differ.
+    # The other failed repeats, followed by the rounds that led to them. Their errors may differ
+    # from this verdict's.
     other_rounds: Sequence[Verdict] = ()
 
     @property
@@ -36,46 +37,55 @@ class Verdict:
 
     @property
     def has_loss(self) -> bool:
-        """True if records were lost, whether or not that is an error. An accepted loss is none."""
+        """True if records were lost, as an error or a warning. An accepted loss does not count."""
         return any(each.rule == "lost" and each.level != "note" for each in self.findings)
 
     @property
     def is_accepted(self) -> bool:
-        """True if one of its findings is a failure that the team has accepted."""
+        """True if an `[[accept]]` entry covers at least one of the findings."""
         return any(each.accepted_by for each in self.findings)
 
     @property
     def is_reached(self) -> bool:
-        """True if the round has met its trouble, or has got as far as an accepted hang lets it."""
+        """True if the round counts as played: its troubles happened and the service recovered.
+
+        A round in which the service hangs also counts if the team has accepted the hang, unless the
+        hang began in the round before.
+        """
         hangs = any(each.accepted_by and each.rule == "stuck" for each in self.findings)
         return self.played.unreached is None or (hangs and self.played.unreached != INHERITED)
 
     @property
     def output(self) -> str:
-        """What the service of the first finding has printed, or else the one that was hit."""
+        """The output of the service that the first finding blames, or else of the target."""
         return self.played.of(next((each.service for each in self.findings), "")).output
 
     @property
     def name(self) -> str:
-        """The name of its cell or its history, as --only takes it."""
+        """The name with which --only plays this cell again, with any earlier cells it needs."""
         return ",".join(map(str, self.history or [self.played.cell]))
 
 
 class FinalVerdicts(Mapping[Cell, Verdict]):
-    """Maps a cell to its first failure, or else to the latest of its most informative rounds.
+    """Maps each cell to the one verdict that the report shows for it.
 
-    A cell can have several rounds, as when two kept histories share it. Each keeps its own verdict.
+    A cell can be played in several rounds, as when two kept failures include it, and all their
+    verdicts are stored. A lookup returns the first verdict with an error. Without any error it
+    prefers a loss, then a round whose troubles happened, then a warning, and among equals the
+    latest.
     """
 
     def __init__(self) -> None:
         self._rounds: dict[Cell, dict[tuple[Cell, ...] | int, Verdict]] = {}
         self._seconds: dict[Cell, float] = {}
-        self.reached: set[Cell] = set()  # in any round, even if another one is more informative
+        self.reached: set[Cell] = set()  # the cells that were reached in at least one round
 
     def add(self, cell: Cell, others: Sequence[Cell], verdict: Verdict, seconds: float) -> None:
-        """Note the verdict on a cell that was played with `others`. A failure is never replaced.
+        """Store the verdict on a cell that was played in a sequence with the cells `others`.
 
-        Only a failure replaces a loss. `seconds` is the time of all rounds of the cell so far.
+        It replaces the earlier verdict for the same sequence, except that an error is never
+        replaced, and a loss only by an error. `seconds` is the time of all rounds of the cell so
+        far.
         """
         self._seconds[cell] = seconds
         if verdict.played.unreached is None:
@@ -87,7 +97,7 @@ class FinalVerdicts(Mapping[Cell, Verdict]):
             rounds[key] = verdict
 
     def add_repeat(self, cell: Cell, verdict: Verdict, seconds: float) -> None:
-        """Note a further round of a cell, which replaces none."""
+        """Store the verdict on a further round of a cell, and keep all earlier verdicts."""
         self._seconds[cell], rounds = seconds, self._rounds.setdefault(cell, {})
         rounds[len(rounds)] = verdict
 

@@ -1,4 +1,4 @@
-"""The sentences and limits that the verdicts and all forms of a report share."""
+"""Holds the sentences and limits that the judge and all report formats share."""
 
 from __future__ import annotations
 
@@ -63,7 +63,10 @@ def names_text(names: Sequence[str], names_max: int = NAMES_MAX) -> str:
 
 
 def first_of(lines: Sequence[str], shown_max: int, total: int = 0) -> list[str]:
-    """Return the first lines, and one that counts the rest, of `total` if that is more."""
+    """Return at most `shown_max` lines, and then "and N more" if any are left out.
+
+    `total` is the full number of lines, if the caller has only some of them.
+    """
     shown = [one_line(each) for each in lines[:shown_max]]
     rest = max(total, len(lines)) - len(shown)
     return [*shown, f"and {rest:,} more"] if shown and rest else shown
@@ -114,7 +117,7 @@ def _is_about(reason: str, finding: DrillFinding) -> bool:
 
 
 def harm_text(finding: DrillFinding) -> str:
-    """Return a finding's message. That of a drill's own rule has the count already."""
+    """Return a finding's message, with its count unless the message includes that already."""
     is_counted = finding.count > 1 and finding.rule not in OWN_RULES
     return one_line(finding.message) + (f" ({finding.count} times in all)" if is_counted else "")
 
@@ -142,9 +145,10 @@ def output_lines(drill: DrillResult, shown_max: int) -> list[str]:
 
 
 def mistake_of(finding: DrillFinding) -> tuple[str, ...]:
-    """Return what the findings about one mistake have in common, in whichever drill.
+    """Return a key that is equal for all findings about one mistake, in any drill.
 
-    The checker's causes name the trouble, and tests often choose random topics and client ids.
+    The key has no topic or client id, since tests often choose random ones. It has no cause for a
+    finding of the checker, since those causes name the trouble.
     """
     cause = finding.cause if finding.rule in OWN_RULES else ""
     return finding.rule, finding.level, cause, finding.fix, finding.service

@@ -1,8 +1,8 @@
-"""The log of all events during one start of a service. It does no I/O.
+"""Keeps the log of one service's events, for one start.
 
-All that the drill sees or does goes through it: the checker's events, the steps that are derived
-from them here, the calls on links, and each signal and operation. `Reading`, `RoundSummary` and the
-waits listen to it, and stories are told from the steps that it keeps.
+Everything that the drill sees or does goes through the log: the checker's events, the steps that
+are derived from them here, the calls on links, and each signal and operation. `Reading`,
+`RoundSummary` and the waits listen to the log, and stories are told from the steps that it keeps.
 """
 
 from __future__ import annotations
@@ -55,12 +55,13 @@ class EventLog:
         self.polled_s = float("-inf")  # the time of the last fetch request
         self.forgotten_s = float("-inf")  # steps up to this time may be missing
         self._steps: deque[Step] = deque(maxlen=STEPS_MAX)
-        self._latest: dict[TopicPartition, int] = {}  # listed end offsets, until the next fetch
-        self._fetched: dict[TopicPartition, int] = {}  # after the highest offset so far
+        # End offsets from ListOffsets, until the next fetch.
+        self._latest: dict[TopicPartition, int] = {}
+        self._fetched: dict[TopicPartition, int] = {}  # the offset after the highest one fetched
         self._pending: dict[str, list[Wrote | Committed]] = {}  # by transactional id
         self._epochs: dict[str, int] = {}  # the first epoch of each id's newest producer
         self._taken: set[str] = set()  # ids whose former producer has yet to learn it is fenced
-        self._connections: set[str] = set()  # that have fetched since the last instance ended
+        self._connections: set[str] = set()  # those that fetched since all instances last ended
         self._dead: set[str] = set()  # the connections of instances that have ended
         self._shares = ShareSteps()
 
@@ -72,7 +73,7 @@ class EventLog:
         return Steps(self.steps(), self.forgotten_s)
 
     def last_start_or(self, kind: type[Step]) -> Step | None:
-        """Return the latest step that is a start of the service, or of this kind."""
+        """Return the latest step that is either a process start or an instance of `kind`."""
         for step in reversed(self.steps()):
             is_start = isinstance(step, ProcessChanged) and step.change is ProcessChange.START
             if is_start or isinstance(step, kind):
@@ -91,7 +92,7 @@ class EventLog:
         self._tell(event)
 
     def feed(self, event: events.Event) -> None:
-        """Take an event of the checker, and add what follows from it."""
+        """Pass an event of the checker to the listeners, and log the steps derived from it."""
         if isinstance(event, events.Served) and event.by.connection in self._dead:
             return  # nobody gets the response to a fetch that a dead instance has left waiting
         self._tell(event)
@@ -136,7 +137,8 @@ class EventLog:
             listen(event)
 
     def _on_fenced(self, event: events.Fenced) -> None:
-        # Count each replaced producer once. Only a timeout fences the newest one.
+        # Count each replaced producer once. If the newest producer is fenced, its transaction has
+        # timed out, and no other producer has replaced it.
         if (name := event.transactional_id) in self._taken and event.epoch < self._epochs[name]:
             self._taken.remove(name)
             self.add(ProducerReplaced(event.by.time_s))
@@ -188,7 +190,7 @@ class EventLog:
 
 
 def mark_of(key: bytes | None, value: bytes | None) -> int:
-    """Return the mark of a record, which ties a write to a result even without an id."""
+    """Hash a record's key and value, so that a result can be matched to its write without ids."""
     # Unlike hash(), this is the same in the process that replays a recorded round.
     parts = (b"-" if each is None else b"%d:%b" % (len(each), each) for each in (key, value))
     return int.from_bytes(blake2b(b"".join(parts), digest_size=7).digest())

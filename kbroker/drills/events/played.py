@@ -1,4 +1,4 @@
-"""Describes one round as it was observed. The judge needs only this, the results and the steps."""
+"""Defines `Played`: the observations of one round, apart from its results and its steps."""
 
 from __future__ import annotations
 
@@ -24,17 +24,17 @@ Stopping: TypeAlias = Literal["ignored", "unhandled", "unclosed"]
 
 
 class Violation(NamedTuple):
-    """A failure of the command of --invariant."""
+    """A run of the user's --invariant command that has failed."""
 
     failure: str  # a clause, such as "exited with status 1"
-    lines: Sequence[str]  # that it has printed
+    lines: Sequence[str]  # the command's output
 
 
 class Waited(NamedTuple):
     """Work that a service held back until a quiet input topic had new records."""
 
     topic: str
-    results: Sequence[str]  # without any, it held back only its commit
+    results: Sequence[str]  # the delayed results; empty if only the commit was delayed
     limit_s: float
     is_separate: bool  # each topic has results of its own, and no result joins two records
     has_state: bool  # any service keeps a changelog
@@ -49,12 +49,12 @@ class ServiceRound:
     summary: RoundSummary = field(default_factory=lambda: RoundSummary(()))
     findings: Sequence[DrillFinding] = ()  # of the checker, about this service's requests
     errors: Sequence[tuple[str, str]] = ()  # each API and error that Kafka returned, oldest first
-    missing_topics: Sequence[str] = ()  # that it has asked for, but not at its start
+    missing_topics: Sequence[str] = ()  # nonexistent topics that it asked for once it was ready
 
     has_caught_up: bool = True  # with its own input; only a system's services are judged by it
     behind: Sequence[tuple[str, TopicPartition, int]] = ()  # group, partition and committed offset
-    has_group: bool = True  # it was a member of one in the calm run
-    has_members: bool = True  # its group still has one
+    has_group: bool = True  # it was a member of a group in the calm run
+    has_members: bool = True  # its group still has a member
     is_polling: bool = True  # it still sent fetch requests at the end
     has_skipped: bool = False  # it has resumed at the end of its input, beyond any commit
     has_new_group: bool = False  # a later start has read the input in another group
@@ -82,7 +82,7 @@ _ONLY_SERVICE: Final = ServiceRound()
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Played:
-    """One round of all services."""
+    """The observations of one finished round: its cell, how it ended, and what services did."""
 
     number: int = 1  # within its start of the services
     cell: Cell = field(default_factory=Cell)
@@ -96,15 +96,16 @@ class Played:
     end: End = "finished"
     limit_s: float = 0.0  # the patience, or the timeout if that has ended the round
     is_consumed: bool = True  # the input is committed, or fetched if the service never commits
-    unreached: str | None = None  # a clause: why the round cannot count as ok
-    is_void: bool = False  # a step of kbroker's has failed, so nothing counts against a service
+    unreached: str | None = None  # why the round cannot count as ok, as a clause
+    is_void: bool = False  # kbroker itself has failed, so nothing counts against a service
 
-    feed_failure: str | None = None  # of a record that was never acknowledged
+    feed_failure: str | None = None  # how --feed failed for a record never acknowledged
     results_failures: Mapping[str, str] = field(default_factory=dict)  # by the source of the lines
     violation: Violation | None = None
     waits: Sequence[Waited] = ()
-    # By copy of the seed, the positions of the records that were given until the troubles were
-    # over, and of those that a trouble has stored twice.
+    # Both map a copy of the seed to positions of its records. `given` has the records that the
+    # service got before the troubles were over, and `doubled` the records that a trouble stored
+    # twice.
     given: Mapping[int, Collection[int]] = field(default_factory=dict)
     doubled: Mapping[int, Collection[int]] = field(default_factory=dict)
 
@@ -116,18 +117,18 @@ class Played:
 
     @property
     def hit(self) -> ServiceRound:
-        """The round of the target, whose summary has the evidence of the troubles."""
+        """The observations of the target service, which include the evidence of the troubles."""
         return self.services[self.target]
 
     def of(self, service: str) -> ServiceRound:
-        """Return the round of a service, or of the target if a finding names no service."""
+        """Return the observations of the named service, or of the target if the name is empty."""
         return self.services[service or self.target]
 
     def with_service(self, changed: ServiceRound) -> Played:
         return replace(self, services={**self.services, changed.name: changed})
 
     def with_unchecked(self, sentences: Sequence[str]) -> Played:
-        """Return the round with further sentences on what it could not check."""
+        """Return a copy with `sentences` added to the list of what could not be checked."""
         unchecked = [*self.transcript.unchecked, *sentences]
         return replace(self, transcript=replace(self.transcript, unchecked=unchecked))
 

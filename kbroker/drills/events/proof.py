@@ -1,7 +1,8 @@
-"""Decides whether a round without any harm counts as `ok`. It does no I/O.
+"""Decides whether a round without any harm counts as `ok`.
 
-It does only if the log shows that each of its troubles happened, and that the service worked
-afterwards. Whatever the code that played the round believes, only events count here.
+A round is `ok` only if the log shows that each of its troubles happened, and that the service
+worked afterwards. Only events count as evidence, and not what the code that played the round
+intended.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ INHERITED: Final = "the service had not recovered from the round before"
 
 
 def why_not_happened(played: Played) -> str | None:
-    """Return a clause on the first trouble whose evidence is missing, or None."""
+    """Return why a trouble of the round is not proven to have happened, or None if all are."""
     if played.hit.summary.survivors.is_seen:
         return (
             "a process of the service escaped the signal and kept fetching. If it runs in a "
@@ -26,7 +27,7 @@ def why_not_happened(played: Played) -> str | None:
 
 
 def why_not_recovered(played: Played) -> str | None:
-    """Return a clause unless the service has taken input after the troubles, and finished it."""
+    """Return why the service is not proven to work after the troubles, or None if it is."""
     if not played.hit.summary.has_input_since_troubles:
         return "the service took no input after the trouble"
     return None if played.end == "finished" else "the service did not finish after the trouble"

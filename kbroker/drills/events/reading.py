@@ -1,4 +1,4 @@
-"""Follows how far a service has read and committed. It does no I/O."""
+"""Tracks how far a service has fetched and committed its input."""
 
 from __future__ import annotations
 
@@ -47,27 +47,30 @@ class Reading:
         to start at the end of its input.
         """
         self.inputs = [(topic, index) for topic, count in inputs.items() for index in range(count)]
-        # After the last committed record. Markers and aborted records need no commit.
+        # The offset after each partition's last committed record. Transaction markers and aborted
+        # records beyond it need no commit.
         self.ends: dict[TopicPartition, int] = {}
-        # After the last record that kbroker has written. The service may write there too.
+        # The offset after the last record that kbroker has written. The service may write to the
+        # same partition.
         self.seeded_ends: dict[TopicPartition, int] = {}
         self.groups: list[GroupDescription] = []
         self.positions: dict[TopicPartition, int] = {}  # the next offset that it will fetch
-        self.served: dict[TopicPartition, int] = {}  # how far its present owner was served
+        self.served: dict[TopicPartition, int] = {}  # the end of its present owner's last fetch
         # By share group and partition, the offset below which all is finished.
         self.share_starts: dict[tuple[str, TopicPartition], int] = {}
         self.activity = 0  # counts the events that show that the service is not idle
         self.leaves = 0
-        self.connections: set[str] = set()  # that have ever fetched the input
-        self.read_topics: set[str] = set()  # that it has ever fetched
+        self.connections: set[str] = set()  # those that have ever fetched the input
+        self.read_topics: set[str] = set()  # the topics that the service has ever fetched
         self.has_skipped = False  # it has resumed at the end of the input, beyond any commit
         # The topics that it has begun to read at their end, and those where that skipped records.
         self.begun_at_end: set[str] = set()
         self.skipped_topics: set[str] = set()
         # Topics that a group has, although the service does not read them while it works.
         self.unread = set(unread)
-        self.topics = set(inputs)  # of the input
-        # The names that its requests have shown. In a system, all others are not its own.
+        self.topics = set(inputs)  # the input topics
+        # The ids seen in this service's requests. In a system, any other id belongs to another
+        # service.
         self.group_ids: set[str] = set()
         self.transactional_ids: set[str] = set()
         self.is_in_system = False
@@ -79,11 +82,14 @@ class Reading:
         self._restarting: set[TopicPartition] = set()  # no commit, and no new position yet
 
     def enter_system(self, *, commits: bool) -> None:
-        """Follow only this service's groups, and find its input among the offered topics."""
+        """Treat the service as one of several: ignore other services' groups from now on.
+
+        Its input is then found among the topics that are passed to `offer`.
+        """
         self.is_in_system, self.commits = True, commits
 
     def offer(self, topic: str) -> None:
-        """Take a topic that others write for input, if the service reads it."""
+        """Count a topic that others write as this service's input, once the service fetches it."""
         if topic not in self._offered:
             self._offered.add(topic)
             for where in self.positions:
@@ -162,7 +168,7 @@ class Reading:
         return topic in self.topics or not self.topics
 
     def set_groups(self, groups: list[GroupDescription]) -> None:
-        """Take the groups as they are now."""
+        """Replace the stored descriptions of the consumer groups with fresh ones."""
         own = [e for e in groups if not self.is_in_system or e.group_id in self.group_ids]
         was_rebalancing, self.groups = self.is_rebalancing, [*map(self._with_share_starts, own)]
         self._was_owned = self._was_owned or self.is_owned
@@ -192,7 +198,7 @@ class Reading:
         self.skipped_topics.clear()
 
     def _with_share_starts(self, group: GroupDescription) -> GroupDescription:
-        """Give a share group the start offsets of its leaders, which the stored ones lag behind."""
+        """Fill in a share group's current start offsets, since the stored offsets lag behind."""
         if group.type != SHARE_TYPE:
             return group
         starts, name = self.share_starts, group.group_id
@@ -205,7 +211,7 @@ class Reading:
         return replace(group, partitions=partitions)
 
     def give_up_on_unread(self) -> None:
-        """Stop waiting for the topics besides the input from which nothing was ever fetched.
+        """Stop waiting for subscribed topics that are not input and were never fetched.
 
         A member may keep such a topic paused, and read it only to restore its state.
         """
@@ -214,12 +220,12 @@ class Reading:
 
     @property
     def has_asked_latest(self) -> bool:
-        """True if it has asked for the end of an input topic."""
+        """True if the service has sent ListOffsets for the latest offset of an input topic."""
         return not self.topics.isdisjoint(self._asked_latest)
 
     @property
     def is_settled(self) -> bool:
-        """True if it is a member of groups, and none of them rebalances."""
+        """True if the service is a member of a group, and none of its groups is rebalancing."""
         return bool(self.members) and not self.is_rebalancing
 
     @property
@@ -242,7 +248,7 @@ class Reading:
 
     @property
     def is_rebalancing(self) -> bool:
-        """True also between an eviction and the member's return."""
+        """True while a group is not stable, or an evicted member has yet to get its input back."""
         is_unstable = any(each.members and each.state != "Stable" for each in self.groups)
         # A share group is called stable even while its members have yet to get their partitions.
         is_unstable |= any(e.type == SHARE_TYPE and not e.is_reconciled for e in self.groups)
@@ -267,7 +273,7 @@ class Reading:
 
     @property
     def is_drained(self) -> bool:
-        """True if all is fetched, and the topics besides the input are committed too."""
+        """True if all records are fetched, and those outside the input topics also committed."""
         committing = {group for group, _ in self.committed}
         left = (group for group, where, _ in self.behind() if where not in self.inputs)
         return committing.isdisjoint(left) and self.is_fetched
@@ -280,7 +286,7 @@ class Reading:
         """Return True if groups read the input, and have committed it up to these offsets."""
         is_behind = any(offset < ends.get(where, 0) for _, where, offset in self.behind())
         read = {topic for _, (topic, _) in self._subscriptions()}
-        # What another service writes may also be a table, which is read without a group.
+        # A topic that another service writes may be a table, which is read without a group.
         is_covered = self.topics <= read or (self.is_in_system and bool(read))
         return is_covered and not is_behind
 
@@ -294,7 +300,7 @@ class Reading:
         }
 
     def behind(self) -> list[tuple[str, TopicPartition, int]]:
-        """Return the group, partition and committed offset wherever records are left."""
+        """Return (group, partition, committed offset) for each partition with consumer lag."""
         committed, found = self.committed, []
         for group, where in self._subscriptions():
             offset = committed.get((group.group_id, where))
@@ -306,9 +312,10 @@ class Reading:
         return found
 
     def idle_share_groups(self, polls: Mapping[str, int]) -> list[str]:
-        """Return the share groups that are behind, although all their members keep fetching.
+        """Return the share groups that have lag although all their members keep fetching.
 
-        `polls` counts the fetches of each member. One that is still at work asks for no more.
+        `polls` counts the fetches of each member. A member that is still processing records does
+        not fetch, so repeated fetches show that it is idle.
         """
         behind = {name for name, _, _ in self.behind()}
         return [
@@ -322,10 +329,10 @@ class Reading:
         return self.positions.get(where, 0) >= self.ends.get(where, 0)
 
     def _subscriptions(self) -> list[tuple[GroupDescription, TopicPartition]]:
-        """Pair the groups at work with all partitions of their topics.
+        """Return a (group, partition) pair for each partition of each active group's topics.
 
-        A group without members is at work only if it has offsets for the input and no member reads
-        that, as when the service assigns partitions itself or is being restarted.
+        A group without members is active only if it has offsets for the input and no other group's
+        member reads the input, as when the service assigns partitions itself or is being restarted.
         """
         known, found = {*self.inputs, *self.ends}, []
         for group in self.groups:

@@ -1,4 +1,4 @@
-"""Follows how far all services of a system have got. It does no I/O."""
+"""Tracks how far all services of a system have fetched and committed their input."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 
 class Readings:
-    """Has the `Reading` of each service. Its members mean the same as those, but for all."""
+    """Combines the `Reading` of all services. Each member means the same as in `Reading`."""
 
     def __init__(self, by_service: Mapping[str, Reading]) -> None:
         self.by_service = by_service
@@ -35,7 +35,7 @@ class Readings:
             each.note_seeded_end(where, end_offset)
 
     def add_input(self, where: TopicPartition) -> None:
-        """Add a partition for the readers of its topic, or for all if the topic is new too."""
+        """Add an input partition to the services that read its topic, or to all if none does."""
         for reading in [each for each in self if where[0] in each.topics] or self:
             reading.add_input(where)
 
@@ -80,7 +80,7 @@ class Readings:
         return all(each.is_drained for each in self)
 
     def has_committed(self, ends: Mapping[TopicPartition, int]) -> bool:
-        """Return True if the services that commit at all have done so up to these offsets."""
+        """Return True if every service that makes commits has committed up to these offsets."""
         waited = [each for each in self if each.commits] or self
         return all(each.has_committed(ends) for each in waited)
 

@@ -1,4 +1,4 @@
-"""Derives steps from the events of share groups. It does no I/O."""
+"""Translates the events of share groups into the kinds of step that consumer groups have."""
 
 from __future__ import annotations
 

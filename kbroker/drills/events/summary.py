@@ -1,4 +1,4 @@
-"""Sums up the events of one round, even those that the log has dropped. It does no I/O."""
+"""Keeps counters and flags on the events of one round, which outlast the log's size limit."""
 
 from __future__ import annotations
 
@@ -21,14 +21,14 @@ if TYPE_CHECKING:
 
 @dataclass(slots=True)
 class RoundSummary:
-    topics: Collection[str]  # of the input
+    topics: Collection[str]  # the input topics
     troubles: Sequence[Trouble] = ()
-    # The evidence of those troubles that was seen, each with the time of its first event.
+    # Each proof of a trouble that was seen, with the time of the first event that showed it.
     proved: dict[tuple[Trouble, Proof], float] = field(default_factory=dict)
     input_s: float = float("-inf")  # when the service last fetched input, or acknowledged some
     survivors: Survivors = field(init=False, compare=False)
 
-    groups: set[str] = field(default_factory=set)  # that have asked where to resume in the input
+    groups: set[str] = field(default_factory=set)  # the groups that read the input
     acks: set[int] = field(default_factory=set)
     written: set[tuple[str, int]] = field(default_factory=set)
     acknowledged_topics: set[str] = field(default_factory=set)  # written, with acks other than 0
@@ -39,9 +39,9 @@ class RoundSummary:
     has_transactional_offsets: bool = False
     reads_committed: bool = False
     has_failures: bool = False  # a request has failed, or a member was dropped from its group
-    commits: int = 0  # of an offset that has risen, or of a transaction
-    fencings: int = 0  # of a producer whose transactional id another one has taken
-    refusals: int = 0  # of a fenced producer's requests, since the service last made a new one
+    commits: int = 0  # counts commits that advanced an offset or ended a transaction
+    fencings: int = 0  # counts producers whose transactional id another producer has taken
+    refusals: int = 0  # counts requests refused as fenced since the last InitProducerId
     rewinds: dict[TopicPartition, int] = field(default_factory=dict)  # the lowest offset refetched
     reader: str = ""  # the library of its consumer, if that is known
     writer: str = ""
@@ -57,7 +57,7 @@ class RoundSummary:
         return self.input_s > max(self.proved.values(), default=float("-inf"))
 
     def look_for(self, troubles: Sequence[Trouble]) -> None:
-        """Collect the evidence of these troubles from now on, and of no others."""
+        """Set the troubles for which later events are checked as evidence."""
         self.troubles = troubles
 
     def note_input(self, time_s: float) -> None:

@@ -1,4 +1,4 @@
-"""Notices a process of the service that a signal has not reached. It does no I/O.
+"""Detects a process of the service that keeps running although the drill has signalled it.
 
 A process in a container, or a daemon without any tie to its parent, gets no signal although
 sending one succeeds. It then keeps fetching on its connection.
@@ -16,8 +16,9 @@ if TYPE_CHECKING:
 
     from kbroker.drills.troubles.events import Event
 
-LATE_FETCHES_MAX: Final = 2  # that a process may have sent before the signal
-# After SIGTERM it may fetch until it ends, which the start of its successor shows.
+LATE_FETCHES_MAX: Final = 2  # fetches that may have been in flight when the signal came
+# After these changes the old process must fetch no more. SIGTERM is not among them, since a process
+# may fetch until it ends, which only the start of its successor shows.
 _SILENCING: Final = (ProcessChange.SIGKILL, ProcessChange.SIGSTOP, ProcessChange.START)
 
 

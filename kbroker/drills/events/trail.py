@@ -1,4 +1,4 @@
-"""The trail of one input: the steps of the log that concern it, with queries on them. No I/O."""
+"""Defines the trail of an input record: the logged steps that concern it, with queries on them."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ if TYPE_CHECKING:
 
 S = TypeVar("S", bound=Step)
 EVER: Final = float("inf")
-LOCATIONS_MAX: Final = 100  # of one input, which may circle between retry topics for ever
+LOCATIONS_MAX: Final = 100  # per input record, which may circle between retry topics for ever
 _GroupPartition: TypeAlias = "tuple[str, TopicPartition]"
 
 
@@ -48,7 +48,7 @@ class Location:
     seen_s: float = field(default=-EVER, compare=False)  # a time at which the record lay there
 
     def holds_at(self, time_s: float, truncations: Iterable[Truncated]) -> bool:
-        """Return False if at that time the offset is not yet this record's, or no longer."""
+        """Return False if a log truncation gave this offset to another record at `time_s`."""
         first_s, last_s = sorted((self.seen_s, time_s))
         return not any(
             each.where == self.where and each.end <= self.offset and first_s < each.time_s < last_s
@@ -57,11 +57,11 @@ class Location:
 
 
 class Subject(NamedTuple):
-    """The input that a trail follows."""
+    """The input record that a trail follows, with the marks by which its steps are found."""
 
     name: str = ""  # empty if the result in question names no single input
     location: Location | None = None
-    record: tuple[int, int] | None = None  # as `Fed` has it
+    record: tuple[int, int] | None = None  # the number of its copy, and its position there
     marks: frozenset[int] = frozenset()  # its ids, and the marks of its results
     is_exact: bool = True  # False if it only has the key of the result
     is_aborted: bool = False  # it was in an aborted transaction, so it should have no result
@@ -70,7 +70,7 @@ class Subject(NamedTuple):
 
 
 class UpstreamRepeat(NamedTuple):
-    """An earlier service of a system has passed on a record twice."""
+    """Names an earlier service of a system that has passed on a record twice."""
 
     service: str
     topic: str | None = None  # None if it has made a call again
@@ -78,13 +78,14 @@ class UpstreamRepeat(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Trail:
-    """The steps of one input, among the troubles of its round."""
+    """The steps that concern one input record, together with the troubles of its round."""
 
     subject: Subject = field(default_factory=Subject)
     steps: Sequence[Step] = ()
-    locations: Sequence[Location] = ()  # its own, and then those in topics that it went through
+    locations: Sequence[Location] = ()  # where the record was written first, and then forwarded
     has_blind_calls: bool = False  # the service makes calls on links, and none shows an id
-    # Several groups read it. A fetch names no group, and nothing says which one owes the result.
+    # Several groups read the record. A fetch names no group, so it is unknown which group should
+    # have made the result.
     is_shared: bool = False
     # Its partition has records that were never fetched, although others were fetched since.
     is_passed_over: bool = False
@@ -94,7 +95,8 @@ class Trail:
     # The rest is only for a system.
     service: str = ""
     upstream_repeat: UpstreamRepeat | None = None
-    unanswered_link: str | None = None  # to a service, on which no call for the input has succeeded
+    # A link to a service on which no call for the record has succeeded.
+    unanswered_link: str | None = None
     hops: Sequence[Trail] = ()  # for its story: all its steps, in this and in earlier services
 
     def of(self, kind: type[S], after_s: float = -EVER, before_s: float = EVER) -> list[S]:
@@ -106,7 +108,7 @@ class Trail:
         return [e for e in self.of(ProcessChanged, after_s, before_s) if e.change in changes]
 
     def is_own(self, step: Called | Wrote | Held) -> bool:
-        """Return True if the trace ties a call or a write to the input."""
+        """Return True if a call or a write was made for the input record of this trail."""
         if isinstance(step, Held) and step.callee is Site.WRITE:
             return any(each.sent_s <= step.time_s <= each.time_s for each in self.of(Wrote))
         return not self.subject.marks.isdisjoint(step.marks)
@@ -115,7 +117,7 @@ class Trail:
         return [each for each in self.of(Called, after_s, before_s) if self.is_own(each)]
 
     def failed_calls(self, after_s: float, before_s: float) -> list[Called]:
-        """Return the calls that have failed in a time, or have begun an outage that reaches it."""
+        """Return the link calls that failed between two times, or whose outage lasted into them."""
         return [
             each
             for each in self.of(Called, before_s=before_s)
@@ -126,7 +128,10 @@ class Trail:
 
     @property
     def deliveries(self) -> list[Step]:
-        """The times that the service was given the input, from the last topic that it was in."""
+        """The steps that gave the record to the service: fetches, or runs of --feed.
+
+        If the record went through several topics, only the fetches from the last topic count.
+        """
         if not self.locations:
             return [*self.of(Fed)]
         last = self.locations[-1]
@@ -137,9 +142,10 @@ class Trail:
         return any(each.delivery_count for each in self.of(Fetched))
 
     def until_redelivery(self) -> Trail | None:
-        """Return the trail up to the first location from which the input came twice to one reader.
+        """Return the trail up to the first topic that delivered the record twice, or None.
 
-        Two fetches with nothing between them that would explain it may be those of two readers.
+        Two fetches count as a redelivery only if something between them, such as a restart,
+        explains it. Otherwise they may come from two different consumers.
         """
         if self.is_shared:
             return None
@@ -151,7 +157,10 @@ class Trail:
         return None
 
     def has_reason_to_rewind(self, after_s: float, before_s: float) -> bool:
-        """Return True if the service has met more than a trouble that its client should hide."""
+        """Return True if a step between two times, such as a restart, justifies refetching.
+
+        Troubles that the client library should hide from the application do not count.
+        """
         steps = self.of(Step, after_s, before_s)
         hidden = (Remarked, UnusualInputWritten, Held)
         return any(_may_rewind(each) for each in steps if not isinstance(each, hidden))
@@ -167,7 +176,10 @@ class Trail:
 
     @property
     def released_s(self) -> float:
-        """When the service sent the release. A held commit is stored later, unless it fails."""
+        """The time at which the service sent the commit or acknowledgement in `release`.
+
+        If the drill held the commit, this is earlier than the time at which it was stored.
+        """
         if (release := self.release) is None:
             return EVER
         for last in self.locations[-1:]:
@@ -180,13 +192,13 @@ class Trail:
 
     @property
     def delivered_s(self) -> float | None:
-        """When the service last got the input before its release."""
+        """The last time that the service got the record before committing it, or None."""
         released_s = self.released_s
         return max((e.time_s for e in self.deliveries if e.time_s < released_s), default=None)
 
     @property
     def has_joined_since_start(self) -> bool:
-        """True if the instance that was started last has reached its group."""
+        """True if the most recently started instance has asked to join its group."""
         started_s = max((e.time_s for e in self.changes(ProcessChange.START)), default=-EVER)
         return bool(self.of(Joined, started_s))
 
@@ -206,7 +218,11 @@ class Trail:
 def steps_of(
     subject: Subject, steps: Sequence[Step], began_s: float, ended_s: float
 ) -> tuple[list[Step], list[Location]]:
-    """Return the steps of an input and the troubles between two times, and where the input lay."""
+    """Select the steps that concern an input record, and return them with its locations.
+
+    Steps that belong to no record, such as signals, are included if they lie between `began_s` and
+    `ended_s`.
+    """
     locations = list(islice(_locations(subject, steps), LOCATIONS_MAX))
     passed: set[_GroupPartition] = set()  # where the stored offset is beyond the input
     chosen: list[Step] = []
@@ -230,12 +246,10 @@ def steps_of(
                 is_wanted = False  # a remark tells of its trouble
             case Fed() | Acknowledged():
                 is_wanted = step.record == subject.record
-            case Wrote():
+            case Wrote() | Answered():
                 is_wanted = not subject.marks.isdisjoint(step.marks)
             case Aborted():
                 is_wanted = any(not subject.marks.isdisjoint(e.marks) for e in step.writes)
-            case Answered():
-                is_wanted = not subject.marks.isdisjoint(step.marks)
             case Called():
                 is_own = not subject.marks.isdisjoint(step.marks)
                 is_wanted = is_own or (is_in_round and step.has_failed)
@@ -268,7 +282,7 @@ def _may_rewind(step: Step) -> bool:
 
 
 def _locations(subject: Subject, steps: Sequence[Step]) -> Iterator[Location]:
-    """Follow an input through the topics that the service writes and reads, such as for retries."""
+    """Yield each offset at which an input record lay, including those in retry topics."""
     if subject.location is not None:
         yield subject.location
     yield from subject.arrivals
@@ -281,7 +295,10 @@ def _locations(subject: Subject, steps: Sequence[Step]) -> Iterator[Location]:
 
 
 def _crosses_input(commit: Committed, offsets: Sequence[int], passed: set[_GroupPartition]) -> bool:
-    """Return True if a commit passes the input's last offset, fails to, or goes back before it."""
+    """Return True if a commit moves past the input record, fails to, or moves back before it.
+
+    `passed` has the groups and partitions whose offset is beyond the record, and is updated.
+    """
     if not offsets:
         return False
     passes, key = commit.offset > offsets[-1], (commit.group, commit.where)

@@ -1,4 +1,4 @@
-"""Judges the rounds of a service by its calm run. It does no I/O.
+"""Judges each round of a service by comparing it with the calm run. It does no I/O.
 
 `inputs.py` has all that the judge is given, and `rounds.py` takes a round through four steps:
 
@@ -8,4 +8,6 @@
 4. `explain/` writes the finding: its message, the story of one record, and the likely mistake.
 
 `calm/` judges the calm run itself, which becomes the reference for all later rounds.
+
+The section "Drills" of docs/architecture.md defines the terms, such as round, page and trail.
 """

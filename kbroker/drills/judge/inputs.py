@@ -1,4 +1,4 @@
-"""Defines all that the judge is given, besides the user's options."""
+"""Defines the judge's input: everything that it is given besides the user's options."""
 
 from __future__ import annotations
 
@@ -29,8 +29,8 @@ class CalmRound:
     has_read: bool = True  # the service has asked for the input
     fetched_topics: Sequence[str] = ()
     skipped_topics: Sequence[str] = ()  # read from their end, which skipped records of the round
-    lines_before: int = 0  # that --results printed before the start
-    is_committed: bool = False  # all of the input
+    lines_before: int = 0  # how many lines --results printed before the service started
+    is_committed: bool = False  # the service has committed all of the input
     is_writing: bool = False  # results still came at the end
     have_left: Collection[str] = ()  # the services whose group had a member, and has none now
     silent: Sequence[str] = ()  # the services of a system that have shown no sign of work
@@ -43,7 +43,7 @@ class CalmRound:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CalmRun:
-    """The calm run as it was observed. The second round is missing if the first has failed."""
+    """The observations of the calm run. The second round is missing if the first has failed."""
 
     rounds: Sequence[CalmRound]
     is_on_one_start: bool
@@ -56,7 +56,10 @@ class CalmRun:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Reference:
-    """What the calm run has established. Each later round is judged by it."""
+    """The expected results and the service's behaviour, as learned from the calm run.
+
+    Every round with troubles is judged against this reference.
+    """
 
     baseline: Baseline
     profile: Profile
@@ -65,11 +68,11 @@ class Reference:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Start:
-    """All that has been observed since the services were started."""
+    """Everything that was observed since the services were started: rounds, results and steps."""
 
     rounds: Sequence[Played]
-    ledger: Ledger  # with their results
-    steps: Mapping[str, Steps]  # of each service
+    ledger: Ledger  # the results of all these rounds
+    steps: Mapping[str, Steps]  # by the name of the service
     outside: Steps = field(default_factory=Steps)  # the requests of the user's scripts in a system
-    read_topics: Collection[str] = ()  # that any service reads
-    observed_s: float = 0.0  # no result was waited for after this time
+    read_topics: Collection[str] = ()  # the topics that any service reads
+    observed_s: float = 0.0  # when the drill stopped waiting for results

@@ -1,4 +1,4 @@
-"""Takes the rounds of a start through the judge's four steps."""
+"""Judges each round with troubles in four steps: compare, attribute, grade and explain."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ if TYPE_CHECKING:
 
 
 def judge_start(options: Options, reference: Reference, start: Start) -> list[Verdict]:
-    """Return the verdict on each round of a start."""
+    """Return a verdict for each round that was played since the services were started."""
     pages, blame = start.ledger.pages.values(), Blame(options, reference, start)
     differences = reference.baseline.differences_by_round(pages, start.read_topics)
     return [judge_round(options, each, differences[each.number], blame) for each in start.rounds]
@@ -54,7 +54,7 @@ def judge_round(
 
     whole = blame.whole(played, differences)
     parts = [(each, cases_in(each)) for each in blame.parts(played, differences)]
-    # With unfinished work, a finding already says how a service has failed to recover.
+    # If work is unfinished, a finding already says how the service failed to recover.
     if not any(case.subject in UNFINISHED for _, cases in parts for case in cases):
         played = replace(played, unreached=played.unreached or why_not_recovered(played))
 
@@ -78,7 +78,11 @@ def judge_round(
 
 
 def _findings_of(options: Options, part: Part, case: Case, level: Level) -> list[DrillFinding]:
-    """Explain a case. Its results can have several causes, of which some are accepted."""
+    """Return the findings for a graded case, which is usually a single finding.
+
+    Lost or repeated results can have several causes. They are split into several findings, so that
+    an `[[accept]]` entry for one cause does not hide the other causes.
+    """
     if level == "note" or case.subject not in (Kind.LOST, Kind.REPEATED):
         return [explain(part, case, level)]
     return divided_by_cause(

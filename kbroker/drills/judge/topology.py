@@ -23,7 +23,7 @@ class Connections(NamedTuple):
     reads: Collection[str] = ()
     writes: Collection[str] = ()
     callees: Mapping[str, str] = {}  # the services to which it has links, by the links' names
-    calls: Mapping[str, int] = {}  # how many it usually makes on each of those links for a record
+    calls: Mapping[str, int] = {}  # the usual number of calls per record, by link
 
 
 class Write(NamedTuple):
@@ -32,25 +32,31 @@ class Write(NamedTuple):
 
 
 class Promise(NamedTuple):
-    """What one service has promised. A place is a topic, or the lines of a command for results."""
+    """The guarantees that the user expects of one service: exactly-once, order, or both.
+
+    They apply to places. A place is a topic, or the output of a service's `--results` command.
+    """
 
     is_exactly_once: bool = False  # in at least one place
-    is_ordered: bool = False  # likewise
+    is_ordered: bool = False  # in at least one place
     may_repeat_in: Collection[str] = ()  # the places in which its repeats are not judged
     ordered_in: Collection[str] = ()
 
 
 @dataclass(frozen=True, slots=True)
 class Topology:
+    """The topics and links that connect the services, as observed in the calm run."""
+
     services: Mapping[str, Connections] = field(default_factory=lambda: {UNNAMED: Connections()})
-    writes: Mapping[Output, Write] = field(default_factory=dict)  # of the first calm round
+    # Who wrote each calm result, and when.
+    writes: Mapping[Output, Write] = field(default_factory=dict)
 
     @property
     def is_system(self) -> bool:
         return UNNAMED not in self.services
 
     def writers_of(self, source: str) -> list[str]:
-        """Return the services that had results in this place during the calm run."""
+        """Return the services that wrote results to a topic or printed them in the calm run."""
         if not self.is_system:
             return [UNNAMED]
         if is_of_lines(source):
@@ -58,14 +64,14 @@ class Topology:
         return [name for name, each in self.services.items() if source in each.writes]
 
     def sources_of(self, service: str, sources: Iterable[str]) -> set[str]:
-        """Return those of the given places in which a service had results during the calm run."""
+        """Filter `sources` down to those in which the service had results in the calm run."""
         return {each for each in {*sources} if service in self.writers_of(each)}
 
     def callers_of(self, service: str) -> list[str]:
         return [name for name, each in self.services.items() if service in each.callees.values()]
 
     def upstream_of(self, service: str) -> list[str]:
-        """Return the services from which a record can come to this one, the nearest first."""
+        """Return the services whose records or calls can reach `service`, the nearest first."""
         found = [service]
         for each in found:
             writers = (w for topic in self.services[each].reads for w in self.writers_of(topic))
@@ -75,22 +81,22 @@ class Topology:
         return found[1:]
 
     def is_between(self, source: str, writer: str) -> bool:
-        """Return True if a topic is read by a service other than its writer."""
+        """Return True if the topic `source` is read by a service other than `writer`."""
         return any(source in each.reads for name, each in self.services.items() if name != writer)
 
     def is_once(self, options: Options, source: str, writer: str) -> bool:
-        """Return True if a service's results in this place must not be repeated."""
+        """Return True if `writer` promises exactly-once for its results in `source`."""
         own = next((each.expect for each in options.named_services if each.name == writer), None)
         shared = None if self.is_between(source, writer) else options.expect
         return source in options.exactly_once or (own or shared) == "exactly-once"
 
     def is_ordered(self, options: Options, source: str, writer: str) -> bool:
-        """Return True if a service's results in this place must keep their order."""
+        """Return True if `writer` promises to keep the order of its results in `source`."""
         own = next((e.is_ordered for e in options.named_services if e.name == writer), None)
         return options.is_ordered and not self.is_between(source, writer) if own is None else own
 
     def promise_of(self, options: Options, service: str, sources: Collection[str]) -> Promise:
-        """Return the promise of a service that has results in these places."""
+        """Return the guarantees that the options demand of a service's results in `sources`."""
         once = {each for each in sources if self.is_once(options, each, service)}
         ordered = {each for each in sources if self.is_ordered(options, each, service)}
         free = {e for e in sources if e not in once and (once or self.is_between(e, service))}

@@ -1,1 +1,1 @@
-"""Makes the results that reports show from the verdicts of a search. It judges nothing."""
+"""Turns the verdicts of a search into the data that reports show, without judging or I/O."""

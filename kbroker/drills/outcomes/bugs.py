@@ -1,4 +1,4 @@
-"""Adds the distinct bugs of a search to its report, with the lines that accept or keep each."""
+"""Adds the distinct bugs to a report, each with its lines for `[[accept]]` and `[[keep]]`."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
 
 def with_bugs(report: DrillReport, options: Options, verdicts: FinalVerdicts) -> DrillReport:
-    """Return the report with its bugs, and with the state of each failure that is accepted."""
+    """Return the report with its list of bugs, and the state of each `[[accept]]` entry."""
     named = {str(cell): each for cell, each in verdicts.items()}
     rounds = {str(cell): verdicts.on_rounds(cell) for cell in verdicts}
     always = {*options.kept, *(cell for each in report.essential for cell in each.cells)}
@@ -42,7 +42,7 @@ def with_bugs(report: DrillReport, options: Options, verdicts: FinalVerdicts) ->
     known = [*options.accepted, *(entry for each in entries for entry in each)]
 
     def doubts_in(drills: Iterable[DrillResult]) -> list[Accepted]:
-        """Return new entries for unconfirmed errors, so that a team needs no run for each."""
+        """Propose `[[accept]]` entries for unconfirmed errors, which a later run may confirm."""
         found = (e for drill in drills for cell in drill.cells for e in rounds.get(cell.name, ()))
         doubts = entries_to_accept(known, [e for each in found for e in unconfirmed_errors(each)])
         known.extend(doubts)  # so that no later bug or drill repeats them

@@ -1,4 +1,4 @@
-"""Tells what a run has covered: its essential troubles, its cells, and the services' clients."""
+"""Describes what a run has covered: essential troubles, cells, groups, producers and services."""
 
 from __future__ import annotations
 
@@ -22,9 +22,11 @@ if TYPE_CHECKING:
 
 
 def never_hit(profile: Profile, happened: Collection[Cell]) -> list[str]:
-    """Return nouns, such as "the group audit of payments".
+    """List the groups and transactional producers that no trouble has hit.
 
-    The only group or producer of a single service is left out, since its drills tell that.
+    Each item is a phrase such as "the group audit of payments". If the drill has one service with
+    only one group or producer, that one is left out, since the drills' own results show whether it
+    was hit.
     """
     found = []
     for service, own in (profile.services or {UNNAMED: profile}).items():
@@ -53,9 +55,10 @@ def essential_results(
     missed_histories: Mapping[tuple[Cell, ...], str] | None = None,
     reached: Collection[Cell] = (),
 ) -> list[EssentialResult]:
-    """Say what became of each essential trouble and kept failure.
+    """Return for each essential trouble and kept failure whether it happened, or why not.
 
-    The `reached` cells have happened in some round, whichever one their verdict is on.
+    `reached` are the cells that happened in at least one round, even if their final verdict is on
+    another round.
     """
     found = []
     missed = {
@@ -83,7 +86,11 @@ def essential_results(
 
 
 def part_results(cells: Sequence[Cell], tried: Collection[Cell]) -> list[PartResult]:
-    """Count the planned cells and their troubles, apart from those that client libraries absorb."""
+    """Count the planned and the tried cells and troubles, in two groups.
+
+    The groups are the troubles that the application must handle, and the troubles that its client
+    library should handle alone.
+    """
 
     def troubles_in(some: Sequence[Cell], is_absorbed: bool) -> int:
         return len(
@@ -108,7 +115,7 @@ def part_results(cells: Sequence[Cell], tried: Collection[Cell]) -> list[PartRes
 def _state(
     fixed: Fixed, schedule: Schedule, verdicts: Mapping[Cell, Verdict], missed: Collection[Cell]
 ) -> tuple[EssentialState, str]:
-    """Judge by all cells of the trouble that are in this shard."""
+    """Return the state of an essential trouble and the reason, from its cells in this shard."""
     if fixed in schedule.elsewhere:
         return "other shard", "another shard runs it"
     if not fixed.cells:

@@ -1,4 +1,4 @@
-"""Makes the result of a drill from the verdicts on its cells. It does no I/O."""
+"""Combines the verdicts on a drill's cells into the `DrillResult` that reports show."""
 
 from __future__ import annotations
 
@@ -60,9 +60,10 @@ def drill_result(
     essential: Collection[Cell] = (),
     interrupted: str = "",
 ) -> DrillResult:
-    """Return a drill's result. Warnings that are `known` from the calm run do not mark it.
+    """Combine the verdicts on a drill's cells into the drill's result.
 
-    `interrupted` is a clause on why cells are untried, unless the budget is to blame.
+    `known` are the findings of the calm run, whose warnings are not held against the drill.
+    `interrupted` says why cells were not tried, and is empty if the budget ran out.
     """
     drill, baseline = planned.drill, reference.baseline
     is_ordered = options.is_ordered or any(e.is_ordered for e in options.services)
@@ -96,7 +97,7 @@ def drill_result(
 def round_result(
     options: Options, drill: DrillResult, verdict: Verdict, known: Sequence[DrillFinding]
 ) -> DrillResult:
-    """Return the result that a drill would have if this were its only round."""
+    """Return the result that a drill would have if `verdict` were on its only round."""
     alone = NamedDrill(drill.name, drill.trouble, tuple(drill.questions), (verdict.played.cell,))
     return _result(options, alone, [verdict], known)
 
@@ -133,7 +134,8 @@ def _result(
     by_mistake = {mistake_of(f): f for each in ranked[::-1] for f in each.findings[::-1]}
     findings = [f for each in ranked for f in each.findings if by_mistake[mistake_of(f)] is f]
     is_proved = any(each.is_reached for each in verdicts)
-    is_reduced_to = worst.same_as == str(played.cell)  # by the confirmation of a pair
+    # Confirming a pair of troubles has reduced it to this cell.
+    is_reduced_to = worst.same_as == str(played.cell)
     result = replace(
         result,
         result="failed" if outcome == "failed" else "ok" if is_proved else "not reached",
@@ -171,7 +173,7 @@ def _result(
 
 
 def _rank(verdict: Verdict, known: Sequence[DrillFinding]) -> tuple[int, tuple[int, ...], bool]:
-    """Return a key by which the verdict with the worst outcome and harm comes first."""
+    """Return a sort key that puts the verdict with the worst outcome and harm first."""
     harm = min(
         map(worst_first, verdict.errors or new_warnings(verdict.findings, known)), default=()
     )
@@ -179,7 +181,7 @@ def _rank(verdict: Verdict, known: Sequence[DrillFinding]) -> tuple[int, tuple[i
 
 
 def _need_of_history(verdict: Verdict) -> str:
-    """Say which later rounds a failure takes, and whether the first one is surely needed."""
+    """Return a sentence that names the further rounds which a failure needs in order to show."""
     later = [str(each) for each in verdict.history[1:]]
     when = f"when the same start of the service goes on to {names_text(later)}"
     if verdict.failures == verdict.repeats:
@@ -190,7 +192,7 @@ def _need_of_history(verdict: Verdict) -> str:
 
 
 def _in_production(cell: Cell) -> str:
-    """Return a sentence on what causes a cell's troubles, after a space, or an empty string."""
+    """Return " In production, this happens when ..." for a cell, or "" if no cause is known."""
     causes = ", and when ".join(e.in_production for e in cell.troubles if e.in_production)
     return f" In production, this happens when {causes}." if causes else ""
 

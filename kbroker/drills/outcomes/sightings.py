@@ -1,4 +1,4 @@
-"""Finds the errors in the rounds of a service, for its list of bugs. It does no I/O."""
+"""Collects each occurrence of an error in a service's rounds, to be grouped into bugs."""
 
 from __future__ import annotations
 
@@ -23,7 +23,10 @@ if TYPE_CHECKING:
 def sightings_of(
     report: DrillReport, options: Options, rounds: Mapping[str, Sequence[Verdict]]
 ) -> dict[Sighting, Verdict | None]:
-    """Return each error of the failed drills, with its round. `rounds` is by the cell's name."""
+    """Map each error of the failed drills to the verdict on its round, or None without one.
+
+    `rounds` has the verdicts on all rounds of each cell, by the cell's name.
+    """
     calm = report.drills[0]
     failed = [each for each in report.drills if each.result == "failed"]
     drills_of: dict[str, list[DrillResult]] = {}
@@ -42,7 +45,7 @@ def sightings_of(
         key = bug_of(verdict.played, finding)
         if key in confirmed or finding.cause:
             return key
-        # The search has put this harm down to a failure with a part of its troubles.
+        # The search has attributed this error to the failure of a cell with fewer troubles.
         others = rounds.get(verdict.same_as or "", ())
         alike = (bug_of(e.played, f) for e in others for f in e.errors if f.rule == finding.rule)
         return next(alike, key)

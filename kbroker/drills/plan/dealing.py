@@ -1,4 +1,4 @@
-"""Deals the order of a search among the services of a system and their aims. It does no I/O."""
+"""Orders the cells of a search so that all services of a system, and all aims, take turns."""
 
 from __future__ import annotations
 
@@ -20,7 +20,10 @@ if TYPE_CHECKING:
 def in_fair_order(
     cells: Collection[Cell], profile: Profile, number: int, tried: Collection[Cell] = ()
 ) -> list[Cell]:
-    """Rank the cells as if there were one service, and let services and aims take them in turn."""
+    """Order the cells by the random seed `number`, and let services and aims take turns.
+
+    The cells are first ranked as if there were only one service.
+    """
     alike: dict[Cell, list[Cell]] = {}
     for each in cells:
         alike.setdefault(each.general, []).append(each)
@@ -37,10 +40,12 @@ def in_fair_order(
 
 
 def _dealt(ranked: Sequence[list[Cell]], number: int) -> Iterator[Cell]:
-    """Empty lists of alike cells. The second of each comes twice as late as its first, and so on.
+    """Yield the cells of all lists interleaved, and remove each from its list.
 
-    So new kinds of trouble keep most of the time, and the most promising ones still reach every
-    service early. Each turn goes to the service, and then the aim, that has had the fewest.
+    Each list has cells that differ only in service or aim. The nth cell of a list comes n times as
+    late as its first cell. So new kinds of trouble get most of the time, and the most promising
+    kinds still reach every service early. Each turn goes to the service, and then the aim, that has
+    had the fewest.
     """
     turns = [
         ((at + 1) * (n + 1), n, at) for at, each in enumerate(ranked) for n in range(len(each))

@@ -1,6 +1,7 @@
-"""Draws other sizes and loads for the cells of a search, by the number of its order. No I/O.
+"""Adds variants of cells with randomly chosen sizes and loads to a search.
 
-Each cell draws by its own name, so a calm run that plans one more does not change the others.
+Each choice is a hash of the search's order number and the cell's name. So one more planned cell
+does not change the choices for the other cells.
 """
 
 from __future__ import annotations
@@ -21,15 +22,16 @@ if TYPE_CHECKING:
     from kbroker.drills.troubles.trouble import Trouble
 
 VALUES_MIN: Final = 8  # of each size in one search, even if its trouble has only one moment
-PAIRS_A_DRAW: Final = 3  # one of so many pairs gets a size, or a load; and of so many loads, a size
+# One in this many pairs gets a size or a load, and one in this many loads a size too.
+PAIRS_A_DRAW: Final = 3
 
 
 def drawn_cells(
     cells: Collection[Cell], loads: Sequence[Trouble], number: int, fits: Callable[[Cell], bool]
 ) -> list[Cell]:
-    """Return further cells, which are these with another size or with one of the `loads`.
+    """Return variants of `cells` that have another size, or one of the `loads` added.
 
-    Only legal cells are drawn, and only those that `fits` accepts.
+    Only variants that are legal and that `fits` accepts are returned.
     """
 
     def some(candidates: Iterable[Cell], count: int = 1) -> list[Cell]:
@@ -62,7 +64,10 @@ def _with(cell: Cell, load: Trouble) -> Cell:
 
 
 def _resized(cell: Cell, target: Target | None = None) -> Iterator[list[Cell]]:
-    """Yield for each size of a cell's troubles, or of one of them, the cells with other values."""
+    """Yield one list per size of a cell's troubles, with a variant for each other value.
+
+    With `target`, only the trouble with that target is varied.
+    """
     for trouble in cell.troubles:
         # A kill ends the fault of a call, however long that would last.
         if target in (None, trouble.target) and not (cell.kills and trouble.fault):

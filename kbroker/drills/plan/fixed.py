@@ -1,6 +1,6 @@
-"""Derives the part of a run that no budget limits: essential troubles and kept failures.
+"""Plans the part of a run that no budget limits: essential troubles and kept failures.
 
-It depends on which calls the calm run has made, and not on its times. It does no I/O.
+This part depends on which calls the calm run has made, and not on how long they took.
 """
 
 from __future__ import annotations
@@ -59,7 +59,7 @@ def fixed_part(
 
 
 def _kept(entry: str, cells: tuple[Cell, ...], profile: Profile, has_cluster: bool) -> list[Fixed]:
-    """Return a kept failure once for each service and aim to which it can happen."""
+    """Return a kept failure once for each service and aim at which it is possible."""
     reasons = {
         each: next(filter(None, (why_impossible(e, profile, has_cluster) for e in each)), "")
         for each in variants(cells, profile)

@@ -1,4 +1,4 @@
-"""Gives a text a number that looks random, but is the same on every machine."""
+"""Hashes a text to a number that looks random, but is the same on every machine."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Decides which cells can happen to a service. It does no I/O."""
+"""Decides which cells are possible for a service, given the calls of its calm run."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ _NOT_CALLED: Final[dict[Callee, str]] = {
 
 
 class Planned(NamedTuple):
-    """A drill with those of its cells that can happen. Without any, `reason` says why."""
+    """A drill with only its possible cells. If none is possible, `reason` says why."""
 
     drill: NamedDrill
     reason: str | None = None
@@ -52,7 +52,7 @@ class Skipped:
     def __init__(
         self, skip: Sequence[str], links: Collection[str], services: Collection[str]
     ) -> None:
-        """Read the names. Raises InvalidArgument."""
+        """Parse the names given to --skip. Raises InvalidArgument for an unknown name."""
         spared = {name: split_service(name)[0] for name in skip if _names_service(name)}
         for name in spared:
             _check_service(name, services)
@@ -66,7 +66,10 @@ class Skipped:
 def chosen_drills(
     only: Sequence[str], skip: Sequence[str], links: Collection[str], services: Collection[str] = ()
 ) -> list[NamedDrill]:
-    """Return the drills that are known before the calm run. Raises InvalidArgument."""
+    """Return the drills that --only and --skip select. Raises InvalidArgument.
+
+    This needs no calm run, so it leaves out the drills that are derived from the service's calls.
+    """
     if CALM.name in skip:
         raise InvalidArgument(CALM_IS_NEEDED)
     # A cell has several spellings, such as lasts=2m and lasts=120s.
@@ -88,9 +91,9 @@ def plan(
     has_cluster: bool,
     more: Sequence[Cell] = (),
 ) -> list[Planned]:
-    """Return the chosen drills, and without `only` one for each other cell that can happen.
+    """Return the selected drills, and without `only` a drill for each other possible cell.
 
-    The cells of `more` are among the others, even if no definition plans them.
+    The cells in `more` are added to those other cells, even if no trouble's definition plans them.
     """
     every = (profile, *profile.services.values())
     links = {str(callee) for each in every for _, callee in each.calls if isinstance(callee, Link)}
@@ -199,7 +202,7 @@ def _why_no_fit_call(cell: Cell, profile: Profile) -> str | None:
 
 
 def cell_named(name: str, links: Collection[str], services: Collection[str] = ()) -> Cell | None:
-    """Return the cell with a name, or None for a drill's name. Raises InvalidArgument."""
+    """Parse a cell's name, or return None if it is a drill's. Raises InvalidArgument."""
     _check_service(name, services)
     service, rest = split_service(name)
     if _names_service(name):
@@ -236,9 +239,9 @@ def _is_skipped(drill: NamedDrill, service: str, skip: Sequence[str]) -> bool:
 def _in_sequence(
     cells: Sequence[Cell], profile: Profile, is_possible: Callable[[Cell], bool]
 ) -> list[Cell]:
-    """Return the cells that --only stands for: all in their order for one aim, then for the next.
+    """Expand the cells of --only into the whole sequence for each service and aim in turn.
 
-    One that can happen nowhere stays, so that the report says why.
+    A cell that is possible nowhere is kept once, so that the report can say why.
     """
     histories = variants(cells, profile)
     fitting = [list(filter(is_possible, each)) or each[:1] for each in zip(*histories, strict=True)]
@@ -249,7 +252,10 @@ def _in_sequence(
 def _of_each_service(
     profile: Profile, cells_of: Callable[[Profile], Iterable[Cell]], only: str = ""
 ) -> list[Cell]:
-    """Derive cells from each service's profile, or one's, and those that hit all from the whole."""
+    """Call `cells_of` for each service, or for `only`, and repeat each cell for each aim.
+
+    Cells that hit all services at once are derived from the profile of the whole system.
+    """
     if not profile.services:
         found = list(cells_of(profile))
     else:
@@ -264,7 +270,7 @@ def _of_each_service(
 
 
 def _fitted(drill: NamedDrill, profile: Profile) -> NamedDrill:
-    """Add the calls to links to a named drill, and take out timed moments that it does not need."""
+    """Adapt a named drill to the services: add cells for links, drop needless timed cells."""
 
     def cells_of(own: Profile) -> list[Cell]:
         more = [Cell(each, drill.at_links) for each in link_moments(own) if drill.at_links]
@@ -277,7 +283,10 @@ def _fitted(drill: NamedDrill, profile: Profile) -> NamedDrill:
 
 
 def _cells(profile: Profile) -> Iterator[Cell]:
-    """Yield the legal cells that definitions plan for the calm run's calls, possible or not."""
+    """Yield the legal cells that the troubles' definitions plan at the calm run's calls.
+
+    The caller must still check which of the cells are possible for this service.
+    """
     sites = (Site.IDLE, Site.BUSY, Site.HEARTBEAT, Site.DUE_COMMIT)
     moments = [
         *_moments(profile, Phase.WORKING),
@@ -298,7 +307,7 @@ def _cells(profile: Profile) -> Iterator[Cell]:
         in_order = (tuple(sorted(each, key=lambda e: e.target.value)) for each in pairs)
         cells = (Cell(moment, each) for each in (*singles, *in_order))
         yield from (each for each in cells if why_illegal(each) is None)
-    # Before any input, only those are worth a new start that can happen at no later time.
+    # A trouble before any input costs a new start, so plan only those that cannot happen later.
     early = (each for each in troubles if Phase.WORKING not in each.phases)
     cells = (Cell(CallMoment(Site.IDLE, phase=Phase.FIRST), (each,)) for each in early)
     yield from (each for each in cells if why_illegal(each) is None)
@@ -312,7 +321,7 @@ def _moments(profile: Profile, phase: Phase) -> Iterator[CallMoment]:
 
 
 def _comes_again(callee: Callee, phase: Phase, profile: Profile) -> bool:
-    """Return False for a call that the calm run may have made in that phase only by chance."""
+    """Return True if a call that the calm run made in a phase will recur in later rounds."""
     if callee is Site.LIST_OFFSETS:  # a later start has committed offsets, unless it never commits
         return phase is Phase.START and profile.pace.commit_s is None
     if callee in OF_ADMINS:  # a later start may find its topics, and create none
@@ -325,9 +334,9 @@ def _comes_again(callee: Callee, phase: Phase, profile: Profile) -> bool:
 
 
 def link_moments(profile: Profile) -> list[CallMoment]:
-    """Return one call of the work to each link, which is the same in every run of a service.
+    """Return for each link one moment during the work, the same in every run of a service.
 
-    That is the first call if records share their calls, since the number of batches varies.
+    If several records share a call, this is the first call, since the number of batches varies.
     """
     found = []
     for (phase, callee), count in profile.calls.items():
@@ -339,10 +348,11 @@ def link_moments(profile: Profile) -> list[CallMoment]:
 
 
 def link_numbers(count: int, profile: Profile, phase: Phase) -> list[int]:
-    """Choose among a link's calls those of one piece of work, the last first.
+    """Return the numbers of the calls on a link at which to cause troubles, the last first.
 
-    One write may take several calls, such as BEGIN, INSERT and COMMIT. If each record has calls of
-    its own, those of the second are chosen, so that some work is done and some is not.
+    Storing one record may take several calls, such as BEGIN, INSERT and COMMIT. If each record has
+    its own calls, the calls of the second record are chosen, so that some work is done and some is
+    not.
     """
     if phase is not Phase.WORKING:
         # The calls of a stop are few, and those of a timer would only add to their count.

@@ -1,4 +1,4 @@
-"""Draws the order of the search, since a budget seldom has room for all cells. It does no I/O.
+"""Puts the cells of a search in a weighted random order, since a budget seldom covers all.
 
 The order ignores whether a trouble led to a new sequence of calls, since that did not find known
 bugs sooner. Preferring the other moments, sizes and pairs of such a trouble took 1.2 times as long
@@ -53,7 +53,7 @@ _WEIGHTS: Final[dict[Callee, float]] = {Site.WRITE: 2, Site.END: 2, Site.FETCH: 
 def in_order(
     cells: Collection[Cell], profile: Profile, number: int, tried: Collection[Cell] = ()
 ) -> list[Cell]:
-    """Shuffle the cells by a number. Those that client libraries absorb come last."""
+    """Shuffle the cells with the seed `number`, and put those that test only a library last."""
     own, absorbed = ([e for e in cells if e.is_absorbed == wanted] for wanted in (False, True))
     return [*_shuffled(own, profile, number, tried), *_shuffled(absorbed, profile, number, tried)]
 
@@ -61,11 +61,12 @@ def in_order(
 def _shuffled(
     cells: Collection[Cell], profile: Profile, number: int, tried: Collection[Cell]
 ) -> list[Cell]:
-    """Put one cell of each kind of trouble first, unless a `tried` cell has that kind.
+    """Order the cells so that each kind of trouble is tried early.
 
-    Those with the most yield for their cost lead. Then come the larger sizes, and between them the
-    other cells, whose chance to come next is their yield for their cost. Each cell draws by its own
-    name, so a calm run that plans one more hardly moves the rest.
+    First comes one cell of each kind that is not among `tried`, by yield (the estimated chance to
+    find a bug) per second. Then come the larger sizes, mixed with all other cells, whose chance to
+    come next is their yield per second. The random numbers are hashes of the cells' names, so one
+    more planned cell hardly moves the others.
     """
     usual = replace(profile, pace=_USUAL_PACE)
     named = {cell for each in NAMED.values() for cell in each.cells}
@@ -94,7 +95,7 @@ def _shuffled(
 
 
 def _firsts(cells: Sequence[Cell], tried: Collection[Cell]) -> list[Cell]:
-    """Return the first cell of each new kind, and of each new trouble that comes only in pairs."""
+    """Return the first cell of each untried kind, and of each trouble not covered by those."""
     by_kind: dict[object, Cell | None] = dict.fromkeys([None, *map(_kind, tried)])
     for each in cells:
         by_kind.setdefault(_kind(each), each)
@@ -112,10 +113,11 @@ def is_long_wait(cell: Cell) -> bool:
 
 
 def _kind(cell: Cell) -> tuple[object, ...] | None:
-    """Return a single trouble with its sizes that are larger than usual, or None for the rest.
+    """Return a key for the cell's kind of trouble, or None for most pairs and smaller sizes.
 
-    Each link has its own kinds, since other code of the service handles its failures. So has
-    unusual input with a trouble that leads with it.
+    A kind is a single trouble, with the sizes that exceed their defaults. Faults on different links
+    are different kinds, since different code of the service handles them. A pair is a kind only if
+    it joins unusual input with a trouble whose `leads_with` names that input.
     """
     if cell.unusual_input and cell.leads and cell == cell.plain and not cell.troubles[2:]:
         return cell.troubles
@@ -131,12 +133,15 @@ def _troubles(cell: Cell) -> object:
 
 
 def _sizes(cell: Cell) -> object:
-    """Take all longer troubles for alike, or they would use up the time of one job."""
+    """Return the names of a cell's changed sizes, as the key by which cells count as similar.
+
+    So all lengthened troubles are similar. Otherwise they would use up the time of one job.
+    """
     return tuple(size.name for each in cell.troubles for size in each.chosen)
 
 
 def _by_turn(turns: Mapping[Cell, float], likeness: Callable[[Cell], object]) -> list[Cell]:
-    """Sort cells by their turns, which grow with each earlier cell of the same `likeness`."""
+    """Sort cells by `turns`, and postpone a cell for each earlier one of equal `likeness`."""
     counts: Counter[object] = Counter()
     later = {}
     for each in sorted(turns, key=turns.__getitem__):
@@ -147,7 +152,7 @@ def _by_turn(turns: Mapping[Cell, float], likeness: Callable[[Cell], object]) ->
 
 
 def with_clusters_together(cells: Sequence[Cell]) -> list[Cell]:
-    """Let a few cells for a cluster follow the first, since a change of brokers costs a start."""
+    """Group the cells that want a cluster in small runs, since changing brokers costs a start."""
     places = {each: at for at, each in enumerate(cells)}
     on_cluster = [each for each in cells if each.wants_cluster]
     for at, each in enumerate(on_cluster):
@@ -179,9 +184,10 @@ def _trouble_s(cell: Cell) -> float:
 
 
 def _draw(number: int, name: str) -> float:
-    """Return an exponentially distributed time.
+    """Return an exponentially distributed number, derived from the order number and a name.
 
-    If several are divided by weights, the chance to be the shortest is in proportion to the weight.
+    If such numbers are divided by weights, each one's chance to be the smallest is in proportion to
+    its weight.
     """
     return -math.log((hash_of(f"{number} {name}") + 1) / HASHES)
 

@@ -1,4 +1,4 @@
-"""Decides what one run plays: the fixed part, and then the search. It does no I/O."""
+"""Decides which cells one run plays: the essential and kept ones, and then the search."""
 
 from __future__ import annotations
 
@@ -39,7 +39,10 @@ class Schedule:
 
 
 def schedule_of(options: Options, profile: Profile, drawn: int) -> Schedule:
-    """Plan a run. `drawn` is a random number for its order. Raises InvalidArgument."""
+    """Return the cells and drills of a run, in order. Raises InvalidArgument.
+
+    `drawn` is a random number that shuffles the search unless the user has given --order.
+    """
     has_cluster, only = options.allows_cluster, options.only
     whole = fixed_part(profile, options.kept, options.link_names, has_cluster=has_cluster)
     more = [cell for each in whole for cell in each.cells]
@@ -76,7 +79,7 @@ def schedule_of(options: Options, profile: Profile, drawn: int) -> Schedule:
 def _varied(
     options: Options, profile: Profile, own: Sequence[Cell], chosen: Collection[Cell], number: int
 ) -> list[Cell]:
-    """Draw sizes and loads for this shard's cells, but no load whose own cell is skipped."""
+    """Return variants of this shard's cells with other sizes and loads, except skipped ones."""
     alone = (each.troubles[0] for each in chosen if not each.is_drawn)
     loads = [each for each in alone if each.target is Target.LOAD]
     skipped = Skipped(options.skip, options.link_names, profile.services)
@@ -89,11 +92,11 @@ def _varied(
 
 
 def _is_in_shard(cell: Cell, shard: Shard | None) -> bool:
-    """Decide by the cell's name alone, since each job of a CI matrix has its own calm run.
+    """Return True if a cell belongs to the shard, by a hash of the cell's name.
 
-    The number of the moment is left out. Otherwise two jobs whose calm runs have counted a link's
-    calls differently could each leave the outage of that link to the other. So is the aim, whose
-    pattern may differ too.
+    Each job of a CI matrix has its own calm run, which may count a link's calls differently or find
+    other patterns for aims. So the number and the aim of the moment are left out of the hash.
+    Otherwise two jobs could each leave a cell to the other.
     """
     if shard is None:
         return True
@@ -102,14 +105,14 @@ def _is_in_shard(cell: Cell, shard: Shard | None) -> bool:
 
 
 def _of_shard(fixed: Fixed, options: Options) -> tuple[Cell, ...]:
-    """Return the cells that this shard plays. Those of a kept failure stay with the first."""
+    """Return the cells of `fixed` in this shard. A kept failure goes where its first cell is."""
     deciding = [fixed.cells[0] if fixed.is_kept else each for each in fixed.cells]
     pairs = zip(fixed.cells, deciding, strict=True)
     return tuple(cell for cell, decides in pairs if _is_in_shard(decides, options.shard))
 
 
 def _narrowed(drills: Sequence[Planned], cells: set[Cell], *, has_search: bool) -> list[Planned]:
-    """Leave out the other cells, and the drills that then have none."""
+    """Restrict the drills to `cells`, and drop each drill that thereby loses all its cells."""
     found = []
     for each in drills:
         left = tuple(cell for cell in each.drill.cells if cell in cells)

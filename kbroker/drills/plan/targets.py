@@ -1,4 +1,4 @@
-"""Turns a cell without a service or an aim into those for which it stands. It does no I/O."""
+"""Expands a cell that names no service or aim into one cell for each service and aim."""
 
 from __future__ import annotations
 
@@ -22,9 +22,10 @@ def services_of(profile: Profile) -> list[str]:
 
 
 def variants(cells: Sequence[Cell], profile: Profile) -> list[tuple[Cell, ...]]:
-    """Return a history for each service and aim that these cells leave open, possible or not.
+    """Return a copy of a sequence of cells for each service and aim that it leaves open.
 
-    Within one, all such cells hit the same service, and the same group, producer and topic.
+    Within one copy, all such cells hit the same service, and the same group, producer and topic.
+    The copies are not checked for being possible.
     """
     found: list[tuple[Cell, ...]] = []
     for service in services_of(profile):
@@ -33,12 +34,15 @@ def variants(cells: Sequence[Cell], profile: Profile) -> list[tuple[Cell, ...]]:
 
 
 def at_each_aim(cell: Cell, profile: Profile) -> list[Cell]:
-    """Return a cell that has its service once for each aim of its site, or else as it is."""
+    """Return a copy of a cell for each group, producer or topic that it could aim at.
+
+    Returns only the cell itself if it already has an aim, or there is nothing to choose from.
+    """
     return [cell.aimed(each) for each in _open_aims(cell, profile)] or [cell]
 
 
 def why_no_aim(moment: CallMoment, profile: Profile) -> str | None:
-    """Return why a service's calm run rules out the aim of a moment, or None."""
+    """Return a reason if the calm run never saw what the moment aims at, or else None."""
     if not moment.aim:
         return None
     seen = _aims(moment, profile) or {

@@ -1,8 +1,9 @@
-"""Decides when a round is over, or the service is stuck. It does no I/O.
+"""Decides when a round is over, or the service is stuck.
 
-A round that has all its results ends at once. Anything against the service needs a silence first,
-which grows with the times of the calm run. The search waits only long enough for a suspicion, and
-a confirmation then waits as long as the user allows. So a busy machine fails no service.
+A round that has all its results ends at once. A service counts as stuck or as having lost results
+only after a silence, whose length grows with the times of the calm run. The search waits only long
+enough for a suspicion, and a confirmation then waits as long as the user allows. So a busy machine
+fails no service.
 """
 
 from __future__ import annotations
@@ -37,21 +38,24 @@ class Limits(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class State:
-    """Where a round stands."""
+    """A snapshot of a round's progress, from which the functions below decide whether it ends."""
 
     quiet_s: float = 0.0  # since the service last did anything, even if it had done it before
     stalled_s: float = 0.0  # since its last new result or commit
     has_results: bool = False
     is_complete: bool = False  # no result of the round is missing
     is_fetched: bool = False  # the service was sent all records of the partitions that it reads
-    is_committed: bool = False  # the input
-    is_drained: bool = False  # all topics that it reads in a group, such as those for retries
+    is_committed: bool = False  # all of the input is committed
+    is_drained: bool = False  # so are the other topics that it reads, such as retry topics
     is_rebalancing: bool = False
     exits: int = 0  # since the last progress
 
 
 def limits_of(pace: Pace, patience_s: float | None, *, is_thorough: bool) -> Limits:
-    """Return the limits for a verdict, or the shorter ones for a suspicion."""
+    """Return how long to wait before results count as lost, and the service as stuck.
+
+    The limits are long if `is_thorough`, as for a confirmation, and short during the search.
+    """
     pause_s = GAPS * pace.gap_s
     stuck_s = patience_s or (PATIENCE_S if is_thorough else SUSPECT_STUCK_S)
     lost_s = min(LOST_S, max(stuck_s, SUSPECT_LOST_S)) if is_thorough else SUSPECT_LOST_S
@@ -60,7 +64,7 @@ def limits_of(pace: Pace, patience_s: float | None, *, is_thorough: bool) -> Lim
 
 
 def timeout_of(timeout_s: float | None, cell: Cell) -> float | None:
-    """Return the --timeout of a round, which users have chosen for troubles of the usual sizes."""
+    """Return the user's --timeout, extended for a cell with larger sizes than the defaults."""
     if timeout_s is None:
         return None
     usual = cell.plain
@@ -70,7 +74,7 @@ def timeout_of(timeout_s: float | None, cell: Cell) -> float | None:
 
 
 def calm_end(state: State, pace: Pace, stuck_s: float, silence_s: float) -> End | None:
-    """Decide for a round whose right results are not known.
+    """Return how a calm round has ended, or None if the drill should keep waiting.
 
     `pace` is that of the round so far. Results may come for `silence_s` after the last commit.
     """
@@ -90,7 +94,10 @@ def calm_end(state: State, pace: Pace, stuck_s: float, silence_s: float) -> End 
 
 
 def round_end(state: State, pace: Pace, limits: Limits, *, needs_commit: bool) -> End | None:
-    """Decide for a round with a trouble. Results that are still missing may come in later ones."""
+    """Return how a round with troubles has ended, or None if the drill should keep waiting.
+
+    A round can finish while results are missing, since they may still come in a later round.
+    """
     pause_s = GAPS * pace.gap_s
     if state.is_complete:
         if state.is_committed and not state.is_rebalancing:
@@ -109,7 +116,7 @@ def round_end(state: State, pace: Pace, limits: Limits, *, needs_commit: bool) -
 
 
 def last_end(state: State, limits: Limits) -> End | None:
-    """Decide after the last round, while results of any round are missing."""
+    """Return how the wait for late results after the last round has ended, or None to go on."""
     if state.is_complete:
         return "finished"
     if state.is_drained and state.quiet_s >= limits.lost_s and not state.is_rebalancing:

@@ -1,1 +1,1 @@
-"""The input of a service: copies of the seed, each with its own ids."""
+"""Makes the input of a service: copies of the seed file's records, each with its own ids."""

@@ -1,9 +1,9 @@
-"""The numbers that stand for `{{id}}` and `{{round}}`, and how they are found in results.
+"""Assigns the numbers that replace `{{id}}` and `{{round}}`, and finds them in results.
 
 Each copy of the seed has a block of numbers: the first for `{{round}}`, and then one for each
-record. So a result names its copy, and adding a constant turns it into the result of another.
-All numbers have nine digits, fit a 32-bit integer and take five bytes as a varint, so that this
-changes no length in a binary value.
+record. So the ids in a result tell which copy it was made from, and adding a constant to them gives
+the result of another copy. All numbers have nine digits, fit a 32-bit integer and take five bytes
+as a varint, so that this addition changes no length in a binary value.
 """
 
 from __future__ import annotations
@@ -38,12 +38,12 @@ class _Found(NamedTuple):
 
 
 def mark_placeholders(text: str) -> str:
-    """Replace the placeholders in the text of a seed with their marks."""
+    """Replace `{{id}}` and `{{round}}` in a seed's text with `ID_MARK` and `ROUND_MARK`."""
     return _PLACEHOLDER.sub(lambda found: str(ID_MARK if found[1] == "id" else ROUND_MARK), text)
 
 
 def is_binary(content: bytes) -> bool:
-    """Return True unless this is text. Avro and Protobuf are often valid UTF-8."""
+    """Return True if content is not UTF-8 or has control bytes, as Avro and Protobuf do."""
     try:
         content.decode()
     except UnicodeDecodeError:
@@ -55,13 +55,16 @@ class Ids:
     """Hands out the blocks of numbers for one search."""
 
     def __init__(self, first: int, record_count: int) -> None:
-        """Begin at `first`. A random one keeps the ids of earlier searches in a database apart."""
+        """Hand out ids from `first` on.
+
+        A random `first` avoids the ids that earlier searches have left in the service's database.
+        """
         self._first = first
         self._size = record_count + 1
         self._count = 0
 
     def new_copy(self) -> int:
-        """Return the number of a copy whose ids are fresh. Raises UserError if none are left."""
+        """Reserve ids for a new copy and return its number. Raises UserError if none are left."""
         if self.round_of(self._count + 1) > END:
             raise UserError("The seed has so many records that the fresh ids have run out.")
         self._count += 1

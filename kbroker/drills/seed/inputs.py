@@ -67,12 +67,16 @@ class Portions(NamedTuple):
 
 
 class Template:
-    """The seed of a service, whose placeholders are marks and whose JSON is not yet encoded."""
+    """The parsed seed from which copies are made, before ids are filled in and JSON is encoded."""
 
     def __init__(
         self, seed: Seed, encode: Callable[[Seed], Seed] | None, chosen: Sequence[str] = ()
     ) -> None:
-        """Choose the input topics, unless the user has. Raises UserError."""
+        """Take the `chosen` topics and those with ids as input, or else the largest topic.
+
+        Raises UserError if the seed has no records for the input, or a placeholder in a topic's
+        name.
+        """
         self._seed = seed
         self._encode = encode if seed.schemas and encode else lambda each: each
         self._encoded = self._encode(seed)
@@ -96,14 +100,17 @@ class Template:
         return list(self._seed.records)
 
     def tables(self, counts: Mapping[str, int]) -> dict[str, list[Entry]]:
-        """Return the records of the topics that are no input. `counts` are their partitions."""
+        """Return the records of the non-input topics. `counts` has each one's partition count."""
         others = {t: each for t, each in self._encoded.records.items() if t not in self.topics}
         # Older than the input, as they are written.
         start_ms = self._now_ms - self._size - sum(len(visible(each)) for each in others.values())
         return {t: _placed(each, counts[t], start_ms) for t, each in others.items()}
 
     def copy(self, counts: Mapping[str, int]) -> Copy:
-        """Return a copy with fresh ids. Without placeholders, all have the same timestamps too."""
+        """Return a copy of the input with fresh ids. `counts` has each topic's partition count.
+
+        If the seed has no placeholders, all copies are equal, even in their timestamps.
+        """
         number, records, now_ms = 0, self._encoded.records, self._now_ms
         if self.has_ids:
             number, now_ms = self.ids.new_copy(), time.time_ns() // 1_000_000
@@ -137,7 +144,10 @@ class Template:
 
 
 def portions_of(inputs: Sequence[Input]) -> Portions:
-    """Divide a copy. If it is small, `during` gets a record first, and then `after`."""
+    """Split a copy into the portions that are written before, during and after a trouble.
+
+    If there are too few records for all portions, `during` is filled first, and then `after`.
+    """
     size = sum(len(each.positions) for each in inputs)
     after_at = size - (ceil(AFTER * size) if size > 1 else 0)
     during_at = int(BEFORE * size)
@@ -158,7 +168,7 @@ def in_batches(inputs: Sequence[Input]) -> list[Sequence[Input]]:
 
 
 def visible(entries: Iterable[Entry]) -> list[GivenRecord]:
-    """Return the records that a consumer of committed records gets."""
+    """Return the records that a read_committed consumer would get from these entries."""
     found = []
     for entry in entries:
         if isinstance(entry, GivenRecord):
@@ -169,7 +179,7 @@ def visible(entries: Iterable[Entry]) -> list[GivenRecord]:
 
 
 def ordered_keys(inputs: Iterable[Input]) -> set[bytes | None]:
-    """Return the keys whose order Kafka keeps, as `Ordering` takes them."""
+    """Return the keys whose order Kafka keeps, since they lie in one partition per topic."""
     places: dict[bytes | None, set[tuple[str, int | None]]] = {}
     for topic, entry, _ in inputs:
         for each in visible([entry]):
@@ -185,7 +195,7 @@ def is_compacted(configs: Mapping[str, str]) -> bool:
 
 
 def _input_topics(seed: Seed, wanted: Sequence[str]) -> list[str]:
-    """Return the wanted topics, or else that with the most records, the last of equals."""
+    """Return the `wanted` topics, or else the topic with the most records (the last if tied)."""
     sizes = {topic: len(visible(entries)) for topic, entries in reversed(seed.records.items())}
     filled = [topic for topic in seed.records if sizes[topic]]
     if not filled:
@@ -223,7 +233,7 @@ def _has_marks(content: object) -> bool:
 
 
 def _fill(content: Any, numbers: Mapping[str, str]) -> Any:
-    """Replace the marks in bytes, texts and numbers, however deep in JSON they are."""
+    """Replace the placeholders' stand-ins with `numbers`, at any depth of a JSON value."""
     match content:
         case str():
             for mark, number in numbers.items():

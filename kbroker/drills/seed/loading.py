@@ -17,7 +17,11 @@ if TYPE_CHECKING:
 def drill_seed(
     path: str | None, encode: Callable[[Seed], Seed] | None, *, is_service: bool
 ) -> Seed:
-    """Read the seed as `Options` takes it. Raises UserError."""
+    """Read the seed file. Raises UserError if it is not valid.
+
+    For a service, the placeholders are kept and JSON is not yet encoded, since each copy of the
+    seed gets its own ids first.
+    """
     if not is_service:
         return read_seed(path, encode)
     return read_seed(path, encode and (lambda seed: seed), mark_placeholders)

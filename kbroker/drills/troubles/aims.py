@@ -33,7 +33,10 @@ _WILDCARDS: Final = re.compile(r"\*(?:[._-]*\*)+")
 
 
 def patterns_of(names: Iterable[str], *, keeps_numbers: bool = True) -> dict[str, str]:
-    """Return a pattern for each name. With `keeps_numbers`, those stay that tell two apart."""
+    """Map each name to a pattern with `*` in place of its random parts and its numbers.
+
+    With `keeps_numbers`, a number stays if it is needed to tell two names apart.
+    """
     parts = {name: _NUMBER.split(_RANDOM.sub("*", name)) for name in sorted(names)}
     found = {}
     for name, own in parts.items():
@@ -63,7 +66,7 @@ def producer_patterns(topics: Mapping[str, Collection[str]]) -> dict[str, str]:
 
 
 def aim_of(name: str, patterns: Iterable[str]) -> str | None:
-    """Return the most specific of the patterns that a name fits."""
+    """Return the most specific of the patterns that matches a name, or None if none does."""
     fitting = (each for each in patterns if fnmatchcase(name, each))
     return max(fitting, key=lambda each: len(each.replace("*", "")), default=None)
 
@@ -71,10 +74,10 @@ def aim_of(name: str, patterns: Iterable[str]) -> str | None:
 def fitting(
     aim: str, names: Iterable[str], patterns: Collection[str], known: Collection[str]
 ) -> list[str]:
-    """Return the names that an aim means, among the service's `patterns`.
+    """Return the `names` that match `aim` better than any other of the service's `patterns`.
 
-    If none of the `known` names fits it, a random part was taken for a fixed one. It then means
-    the names that fit no pattern.
+    If `aim` matches none of the `known` names, a random part of a name was mistaken for a fixed
+    one. The names that match no pattern are then returned instead.
     """
     patterns = {*patterns, aim}
     wanted = aim if not known or any(aim_of(each, patterns) == aim for each in known) else None
@@ -82,7 +85,7 @@ def fitting(
 
 
 def names_in(site: Site, request: Facts) -> list[str]:
-    """Return the names in a request with which an aim at its site is compared."""
+    """Return the transactional id, groups or topics of a request, to be matched with an aim."""
     if site in OF_PRODUCERS:
         return [request.transactional_id] if request.transactional_id else []
     return request.groups if site in OF_GROUPS else request.topics

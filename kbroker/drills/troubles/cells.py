@@ -25,7 +25,7 @@ _OPEN_S_MAX: Final = 55.0  # a transaction of the input times out after a minute
 
 @dataclass(frozen=True, slots=True)
 class Cell:
-    """The troubles of one round. `Cell()` has none."""
+    """The plan for one round: a moment, and the troubles caused at it. `Cell()` has no trouble."""
 
     moment: CallMoment = IDLE
     troubles: tuple[Trouble, ...] = ()
@@ -39,7 +39,7 @@ class Cell:
         return next((each for each in self.troubles if each.target is target), None)
 
     def size(self, which: Size) -> float:
-        """Return the value of a size. If troubles share it, the last one counts."""
+        """Return the cell's value for a size. If several troubles have it, the last one counts."""
         having = (each for each in reversed(self.troubles) if which in each.sizes)
         return next((each.size(which) for each in having), which.default)
 
@@ -50,13 +50,13 @@ class Cell:
 
     @property
     def hits_all(self) -> bool:
-        """True if no service of a system is singled out, so that the cell names none."""
+        """True if the troubles hit all services of a system, so the cell names no service."""
         is_between_calls = self.moment.callee in (Site.IDLE, Site.BUSY)
         return is_between_calls and not any(each.hits_one_service for each in self.troubles)
 
     @property
     def general(self) -> Cell:
-        """The cell without its service and its aim, which stands for any."""
+        """The same cell without its service and its aim."""
         return (
             Cell(self.aimed("").moment, self.troubles) if self.service or self.moment.aim else self
         )
@@ -65,23 +65,23 @@ class Cell:
         return replace(self, moment=replace(self.moment, aim=aim))
 
     def in_service(self, service: str) -> Cell:
-        """Return the cell for a service of a system, unless it hits all."""
+        """Return the cell directed at one service of a system, unless it hits all services."""
         return replace(self, service="" if self.hits_all else service)
 
     def stands_for(self, other: Cell) -> bool:
-        """Return True if another cell is this one, apart from a service or aim that this lacks."""
+        """Return True if `other` equals this cell, where an empty service or aim matches any."""
         is_open = self.service in ("", other.service) and self.moment.aim in ("", other.moment.aim)
         return is_open and self.general == other.general
 
     @property
     def is_drawn(self) -> bool:
-        """True if it varies a simpler cell: by its sizes, or by a load beside a trouble."""
+        """True if the cell is a variant, with non-default sizes or a load added to a trouble."""
         return self != self.plain or bool(self.troubles[1:] and self.of(Target.LOAD))
 
     def includes(self, other: Cell) -> bool:
-        """Return True if it has the troubles of another cell at its moment, and none is smaller.
+        """Return True if this cell has all troubles of `other`, at its moment and no smaller.
 
-        A default size in the other cell stands for any, as does a lacking service or aim.
+        A default size in `other` matches any size, and an empty service or aim matches any.
         """
         own = {each.plain: each for each in self.troubles}
         is_only_load = all(each.target is Target.LOAD for each in other.troubles)
@@ -100,7 +100,7 @@ class Cell:
 
     @property
     def faulty(self) -> Trouble | None:
-        """The trouble that has a fault for the held call."""
+        """The trouble that makes the held call fail or hang, or None."""
         return next((each for each in self.troubles if each.fault), None)
 
     @property
@@ -109,7 +109,10 @@ class Cell:
 
     @property
     def parts(self) -> list[Cell]:
-        """The cells that each have one of the troubles of a pair. A load is one of a pair."""
+        """The two simpler cells into which a pair of troubles splits, or an empty list.
+
+        A cell with a load splits into the load and all its other troubles.
+        """
         if (load := self.of(Target.LOAD)) and self.troubles[1:]:
             return [self._with_only(self.troubles[:-1]), Cell(IDLE, (load,))]
         pair = (self.of(Target.SYSTEM), self.of(Target.CALL) or self.unusual_input)
@@ -131,7 +134,7 @@ class Cell:
 
     @property
     def is_last(self) -> bool:
-        """True if no round can follow it on the same start."""
+        """True if the brokers and the service must be started afresh after this cell."""
         return any(e.broker_settings or e.start is not Start.SHARED for e in self.troubles)
 
     @property
@@ -140,7 +143,7 @@ class Cell:
 
     @property
     def is_absorbed(self) -> bool:
-        """True if it tests the client library. Its other troubles have cells of their own."""
+        """True if one of its troubles is meant to be handled by the client library alone."""
         return any(each.is_absorbed for each in self.troubles)
 
     @property
@@ -176,7 +179,7 @@ class Cell:
 
     @property
     def begins_with_backlog(self) -> bool:
-        """True if a backlog takes the place of the round's portions, and is not added to them."""
+        """True if the round's input is a backlog alone, in place of the usual portions."""
         needs_portions = any(each.prepare for each in self.troubles) or self.does(Does.USE_PORTIONS)
         return bool(self.backlog_copies) and self.moment == IDLE and not needs_portions
 
@@ -192,7 +195,7 @@ class Cell:
 
     @property
     def leads(self) -> bool:
-        """True for a pair that reaches code which neither of its troubles does alone."""
+        """True for a pair of troubles that reaches code which neither of them reaches alone."""
         return any(a in b.pairing.leads_with for a, b in permutations(self.troubles, 2))
 
     @property
@@ -235,7 +238,7 @@ class Cell:
 
 
 def naming(service: str, sentences: str) -> str:
-    """Put the name of a system's service in place of "the service", or else at the beginning."""
+    """Replace "the service" in a text with a service's name, or else begin with "In NAME,"."""
     if not service:
         return sentences
     named, count = re.subn(r"\b[Tt]he service\b", lambda _: service, sentences)
@@ -243,9 +246,10 @@ def naming(service: str, sentences: str) -> str:
 
 
 def why_illegal(cell: Cell) -> str | None:
-    """Return why no round can play a cell, whatever the service is, or None.
+    """Return why a cell's moment and troubles cannot be combined, or None if they can.
 
-    This alone decides it: for the names that users give, for the plan, and for the named drills.
+    This does not depend on any service. It is the only such check, for the names that users give,
+    for the plan, and for the named drills.
     """
     moment, troubles = cell.moment, cell.troubles
     is_too_late = moment.number > _NUMBERS_MAX.get(moment.callee, moment.number)

@@ -1,4 +1,4 @@
-"""States of the brokers in which they refuse requests of several APIs. It does no I/O.
+"""Defines conditions: states of the brokers in which they refuse requests of several APIs.
 
 A real broker seldom refuses one request alone. A node that has lost a partition refuses the writes,
 the fetches and the searches for offsets, and its metadata agrees with that. So a client meets the
@@ -24,7 +24,7 @@ Error: TypeAlias = "str | Callable[[Facts], str | None]"
 
 
 class Scope(Enum):
-    """What a condition concerns, of the request at which it begins."""
+    """How much a condition affects, relative to the request at which it begins."""
 
     ALL = auto()
     COORDINATOR = auto()  # of its group, or of its client's transactions
@@ -33,7 +33,7 @@ class Scope(Enum):
 
 
 class Place(NamedTuple):
-    """The parts of requests that are refused. None stands for all."""
+    """The topic and partition for which requests are refused. None stands for all."""
 
     topic: str | None = None
     partition: int | None = None
@@ -45,7 +45,7 @@ class Place(NamedTuple):
         return self.topic is None or any(self.has(*each) for each in _places_of(request))
 
     def part_of(self, request: Facts) -> Facts:
-        """Leave out what a request has for other places, which are served as usual."""
+        """Return a request without its other topics and partitions, which are served as usual."""
         return request._replace(
             batches=tuple(each for each in request.batches if self.has(*each[:2])),
             asks_latest=tuple(each for each in request.asks_latest if self.has(*each)),
@@ -68,7 +68,7 @@ class Condition:
         return Effect(error(request) if callable(error) else error)
 
     def place_in(self, first: Facts) -> Place | None:
-        """Return None if a request names nothing that the condition could concern."""
+        """Return the topic or partition to refuse if the condition begins at `first`, or None."""
         if self.scope in (Scope.ALL, Scope.COORDINATOR):
             return Place()
         named = first.places if self.scope is Scope.PARTITION else _places_of(first)
@@ -80,7 +80,11 @@ class Condition:
         return None
 
     def can_begin_at(self, request: Facts) -> bool:
-        """Return True for a request that it refuses, or whose API only marks the moment."""
+        """Return True if the condition can begin at a request.
+
+        It must either refuse the request or have no error for its API, and the request must name a
+        place to refuse.
+        """
         return not self._spares(request) and self.place_in(request) is not None
 
     def _spares(self, request: Facts) -> bool:
@@ -99,7 +103,7 @@ class Ongoing:
         self._outage = Outage(float("inf"))
 
     def time_out(self) -> None:
-        """End the condition, unless only the client can do that."""
+        """End the condition, unless it lasts until the client sends a certain request."""
         if self._condition.until is None:
             self._outage.end()
 
@@ -129,5 +133,5 @@ def _coordinator_keys(request: Facts) -> set[str | None]:
 
 
 def since(version: int, error: str, before: str | None) -> Error:
-    """Return an error that only newer versions of a request can get, and older ones `before`."""
+    """Return an `Error` that is `error` from a request version on, and otherwise `before`."""
     return lambda request: error if request.version >= version else before

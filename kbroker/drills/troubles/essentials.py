@@ -16,7 +16,11 @@ EACH_LINK: Final = Link("db")  # a cell at this link stands for one at each link
 
 
 class Essential(NamedTuple):
-    """A service meets the possible cells of the first of the `choices` that has any."""
+    """An essential trouble, with alternative lists of cells that cause it.
+
+    The first of the `choices` that has any possible cell is used, and its possible cells are
+    played.
+    """
 
     name: str  # a noun
     choices: tuple[tuple[Cell, ...], ...]

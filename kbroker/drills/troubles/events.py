@@ -1,7 +1,8 @@
-"""The events in the log of a service's drill, besides those that come from the checker as they are.
+"""Defines the events that a drill logs about a service, besides the checker's own events.
 
-A `Step` can be part of a record's story, and stays in the log. Of what the service sends, a step
-keeps only marks: the seed's ids, and a hash of each record.
+A `Step` is an event that stays in the log, and can become part of a record's story. A step does not
+keep the data that the service sent, but only marks: the seed's ids in it, and a hash of each
+record.
 """
 
 from __future__ import annotations
@@ -104,7 +105,7 @@ class Committed(Step):
     group: str = ""
 
     def passes(self, offset: int) -> bool:
-        """Return True if the record at an offset would not come again once this is stored."""
+        """Return True if this commit keeps the record at `offset` from being delivered again."""
         return self.offset > offset
 
 
@@ -144,7 +145,7 @@ class Fed(Step):
 
 @dataclass(slots=True, eq=False)
 class Acknowledged(Step):
-    """That command has ended, and has succeeded unless there is a `failure`."""
+    """The --feed command for a record has ended, and succeeded unless there is a `failure`."""
 
     record: tuple[int, int]
     failure: str | None = None
@@ -171,14 +172,14 @@ class Wrote(Step):
 
 @dataclass(slots=True, eq=False)
 class Aborted(Step):
-    """A transaction has ended without these writes."""
+    """A transaction was aborted, which has undone these writes."""
 
     writes: Collection[Wrote]
 
 
 @dataclass(slots=True, eq=False)
 class Called(Step):
-    """A call on a link has gone on, with the `effect` of the `trouble` that it has met."""
+    """The relay has released a call on a link, with the `effect` of any `trouble` that hit it."""
 
     link: Link
     marks: Collection[int]
@@ -207,7 +208,7 @@ class Restored(Step):
 
 @dataclass(slots=True, eq=False)
 class Held(Step):
-    """A call is kept waiting: as a `trouble` of its own, or while another is set up."""
+    """The drill delays a call, either as the `trouble` itself or to set up another trouble."""
 
     callee: Callee
     marks: Collection[int] = ()
@@ -221,7 +222,7 @@ class Held(Step):
 
 @dataclass(slots=True, eq=False)
 class RequestFailed(Step):
-    """The request that was held has gone on with a fault."""
+    """The drill has released a held request with a fault, such as an error or a lost response."""
 
     callee: Callee
     text: str  # such as "was refused"
@@ -252,7 +253,7 @@ class Joined(Step):
 
 @dataclass(slots=True, eq=False)
 class Remarked(Step):
-    """The words for something that was done to the group or the cluster. They prove nothing."""
+    """A line for the story on what was done to the group or the cluster. It is not evidence."""
 
     text: str
 
@@ -309,7 +310,7 @@ class IdleConnectionsClosed(DrillEvent):
 
 @dataclass(slots=True, eq=False)
 class ChangeMet(DrillEvent):
-    """The journal has a request of the service that has met what an operation has changed."""
+    """A request of the service was affected by a test operation, as the broker's journal shows."""
 
 
 @dataclass(slots=True, eq=False)

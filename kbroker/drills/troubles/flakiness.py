@@ -1,4 +1,4 @@
-"""Chooses what happens to each request while the brokers are flaky. It does no I/O.
+"""Chooses what happens to each request while the brokers are flaky.
 
 The faults are those of chaos, which every stock client is meant to survive. They come in turn and
 not at random, so that a few seconds have them all and a repeat has the same ones.

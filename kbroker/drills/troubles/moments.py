@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 class Site(StrEnum):
-    """A kind of request to Kafka, or a moment that no call marks."""
+    """A kind of request to Kafka at which a trouble can begin, or a timed point in the work."""
 
     FETCH = "fetch"
     WRITE = "write"
@@ -60,7 +60,7 @@ Callee: TypeAlias = Site | Link
 
 
 class Party(StrEnum):
-    """What the aim of a moment names."""
+    """The kind of thing that a moment can aim at, as in `commit@billing`."""
 
     GROUP = "group"
     PRODUCER = "transactional producer"
@@ -160,7 +160,7 @@ _PHASES: Final = {
 
 @dataclass(frozen=True, slots=True)
 class CallMoment:
-    """The call with this number among those to `callee`, counted from the start of the phase."""
+    """When a trouble begins: at call `number` to `callee`, counted from the start of `phase`."""
 
     callee: Callee
     number: int = 1
@@ -188,17 +188,17 @@ class CallMoment:
 
     @property
     def is_in_rejoin(self) -> bool:
-        """True if an eviction from the group must bring the call about."""
+        """True if the call is part of a rejoin, so the drill must first evict the service."""
         return self.callee in OF_A_REJOIN and not self.is_in_restart
 
     @property
     def is_in_fresh_start(self) -> bool:
-        """True for a call that a start may make only while it lacks offsets or topics."""
+        """True for a call that a service may make only while it has no offsets or no topics."""
         return self.callee in (Site.LIST_OFFSETS, Site.CREATE) and self.phase is Phase.FIRST
 
     @property
     def party(self) -> Party | None:
-        """What tells such calls of one service apart, or None if they cannot have an aim."""
+        """The kind of thing that this moment can aim at, or None if it cannot have an aim."""
         return _PARTIES.get(self.callee)
 
     def is_among(self, callees: Collection[Callee]) -> bool:
@@ -233,7 +233,7 @@ def apis_at(*sites: Site) -> tuple[str, ...]:
 
 
 def site_of(request: Facts) -> Site | None:
-    """Return None for a request that cannot be a moment."""
+    """Return the site that a request counts as, or None if no trouble can begin at it."""
     site = None if request.is_dry_run else SITE_OF_API.get(request.api)
     if site is Site.DESCRIBE_TOPICS and not request.topics:  # such as the configs of a broker
         return Site.DESCRIBE_CLUSTER

@@ -22,13 +22,13 @@ _SERVICE: Final = re.compile(r"([^:+@]+):(?![^:+]*=)")
 
 
 def split_service(name: str) -> tuple[str, str]:
-    """Return the service with which a cell's or drill's name begins, if any, and the rest."""
+    """Split a name such as `payments:commit+sigkill` into the service, or "", and the rest."""
     found = _SERVICE.match(name)
     return (found[1], name[found.end() :]) if found else ("", name)
 
 
 def why_unknown_service(name: str, services: Collection[str]) -> str | None:
-    """Return a sentence if a name begins with a service that is none of these."""
+    """Return an error message if a name begins with an unknown service, or else None."""
     service, _ = split_service(name)
     if not service or service in services:
         return None
@@ -38,9 +38,10 @@ def why_unknown_service(name: str, services: Collection[str]) -> str | None:
 
 
 def parse_cell(name: str, links: Collection[str]) -> Cell | None:
-    """Return the cell with this name, or None if a part is unknown. It need not be legal.
+    """Return the cell with this name, or None if a moment, trouble or size is unknown.
 
-    Nor need its service exist, which `why_unknown_service` checks.
+    The caller must still check the cell with `why_illegal`, and its service with
+    `why_unknown_service`.
     """
     service, rest = split_service(name)
     first, *words = rest.split("+")
@@ -63,9 +64,9 @@ def _parse_trouble(word: str) -> Trouble | None:
 
 
 def why_misspelled(name: str, links: Collection[str]) -> str | None:
-    """Return a sentence on the first part of a cell's name that is not valid.
+    """Return an error message for the first invalid part of a cell's name.
 
-    Returns None for a single word that is no trouble, since it may be meant for a named drill.
+    Returns None for a single word that is not a trouble, since it may be a misspelled drill.
     """
     first, *words = split_service(name)[1].split("+")
     where = f"in {name[:200]!r}"
@@ -84,7 +85,7 @@ def why_misspelled(name: str, links: Collection[str]) -> str | None:
 
 
 def _example(trouble: Trouble, links: Collection[str]) -> Cell:
-    """Return a cell with only this trouble, which is legal unless its sizes are not."""
+    """Return a cell with only this trouble at a legal moment, for use in an error message."""
     callees: list[Callee] = [*Site, Link(next(iter(links), "db"))]
     cells = (Cell(CallMoment(each, phase=min(trouble.phases)), (trouble,)) for each in callees)
     return min(cells, key=lambda each: bool(why_illegal(each.plain)))

@@ -1,4 +1,4 @@
-"""What the calm run has shown of a service. Plans, waits and explanations all derive from it."""
+"""Defines `Profile`: how a service behaved in the calm run. Plans, waits and verdicts use it."""
 
 from __future__ import annotations
 
@@ -49,15 +49,16 @@ class Pace:
 
     @property
     def commit_lag_s(self) -> float:
-        """From the last result to its commit."""
+        """The time from the service's last result to its commit."""
         return max((self.commit_s or 0.0) - self.work_s, 0.0)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Profile:
-    """Describes one service. That of a system is for the troubles that hit all its services.
+    """How one service, or a whole system, behaved in the calm run.
 
-    It has the pace of the whole system, and otherwise describes the service that takes the input.
+    A system's profile is used for the troubles that hit all its services. It has the pace of the
+    whole system, and otherwise describes the service that takes the input.
     """
 
     services: Mapping[str, Profile] = field(default_factory=dict)  # of a system, by their names
@@ -118,14 +119,16 @@ class Profile:
     is_parallel: bool = False  # two calm rounds had the results of a key in different orders
 
     def of(self, service: str) -> Profile:
-        """Return the profile for the cells of a service, which is empty for those of no service."""
+        """Return the profile of the named service, or this profile if the name is empty."""
         return self.services[service] if service else self
 
     @property
     def never_commits(self) -> bool:
-        """True if the calm run has ruled out commits. It is too short to wait for a slow timer.
+        """True if the calm run shows that the service never commits offsets.
 
-        A member that has one commits when it is stopped, unless it ends without leaving its group.
+        The calm run is too short to wait for a slow commit timer. But a group member with such a
+        timer commits when it is stopped, so a member that left its group without a commit has no
+        timer.
         """
         if self.pace.commit_s is not None or self.has_slow_timer:
             return False
@@ -135,7 +138,7 @@ class Profile:
 
     @property
     def fetch_api(self) -> str:
-        """The API with which it reads its input."""
+        """The API with which the service reads its input."""
         return "ShareFetch" if self.has_share_group else "Fetch"
 
     @property
@@ -145,7 +148,10 @@ class Profile:
 
     @property
     def needs_timed_moments(self) -> bool:
-        """False if the service makes a call that can be held for about each record."""
+        """True if the service makes too few holdable calls to interrupt its work by them.
+
+        Troubles within the work are then started by a timer.
+        """
         held = (
             count
             for (phase, callee), count in self.calls.items()

@@ -1,7 +1,7 @@
-"""All that the action of a trouble can do to a running service, its brokers and its input.
+"""Defines what a trouble's action can do to a running service, its brokers and its input.
 
-`kbroker/drills/run/` implements it, and records each effect in the event log. Any
-method may raise Unreached, and those of the brokers ClientError or ControlError.
+`kbroker/drills/run/` implements these protocols, and records each effect in the event log. Any
+method may raise Unreached, and the methods of `Brokers` also ClientError or ControlError.
 """
 
 from __future__ import annotations
@@ -45,7 +45,7 @@ class Run(NamedTuple):
 
 
 class Extra(NamedTuple):
-    """An entry whose records are not those of a run."""
+    """An entry that a trouble adds to the input, besides the records of the seed."""
 
     entry: Entry
     is_late: bool = False  # it comes only when the trouble is over
@@ -57,13 +57,13 @@ class Hold(Protocol):
 
 
 class Processes(Protocol):
-    """The service's instances. After an action, the round leaves the first running alone again."""
+    """Controls the service's instances. After an action, only the first is left running."""
 
     async def stop(self, which: Signals) -> None:
-        """Send the first instance the signal that is to end it. Wait for that after SIGKILL."""
+        """Send the first instance a signal to end it. After SIGKILL, wait until it has ended."""
 
     async def send(self, which: Signals) -> None:
-        """Send the first instance a signal that it is to survive."""
+        """Send the first instance a signal that is not meant to end it."""
 
     async def shut_down(self) -> None:
         """Send the first instance SIGTERM, wait for its end, and clear away what it has left."""
@@ -111,7 +111,7 @@ class Brokers(Protocol):
         """Carry out a test operation, and return its result."""
 
     def note_change(self) -> None:
-        """Let `wait_met` count from now on, as an operation does."""
+        """Make `wait_met` count only later requests, as `perform` does after an operation."""
 
     async def start_all(self) -> None:
         """Start all nodes at once, since none is ready before a majority runs."""
@@ -125,7 +125,7 @@ class Brokers(Protocol):
     async def advance_commits(
         self, groups: Sequence[str], partitions: Sequence[Partition], offsets: int
     ) -> None:
-        """Add to the committed offsets of a dead service. It counts as the operation "advance"."""
+        """Move a stopped service's committed offsets forward, and log the operation "advance"."""
 
     async def wait_for_leaders(self) -> bool:
         """Wait until each partition has a leader. Return False at once if none can be elected."""
@@ -145,11 +145,11 @@ class Brokers(Protocol):
         where: Partition | None = None,
         limit_s: float | None = None,
     ) -> bool:
-        """Wait for a request of the service that has met a change, and log it as ChangeMet.
+        """Wait for a request of the service that a change has affected, and log ChangeMet.
 
-        One with any of the `errors`, with any failure or for a partition counts in the whole
-        round. Others count from the last operation on. Returns False if none has come. An API of
-        consumer groups also stands for the one that share groups use in its place.
+        If `errors`, `has_failed` or `where` is given, any matching request of the round counts.
+        Otherwise only requests since the last operation count. Returns False if none has come. An
+        API of consumer groups also matches its counterpart for share groups.
         """
 
     async def wait_hit(self, rule_id: int) -> bool:
@@ -159,11 +159,11 @@ class Brokers(Protocol):
         """Let no consumer get any record during the block, not even by a fetch that was waiting."""
 
     async def note_truncation(self, topic: str) -> None:
-        """Follow a topic from its present ends, which an operation has moved back."""
+        """Tell the drill that an operation has moved the end offsets of a topic back."""
 
 
 class Feed(Protocol):
-    """The round's copy of the seed. A part of it begins the work, and a part waits for `write`."""
+    """Controls the round's input: one portion begins the work, and one waits for `write`."""
 
     @property
     def partitions(self) -> Sequence[Partition]:
@@ -173,15 +173,16 @@ class Feed(Protocol):
         """Write a share of the input that is left for the time of the trouble."""
 
     async def write_one(self) -> None:
-        """Write the next record of that input."""
+        """Write the next record of the input that is left for the time of the trouble."""
 
     def next_key(self) -> tuple[Partition, bytes] | None:
-        """Return the partition and the key of that record, unless it has no key."""
+        """Return the partition and key of the record that `write_one` would write, or None."""
 
     def use_new_partition(self, topic: str, *, of_topic: str | None = None) -> Partition:
-        """Send the remaining input of one partition to one that was added, and return that.
+        """Redirect the remaining input of one partition to a new partition, and return it.
 
-        If that is the only one of a new topic, it gets the remaining input of all partitions.
+        If the new partition is the only one of a new topic, it gets the remaining input of all
+        partitions.
         """
 
     def keep_back_half(self) -> None:
@@ -194,19 +195,22 @@ class Feed(Protocol):
         """Write all input that is left for the time of the trouble, without a pause."""
 
     def reshape(self, shape: Callable[[Run], Iterable[Entry | Extra]]) -> Run:
-        """Replace the longest run by entries that have its records, in their order."""
+        """Replace the longest `Run` of remaining input with the entries that `shape` returns.
+
+        They must contain the run's records in their order.
+        """
 
     async def insert_record(self, value: bytes | None) -> None:
         """Put a record with a key of its own before the next one, in the same partition."""
 
     def insert_gaps(self, offsets: int) -> None:
-        """Leave out so many offsets before each batch."""
+        """Skip this many offsets before each batch of the input."""
 
     def end_with_transaction(self) -> None:
         """Put all remaining input into committed transactions."""
 
     def insert_aborted_copy(self) -> None:
-        """Put the input into transactions, between aborted ones with another copy."""
+        """Write the input in transactions, between aborted ones that hold another copy of it."""
 
 
 class Scene(Protocol):
@@ -227,19 +231,19 @@ class Scene(Protocol):
 
     @property
     def request(self) -> Facts | None:
-        """The request that `reach` has held, if any. A call on a link is none."""
+        """The Kafka request that `reach` has held, or None, as for a call on a link."""
 
     def size(self, which: Size) -> float:
         """Return the value that the cell has for a size of one of its troubles."""
 
     async def reach(self, *, needs_fetch: bool = True) -> None:
-        """Return at the moment, with its call held or its outage begun."""
+        """Wait until the cell's moment has come: its call is held, or its outage has begun."""
 
     async def release(self) -> None:
-        """Let the call go on with the cell's fault, and wait until that is over."""
+        """Release the held call with the cell's fault, and wait until the fault is over."""
 
     def holding(self, site: Site | None) -> AbstractContextManager[Hold]:
-        """Hold the next request of a kind, if there is to be one, until the end of the block."""
+        """Hold the next request of this kind until the block ends. With None, hold nothing."""
 
     def close_idle_links(self) -> None:
         """Close the connections to links that wait for no response, as their servers would."""
@@ -253,4 +257,4 @@ class Scene(Protocol):
         """Give the service some time to handle its input so far."""
 
     async def wait_settled(self) -> None:
-        """Wait until its group is stable, and it has handled its input so far."""
+        """Wait until the service's group is stable, and it has handled its input so far."""

@@ -52,17 +52,17 @@ class Size:
 
     @property
     def steps(self) -> list[float]:
-        """The values and the default, from the smallest."""
+        """All values of this size, including the default, in ascending order."""
         return sorted({*self.values, self.default})
 
     def spelled(self, value: float) -> str:
-        """Return a value as a name has it."""
+        """Format a value for a cell's name, such as "48s"."""
         return _digits(value) + "s" * (self.unit is Unit.SECONDS)
 
     def parse(self, text: str) -> float | None:
-        """Return the value that a name has, or None if it is no number of this unit.
+        """Parse a value from a cell's name, or return None if it is not valid for this unit.
 
-        A duration must be whole milliseconds, since `spelled` would name another value.
+        A duration must be whole milliseconds, since `spelled` would otherwise print another value.
         """
         if self.unit is not Unit.SECONDS:
             return float(text) if _COUNT.fullmatch(text) else None
@@ -71,13 +71,13 @@ class Size:
         return value if is_valid else None
 
     def text(self, value: float) -> str:
-        """Return a value as a sentence has it, such as "48 seconds"."""
+        """Format a value for a sentence, such as "48 seconds"."""
         noun = self.unit.value
         plural = "copies" if self.unit is Unit.COPIES else f"{noun}s"
         return f"{_digits(value)} {noun if value == 1 else plural}"
 
     def reworded(self, clause: str, value: float) -> str:
-        """Return a clause of the trouble for a value that is not the default."""
+        """Return a trouble's description with `value` in place of the default size."""
         for words in filter(None, (self.words, self.text(self.default))):
             if words in clause:
                 return clause.replace(words, self.text(value), 1)

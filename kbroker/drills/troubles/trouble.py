@@ -1,4 +1,4 @@
-"""The form of a trouble's definition. Other code reads these properties, and never its name."""
+"""Defines `Trouble` and its parts. Other code reads a trouble's properties, never its name."""
 
 from __future__ import annotations
 
@@ -73,7 +73,7 @@ class Start(Enum):
 
 
 class Does(Flag):
-    """What other troubles, the waits and the explanations must know of a trouble's action."""
+    """The effects of a trouble's action that other troubles, the waits and the judge depend on."""
 
     NOTHING = 0
     RESTART = auto()  # the first instance
@@ -107,7 +107,7 @@ class Excuse(Flag):
 
 
 class Concerns(Enum):
-    """The records whose results a trouble may rightly cost or repeat."""
+    """Which records a trouble may itself lose or deliver twice, through no fault of the service."""
 
     DOUBLED = auto()  # those that it has stored twice
     CALL = auto()  # those of the call that it has hit; as GIVEN if that shows no ids
@@ -133,7 +133,7 @@ MAY_REPLAY: Final = Excuse.REPEATS | Excuse.REPLAYS | OTHER_RESULTS
 
 
 class Spread(Enum):
-    """The calls that a lasting fault hits, among those to the callee of the first."""
+    """Which of the later calls to the same callee a lasting fault hits."""
 
     ALL = auto()
     PARTITION = auto()
@@ -169,7 +169,7 @@ class Load(NamedTuple):
 
 
 class CellView(Protocol):
-    """What a definition may ask about a cell that has its trouble. `Cell` explains each part."""
+    """The parts of `Cell` that a trouble's definition may use. See `Cell` for their meaning."""
 
     @property
     def moment(self) -> CallMoment: ...
@@ -194,7 +194,7 @@ class CellView(Protocol):
 
 
 class Need(NamedTuple):
-    """Something that the calm run must have shown, or a cell cannot happen to a service."""
+    """A requirement that a service's calm run must meet for a trouble to be planned."""
 
     missing: str  # a clause
     is_met: Callable[[CellView, Profile], object]
@@ -202,7 +202,7 @@ class Need(NamedTuple):
 
 
 class Proof(NamedTuple):
-    """An event that the log of a round must have, or its trouble has not happened."""
+    """An event that must be in a round's log for its trouble to count as having happened."""
 
     missing: str  # a clause
     matches: Callable[[Event], bool]
@@ -213,12 +213,12 @@ def proof(missing: str, kind: type[E], when: Callable[[E], object] = lambda _: T
 
 
 def performed(missing: str, *operations: str) -> Proof:
-    """Return the proof that one of these test operations has succeeded."""
+    """Return a `Proof` that requires one of these test operations to have succeeded."""
     return proof(missing, Performed, lambda event: event.operation in operations)
 
 
 def signalled(which: Signals) -> Proof:
-    """Return the proof that the first instance has got a signal."""
+    """Return a `Proof` that requires the first instance to have been sent this signal."""
     wanted = (1, which.name)
     return proof(
         f"no {which.name} was sent", ProcessChanged, lambda e: (e.instance, e.change) == wanted
@@ -252,7 +252,7 @@ class CallFault:
     def link_effect(
         self, *, is_http: bool, is_write: bool = True, is_conditional: bool = True
     ) -> LinkEffect | None:
-        """Return None if the fault cannot happen to such a call."""
+        """Return the fault's effect on a link call of this kind, or None if it does not apply."""
         if (self.only_writes and not is_write) or (self.only_conditional and not is_conditional):
             return None
         return self.on_http if is_http and self.on_http is not None else self.on_link
@@ -260,10 +260,11 @@ class CallFault:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class InSuites:
-    """Lets a broker cause the trouble by itself, at the requests that a test suite's drill chooses.
+    """Says how a broker causes the trouble by itself, in the drill of a test suite.
 
-    Those get the effect and the timing of its `fault`, within `held.caution`. An `action` cannot be
-    used: it feeds and watches a service, whereas a suite brings its own input.
+    The requests that the drill chooses get the effect and the timing of the trouble's `fault`, as
+    far as `held.caution` allows. An `action` cannot be used: it feeds and watches a service,
+    whereas a suite brings its own input.
     """
 
     # For an API, in place of the effect of `fault`. Hits take them in turn.
@@ -274,7 +275,7 @@ class InSuites:
 
 
 class HeldRequest(NamedTuple):
-    """Which requests to Kafka can be held for a trouble. Others pass, and it waits for the next."""
+    """Selects the Kafka requests that may be held for a trouble. All others pass unchanged."""
 
     fits: Callable[[Facts], object] = lambda _: True
     caution: Kind | None = None  # by which chaos's cautions rule out requests
@@ -290,7 +291,7 @@ class Hints(NamedTuple):
 
 
 class Pairing(NamedTuple):
-    """The troubles of calls or of the input with which a default run also tries a trouble."""
+    """Says with which troubles of calls or of the input a default run combines a trouble."""
 
     planned: Callable[[CallMoment, Trouble], object] = lambda *_: False
     # With these it reaches code that neither does alone, such as a retry that a stop cuts short.
@@ -390,7 +391,7 @@ class Trouble:
         return _sized(self.plain, tuple((each, n) for each, n in wanted if n != each.default))
 
     def is_shown_by(self, needed: Proof, event: Event) -> bool:
-        """Return True if an event is one of its proofs, and is not that of another trouble."""
+        """Return True if an event matches the proof `needed`, and no other trouble caused it."""
         return needed.matches(event) and getattr(event, "trouble", self) is self
 
 
@@ -400,7 +401,10 @@ class _AppliedSize(Size):
 
 
 def applied(size: Size, apply: Callable[[Trouble, float], Trouble]) -> Size:
-    """Let a size change other fields: `apply` returns the trouble as it is with another value."""
+    """Return a size that also changes other fields of its trouble.
+
+    `apply` takes the trouble and a non-default value, and returns the changed trouble.
+    """
     return _AppliedSize(size.name, size.unit, size.default, size.values, size.words, apply=apply)
 
 

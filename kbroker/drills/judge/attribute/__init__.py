@@ -1,1 +1,1 @@
-"""Divides the differences of a round among its services, and names each harm with its facts."""
+"""Decides which service caused each difference, and collects the facts needed to grade it."""

@@ -28,11 +28,14 @@ if TYPE_CHECKING:
 
     from .handovers import Record
 
-TRACED_MAX: Final = 100  # records of a round whose calls between services are followed
+TRACED_MAX: Final = 100  # how many records of a round are followed through calls
 
 
 class Blame:
-    """Divides any round of one start. It keeps the trails that it has followed."""
+    """Assigns the differences of each round to the services that caused them.
+
+    One instance serves all rounds of a start, and caches the trails of their input records.
+    """
 
     def __init__(self, options: Options, reference: Reference, start: Start) -> None:
         self._options, self._reference, self._ledger = options, reference, start.ledger
@@ -46,7 +49,7 @@ class Blame:
         }
 
     def whole(self, played: Played, differences: Differences) -> Part:
-        """Return a round with all its differences, for the findings that blame no service."""
+        """Return an undivided `Part` for the round, for findings that blame no single service."""
         return Part(
             played=played,
             service=played.hit,
@@ -56,7 +59,7 @@ class Blame:
         )
 
     def parts(self, played: Played, whole: Differences) -> list[Part]:
-        """Return the part of each service, beginning with the one that the trouble has hit."""
+        """Split a round's differences into one `Part` per service, the trouble's target first."""
         missing = {played.target: list(whole.missing)}
         if played.is_system:
             lacking = [*whole.missing, *self._missing_beside_dead_letters(played, whole)]
@@ -68,7 +71,7 @@ class Blame:
         return [replace(e, played=self._with_own_end(played, e, missing.keys())) for e in parts]
 
     def part_with(self, played: Played, whole: Differences, service: str, own: Differences) -> Part:
-        """Return a round as one service has met it, with `own` as that service's differences."""
+        """Build the `Part` of one service, given the round's differences and its `own` share."""
         repeats = [*whole.repeated, *whole.additional, *whole.other_extra]
         topics = (each.source for each, _ in self._upstream_repeats(played, repeats, service))
         return Part(
@@ -109,7 +112,7 @@ class Blame:
         )
         return replace(
             self.part_with(played, whole, service, own),
-            # The order may have been promised by a later service, which this one has let down.
+            # A later service may have promised the order that this service has broken.
             promise=promise._replace(is_ordered=promise.is_ordered or bool(overtakings)),
             allowed_repeats=[each for each in surplus if each in allowed],
         )
@@ -122,10 +125,11 @@ class Blame:
         surplus: Sequence[Output],
         places: Collection[str],
     ) -> set[Output]:
-        """Return those surplus results of a service that are not its fault.
+        """Return the repeated or additional results in `surplus` that are not the service's fault.
 
-        They lie in one of the `places` without a promise, or an earlier service has caused them by
-        breaking its own promise or by passing on the input of an aborted transaction.
+        Such a result lies in one of the `places`, where repeats are allowed. Or an earlier service
+        has caused it, by breaking its own promise or by passing on the input of an aborted
+        transaction.
         """
         topology, handovers = self._topology, self.handovers
         relied_on = {
@@ -155,7 +159,7 @@ class Blame:
     def _upstream_repeats(
         self, played: Played, repeats: Iterable[Output], service: str
     ) -> list[tuple[Output, str]]:
-        """Return the repeats that earlier services have passed on, each with its writer."""
+        """Return the repeats that services before `service` passed on, each with its writer."""
         upstream = self._topology.upstream_of(service)
         return [
             (each, writer)
@@ -165,9 +169,10 @@ class Blame:
         ]
 
     def _overtakings(self, played: Played, whole: Differences) -> dict[str, list[Overtaking]]:
-        """Blame each broken promise of order on the first service that has reordered any result.
+        """Return the out-of-order results that break a promise, by the service to blame.
 
-        A service with `ordered = false` has promised nothing, so later ones must restore the order.
+        The blame goes to the service furthest upstream that has reordered any result. A service
+        with `ordered = false` is never blamed, since the services after it must restore the order.
         """
         topology, options, found = self._topology, self._options, dict[str, "list[Overtaking]"]()
         for each in whole.overtakings:
@@ -181,7 +186,7 @@ class Blame:
         return blamed
 
     def _with_own_end(self, played: Played, part: Part, losing: Collection[str]) -> Played:
-        """Return the round with an end for which only this service of a system is responsible."""
+        """Return a copy of the round that has ended badly only if this service is to blame."""
         name, own = part.service.name, replace(played, is_consumed=part.service.has_caught_up)
         if played.end == "finished":
             return own
@@ -198,13 +203,17 @@ class Blame:
         services = played.services.values()
         exiting = [each.name for each in services if each.exit and played.end == "exits"]
         waiting = [each.name for each in services if not each.has_caught_up]
-        # A service that waits for one which keeps exiting is not at fault.
+        # A service is not at fault if it waits for another service that keeps exiting.
         callers = {name for each in exiting for name in self._topology.callers_of(each)}
         found = [each for each in waiting if each in exiting or each not in callers]
         return found or ([] if played.is_consumed else [played.target])
 
     def _missing_beside_dead_letters(self, played: Played, whole: Differences) -> list[Output]:
-        """Return the missing results of records that only another branch has set aside."""
+        """Return the missing results that a dead letter for the same record does not explain.
+
+        If two services read a record independently, a dead letter from one of them does not excuse
+        the other service's missing result.
+        """
         handovers, found = self.handovers, dict["Record | None", "list[Output]"]()
         if played.end != "finished":
             return []
@@ -223,13 +232,17 @@ class Blame:
     def _missing_by_service(
         self, played: Played, missing: Sequence[Output]
     ) -> dict[str, list[Output]]:
-        """Blame each missing result of a system on one service, or drop it as a consequence."""
+        """Return the missing results by the service that has lost them.
+
+        Results that are missing only because an earlier service lost the record are left out.
+        """
         handovers, by_record = self.handovers, dict["Record | None", "list[Output]"]()
         for each in missing:
             by_record.setdefault(handovers.record_of(each), []).append(each)
         totals, found, withheld = by_record.pop(None, []), dict[str, "list[Output]"](), []
         unfinished = [] if played.end == "finished" else self._unfinished(played)
-        traced: dict[str, str] = {}  # by writer, who was to blame for the last record followed
+        # For each writer, the service blamed for the last traced record.
+        traced: dict[str, str] = {}
         for number, (record, outputs) in enumerate(by_record.items()):
             assert record is not None
             if played.end != "finished" and not self._was_given(record):
@@ -277,7 +290,11 @@ class Blame:
     def _where_it_stopped(
         self, played: Played, service: str, record: Record, unfinished: Sequence[str]
     ) -> str:
-        """Return a service if a record has reached it, or else the caller at which it stopped."""
+        """Return the service at which a record got lost on its way to `service`.
+
+        That is `service` itself if the record reached it. Otherwise the calls are followed
+        backwards, to the caller that had the record but did not pass it on.
+        """
         handovers, topology = self.handovers, self._topology
         for _ in topology.services:
             if played.end == "exits" and played.of(service).exit:

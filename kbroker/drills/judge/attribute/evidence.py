@@ -1,4 +1,4 @@
-"""Gathers what is known about the harm to one input, from which its cause can be told."""
+"""Defines `Evidence`: the facts about one harmed input record, from which its cause is found."""
 
 from __future__ import annotations
 
@@ -22,19 +22,19 @@ class Evidence:
     service: ServiceRound
     habits: Habits
     trail: Trail = field(default_factory=Trail)
-    topic: str | None = None  # of the results concerned, unless they are lines of --results
-    rereads_all: bool = False  # after a start, it has handled its partitions from offset 0 again
-    is_of_surplus: bool = False  # the result concerned is there, and not missing
+    topic: str | None = None  # of the harmed results; None for lines of --results
+    rereads_all: bool = False  # the service has processed its partitions from offset 0 again
+    is_of_surplus: bool = False  # the harmed result exists, and is not a missing one
     repeated_in: Sequence[str] = ()  # the topics in which earlier services have repeated records
 
     @property
     def bad_value(self) -> str | None:
-        """The kind of bad record that was put amid the input, if one was."""
+        """The kind of bad record that the round inserted into the input, or None."""
         return self.played.cell.bad_record if self.played.unreached is None else None
 
     @property
     def is_of_one_input(self) -> bool:
-        """True if the trail is certainly that of the input behind the harm, and of one reader."""
+        """True if the trail surely follows the harmed record, and only one group reads it."""
         subject = self.trail.subject
         return bool(subject.name) and subject.is_exact and not self.trail.is_shared
 
@@ -48,7 +48,7 @@ class Evidence:
 
     @property
     def has_started_over(self) -> bool:
-        """True if after a failed OffsetFetch, a committed input has come again from offset 0."""
+        """True if the service reread committed input from offset 0 after a failed OffsetFetch."""
         trail, release = self.trail, self.trail.release
         if not (self.has_failed_offset_fetch and trail.locations and release) or trail.is_shared:
             return False
@@ -61,30 +61,30 @@ class Evidence:
 
     @property
     def has_ignored_offsets(self) -> bool:
-        """True if the service has gone to the end of a partition that had a committed offset."""
+        """True if the service skipped past its committed offset after a failed OffsetFetch."""
         skipped = {each.where for each in self.trail.of(Skipped)}
         return self.has_failed_offset_fetch and not skipped.isdisjoint(self.trail.committed)
 
     @property
     def stored(self) -> list[Wrote]:
-        """Those of `writes` that readers get."""
+        """The writes of the harmed result that were stored and are visible to consumers."""
         return [each for each in self.writes if each.offset is not None and not each.is_void]
 
     @property
     def writes(self) -> list[Wrote]:
-        """The writes of the result concerned."""
+        """The service's attempts to write the harmed result, without deduplicated retries."""
         return [e for e in self.trail.of(Wrote) if e.where[0] == self.topic and not e.is_duplicate]
 
     @property
     def is_idempotent(self) -> bool:
-        """True if an idempotent producer has written the result concerned."""
+        """True if an idempotent producer has written the harmed result."""
         return any(each.is_idempotent for each in self.writes)
 
     def has_noticed(self, write: Wrote) -> bool:
-        """Return True if the service has exited after a write failed, and so checks its writes."""
+        """Return True if a write failed and the service then exited, so it saw the failure."""
         return bool(write.failure and self.trail.changes(ProcessChange.EXIT, after_s=write.time_s))
 
     @property
     def is_acknowledged(self) -> bool:
-        """True if --feed has released the input, and it went to no topic that the service reads."""
+        """True if the input was acknowledged through --feed, and not by an offset commit."""
         return isinstance(self.trail.release, Acknowledged)

@@ -1,4 +1,4 @@
-"""Finds out what the troubles of a round excuse, and for which records."""
+"""Finds out which harm even a correct service may show after a round's troubles."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ _FACTS: Final = {
 
 
 def excuses_in(part: Part) -> Fact:
-    """Return what the service may do after the round's troubles, to whichever records."""
+    """Return the `MAY_*` facts: the kinds of harm that the round's troubles excuse."""
     cell, habits = part.played.cell, part.habits
     found = Fact.of({fact: cell.excuses(excuse) for excuse, fact in _FACTS.items()})
     shows_progress = habits.commits_all or habits.is_fed or part.service.has_skipped
@@ -44,18 +44,21 @@ def excuses_in(part: Part) -> Fact:
     )
 
 
-def hit_by_trouble(part: Part, harm: Excuse, outputs: Sequence[Output]) -> set[Output]:
-    """Return the results of those records that a trouble may rightly lose or deliver again."""
+def hit_by_trouble(part: Part, excuse: Excuse, outputs: Sequence[Output]) -> set[Output]:
+    """Return the `outputs` whose input records a trouble may itself have lost or doubled.
+
+    `excuse` says which of the two is asked for: `Excuse.LOSS` or `Excuse.REPLAYS`.
+    """
     tests = [
         _test_of(part, each.concerns, outputs)
         for each in part.played.cell.troubles
-        if outputs and harm in each.excuses
+        if outputs and excuse in each.excuses
     ]
     return {each for each in outputs if any(is_hit(each) for is_hit in tests)}
 
 
 def _test_of(part: Part, concerns: Concerns, outputs: Sequence[Output]) -> Callable[[Output], bool]:
-    """Return a function that tells whether a result may belong to a record that was hit."""
+    """Return a predicate that is true for a result whose input the trouble may have hit."""
     played, trails = part.played, part.trails
     if concerns is Concerns.ALL or trails is None:
         return lambda _: True
@@ -72,7 +75,7 @@ def _test_of(part: Part, concerns: Concerns, outputs: Sequence[Output]) -> Calla
 
 
 def _of_hit_calls(part: Part, outputs: Sequence[Output]) -> set[Output]:
-    """Return the results of the records whose ids were seen in a call that met the trouble."""
+    """Return the results whose input record's id appeared in a call that a trouble hit."""
     if outputs[TRACED_MAX:]:  # the call may be that of a large batch
         return set()
     trails = ((each, part.evidence([each]).trail) for each in outputs)

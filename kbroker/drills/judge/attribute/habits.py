@@ -11,7 +11,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Habits:
-    """How a service worked in the calm run. `Profile` explains the fields that it has too."""
+    """How a service behaved in the calm run. See `Profile` for the meaning of the fields."""
 
     commits_all: bool = False  # it committed its input to the end, so commits show its progress
     never_commits: bool = False

@@ -21,21 +21,21 @@ if TYPE_CHECKING:
 
 
 class Record(NamedTuple):
-    """One record of the input."""
+    """Identifies one input record by its copy of the seed and its position in that copy."""
 
     copy: int  # the number of its copy of the seed
     position: int
 
 
 class Arrival(NamedTuple):
-    """A record in a topic that a service reads."""
+    """The offset at which a record reached a service's input topic, and who wrote it there."""
 
     location: Location
     writer: str | None  # None for kbroker, and for a script of the user
 
 
 class Handovers:
-    """Tells who has written each result of a start, and where each service got a record from."""
+    """Finds the service that wrote a result, and the way by which a record reached a service."""
 
     def __init__(self, reference: Reference, start: Start) -> None:
         self.topology, self.baseline, self._start = reference.topology, reference.baseline, start
@@ -43,7 +43,7 @@ class Handovers:
 
     @cached_property
     def _stored(self) -> dict[int, list[tuple[Wrote, str | None]]]:
-        """The writes that readers get, with their services, by mark and in order of time."""
+        """Maps each mark to the visible writes that contain it and their writers, oldest first."""
         writes = [
             (each, name)
             for name, log in ((None, self._start.outside), *self._start.steps.items())
@@ -57,14 +57,14 @@ class Handovers:
         return found
 
     def record_of(self, output: Output) -> Record | None:
-        """Return the record that a result names, or None if it names none or several."""
+        """Return the input record that a result was made from, or None if that is unclear."""
         if (page := self._start.ledger.page_of(output)) is None:
             return None
         position = self.baseline.owner_in(page, output)
         return None if position is None else Record(page.copy.number, position)
 
     def results_of(self, record: Record) -> Sequence[Output]:
-        """Return the results that name only this record."""
+        """Return the results that were made from this input record alone."""
         if record.copy not in self._results:
             page, found = self._start.ledger.pages[record.copy], dict[int | None, "list[Output]"]()
             for each in page.outputs:
@@ -73,7 +73,7 @@ class Handovers:
         return self._results[record.copy].get(record.position, ())
 
     def marks_of(self, record: Record) -> set[int]:
-        """Return the ids of a record, and the marks of its results in topics."""
+        """Return the marks by which an input record and its results are recognized in steps."""
         ids, _ = self.baseline.marks_in(self._start.ledger.pages[record.copy], record.position)
         written = (each for each in self.results_of(record) if not is_of_lines(each.source))
         return {*ids, *(mark_of(each.key, each.value) for each in written)}
@@ -85,7 +85,7 @@ class Handovers:
         )
 
     def write_of(self, output: Output) -> Write | None:
-        """Return the last time that a service of this start wrote a result."""
+        """Return when and by which service a result was last written, or None if by none."""
         for write, name in reversed(self._stored.get(mark_of(output.key, output.value), ())):
             if write.where[0] == output.source and name is not None:
                 return Write(write.time_s, name)
@@ -100,9 +100,10 @@ class Handovers:
         return write.service if write else next(iter(writers), played.target)
 
     def first_writer(self, played: Played, outputs: Sequence[Output]) -> str:
-        """Return the service that made the earliest of these results, preferably in the calm run.
+        """Return the service that writes the earliest of these results.
 
-        Lines have no time. They count as the last, since a service may store them at any point.
+        The times come from the calm run if possible. Lines of --results have no time, and count as
+        the last, since a service may store them at any point.
         """
 
         def rank(output: Output) -> tuple[float, int, bool]:
@@ -122,7 +123,10 @@ class Handovers:
         return None if calm is None else self.topology.writes.get(calm)
 
     def arrivals(self, service: str, record: Record) -> list[Arrival]:
-        """Return where others have put a record for a service to read, in order of time."""
+        """Return the offsets at which a record reached the input topics of a service.
+
+        They are in order of time. The service's own writes, as to a retry topic, are left out.
+        """
         written = {
             Arrival(Location(write.where, (write.offset or 0) + at, write.time_s), name)
             for mark in self.marks_of(record)
@@ -137,7 +141,11 @@ class Handovers:
         return [each for each in found if each.location.where[0] in reads][:LOCATIONS_MAX]
 
     def was_answered(self, caller: str, callee: str, record: Record) -> bool | None:
-        """Return whether a call for a record has succeeded, or None if no call shows any id."""
+        """Return whether a call from `caller` to `callee` for an input record has succeeded.
+
+        Returns None if that cannot be told, because no successful call between them contains any
+        id.
+        """
         callees, steps = self.topology.services[caller].callees, self._start.steps[caller].steps
         answers = (
             e for e in steps if isinstance(e, Answered) and callees.get(e.link.name) == callee
@@ -146,7 +154,7 @@ class Handovers:
         return not shown.isdisjoint(self.marks_of(record)) if shown else None
 
     def upstream_repeat(self, service: str, record: Record) -> UpstreamRepeat | None:
-        """Return the service that has passed a record to this one more often than usual, if any."""
+        """Return the service that sent a record to `service` more often than in the calm run."""
         usual = Counter(each.source for each in self.baseline.results_of(record.position))
         writers: dict[str, list[str]] = {}
         for location, writer in self.arrivals(service, record):

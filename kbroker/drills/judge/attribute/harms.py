@@ -1,4 +1,4 @@
-"""Names each harm in one service's part of a round, with the facts that its level depends on."""
+"""Turns one service's differences into cases: harms with the facts that decide their levels."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 
 def cases_in(part: Part) -> list[Case]:
-    """Return all cases of one service in a round with troubles."""
+    """Return a case for each harm that one service has done in a round with troubles."""
     played, summary, unfinished = part.played, part.service.summary, unfinished_work(part)
     of_round = {
         Fact.FINISHED: played.end == "finished",
@@ -46,7 +46,7 @@ def cases_in(part: Part) -> list[Case]:
 
 
 def disorder(part: Part) -> list[Case]:
-    """Return the case of results that are out of order, if there is one."""
+    """Return a list with one case if results are out of order, and otherwise an empty list."""
     scattered, late = part.differences.scattered, [e.late for e in part.differences.overtakings]
     case = Case(Kind.SCATTERED, scattered) if scattered else Case(Kind.OVERTAKEN, late)
     return _with_facts([case] if case.outputs else [], _facts_of_service(part))
@@ -66,7 +66,7 @@ def checker_cases(part: Part) -> list[Case]:
 
 
 def held_back(played: Played) -> Iterator[Case]:
-    """Yield a case for the work that waited for each quiet topic."""
+    """Yield a case for each idle input topic that made the service hold back other work."""
     for each in played.waits:
         facts = {
             Fact.HELD_BACK: True,

@@ -21,11 +21,11 @@ if TYPE_CHECKING:
     from .handovers import Handovers
     from .part import Part
 
-TRIED_MAX: Final = 5  # records whose results are searched for a mistake, since each takes long
+TRIED_MAX: Final = 5  # how many input records are examined, since each takes long
 
 
 class Suspect(NamedTuple):
-    """A service at which one record's way differs from the calm run's."""
+    """The service at which an input record was first handled differently from the calm run."""
 
     service: str
     # "took another way" does not blame the service, since any later one may have failed the record.
@@ -34,7 +34,11 @@ class Suspect(NamedTuple):
 
 
 def suspect_of(violation: Violation, whole: Part, blame: Blame) -> Suspect | None:
-    """Return a suspect, preferably for a record that the invariant's command has printed."""
+    """Return the service that has probably broken the invariant, or None if none stands out.
+
+    Input records whose ids the invariant's command has printed are examined in preference to
+    others.
+    """
     handovers, differences = blame.handovers, whole.differences
     missing, extra = differences.other_missing, [*differences.other_extra, *differences.repeated]
     printed = (Output(LINES, None, each.encode()) for each in violation.lines)
@@ -57,7 +61,10 @@ def suspect_of(violation: Violation, whole: Part, blame: Blame) -> Suspect | Non
 def _suspect_for_record(
     whole: Part, blame: Blame, missing: Sequence[Output], extra: Sequence[Output]
 ) -> Suspect | None:
-    """Return the service that seems to have failed one record, given that record's differences."""
+    """Return the service that seems to have mishandled one input record, or None.
+
+    `missing` and `extra` are the results of this record that differ from the calm run.
+    """
     played, handovers = whole.played, blame.handovers
 
     def evidence_of(service: str, outputs: Sequence[Output], own: Differences) -> Evidence:
@@ -83,14 +90,14 @@ def _suspect_for_record(
             return None
         return Suspect(idle[0], "did not react", evidence_of(idle[0], turns[-1:], Differences()))
     if not missing or not all(is_of_lines(each.source) for each in unusual):
-        return None  # its way has changed, but has not ended early
+        return None  # the record took another way, but did not get lost
     service = handovers.first_writer(played, missing)
     own = [each for each in missing if handovers.writer_of(played, each) == service]
     return Suspect(service, "has no result", evidence_of(service, own, Differences(missing=own)))
 
 
 def _is_surplus(handovers: Handovers, output: Output) -> bool:
-    """Return True if a result's record has more results in that place than in the calm run."""
+    """Return True if a result's input has more results in the same source than it should."""
     if (record := handovers.record_of(output)) is None:
         return False
     now, usual = (

@@ -31,7 +31,8 @@ def unfinished_work(part: Part) -> list[Case]:
         return [Case(Kind.UNRECOVERED, differences.set_aside)]
     is_waiting = played.end != "finished" and not played.is_consumed
     if not missing:
-        # Results of these inputs are not counted, so none is missing even if the service hangs.
+        # The results of a backlog or of a failed --feed are not counted, so none is missing even if
+        # the service hangs.
         is_uncounted = played.cell.backlog_copies or played.feed_failure is not None
         return [Case(Kind.STUCK)] if is_waiting and is_uncounted else []
     # Without commits, only the results of the last records show that the service is not hanging.
@@ -40,7 +41,7 @@ def unfinished_work(part: Part) -> list[Case]:
         return _stuck_or_lost(part, is_waiting=is_waiting)
     if differences.wrong:
         return [Case(Kind.WRONG, differences.wrong), *_lost(part, _behind_wrong_results(part))]
-    # One partition may have stopped alone, unless the service has gone on behind such a record.
+    # A single partition may have stopped, unless a later record of that partition has its result.
     if Fact.MAY_STOP_UNSEEN in excuses_in(part) and not any(map(part.is_overtaken, missing)):
         return [Case(Kind.STUCK, missing)]
     return _lost(part, missing)
@@ -52,7 +53,10 @@ def _lost(part: Part, missing: Sequence[Output]) -> list[Case]:
 
 
 def _behind_wrong_results(part: Part) -> list[Output]:
-    """Return the lost results that would go unreported because the wrong ones are excused."""
+    """Return the missing results to report as lost even though wrong results are excused.
+
+    Otherwise the excuse for the wrong results would also hide a real loss in the same round.
+    """
     excuses = excuses_in(part)
     if Fact.MAY_STOP_UNSEEN in excuses:
         return [each for each in _unreplaced(part.differences) if _is_passed(part, each)]
@@ -61,11 +65,12 @@ def _behind_wrong_results(part: Part) -> list[Output]:
 
 
 def _stuck_or_lost(part: Part, *, is_waiting: bool) -> list[Case]:
-    """Separate the missing results whose input still waits from those that will never come."""
-    # After the other ends, the service may still have been at work on what it has committed.
+    """Split the missing results into "stuck", whose input still waits, and "lost"."""
+    # If the round ended in another way, the service may still have been processing committed input.
     has_stopped = part.played.end in ("stuck", "exits", "finished")
     missing = _unreplaced(part.differences) if has_stopped else []
-    # A backlog has too many to follow, and the first may all be in the partition that waits.
+    # A backlog has too many missing results to trace. Sample them evenly, since the first ones may
+    # all be in the partition that is stuck.
     step = len(missing) // TRACED_MAX + 1
     gone = [each for each in missing[::step] if _is_passed(part, each)]
     left = without(part.differences.missing, gone)
@@ -74,7 +79,10 @@ def _stuck_or_lost(part: Part, *, is_waiting: bool) -> list[Case]:
 
 
 def _is_passed(part: Part, output: Output) -> bool:
-    """Return True if the service has moved past the input of a result, and keeps it nowhere."""
+    """Return True if a missing result can no longer come, as the service is past its input.
+
+    Returns False if the input may still wait somewhere, such as in a state store or an outbox.
+    """
     played, habits, trail = part.played, part.habits, part.evidence([output]).trail
     if not (trail.subject.is_exact and trail.locations) or trail.is_shared:
         return False
@@ -92,7 +100,7 @@ def _is_passed(part: Part, output: Output) -> bool:
 
 
 def _unreplaced(differences: Differences) -> list[Output]:
-    """Return the missing results in whose place no wrong one has come."""
+    """Return the missing results that no wrong result has replaced."""
     left = list(differences.missing)
     for each in differences.wrong[: len(left)]:
         left.remove(replaced_by(each, left) or left[0])

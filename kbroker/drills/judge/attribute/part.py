@@ -24,9 +24,9 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Part:
-    """A round with only the differences of one service.
+    """One service's view of a round: only the differences for which it is to blame.
 
-    In a system, `played` has ended badly only if this service is to blame for that.
+    In a system, `played.end` is a failure only if this service has caused the failure.
     """
 
     played: Played
@@ -35,25 +35,29 @@ class Part:
     promise: Promise = field(default_factory=Promise)
     differences: Differences = field(default_factory=Differences)
     trails: Trails | None = None  # the calm run has none, so its findings have no story
-    allowed_repeats: Sequence[Output] = ()  # in the places where it has promised nothing
+    allowed_repeats: Sequence[Output] = ()  # repeats for which the service is not to blame
     repeated_in: Sequence[str] = ()  # the topics in which earlier services have repeated records
 
     @property
     def rereads_all(self) -> bool:
-        """True if the service has handled its partitions from offset 0 again.
+        """True if the service has processed its partitions from offset 0 again.
 
-        A service that repeats only the last record of each may happen to be at offset 0 too.
+        There must be more repeats than rewound partitions. Otherwise the service may only have
+        repeated the last record of each partition, which happened to be at offset 0.
         """
         rewinds, differences = self.service.summary.rewinds, self.differences
         is_more = len(differences.repeated) > len(rewinds) > 0
         return differences.repeats_start and is_more and not any(rewinds.values())
 
     def is_overtaken(self, output: Output) -> bool:
-        """Return True if a later record of the same input partition already has its result."""
+        """Return True if a later record in the partition of this result's input has a result."""
         return self.trails is not None and self.trails.is_overtaken(output)
 
     def evidence(self, outputs: Sequence[Output]) -> Evidence:
-        """Return the evidence on those of the results that are in the same place as the first."""
+        """Trace harmed results back to one input record, and return the evidence on it.
+
+        Only the results with the same source as the first result are considered.
+        """
         played, trails, trail = self.played, self.trails, Trail()
         alike = [each for each in outputs if each.source == outputs[0].source]
         is_missing = bool(alike) and alike[0] in self.differences.missing
@@ -63,7 +67,7 @@ class Part:
         return self._evidence(trail, topic, is_of_surplus=bool(alike) and not is_missing)
 
     def evidence_on_waiting(self) -> Evidence:
-        """Return the evidence on the first record that is not committed. It may have a result."""
+        """Return the evidence on the first uncommitted input record, even if it has a result."""
         trails, behind = self.trails, self.service.behind
         trail = trails.first_waiting(self.played, behind) if trails else Trail()
         return self._evidence(trail, None, is_of_surplus=False)

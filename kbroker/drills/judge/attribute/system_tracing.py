@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 
 class SystemTrails(Trails):
-    """Finds trails that begin where another service has put the record, and not at the seed."""
+    """Builds trails for a service of a system, whose input may come from another service."""
 
     def __init__(self, handovers: Handovers, start: Start, service: str) -> None:
         super().__init__(handovers.baseline, start, service)
@@ -86,7 +86,7 @@ class SystemTrails(Trails):
     def _hops(
         self, played: Played, subject: Subject, record: Record, until_s: float
     ) -> Sequence[Trail]:
-        """Return a record's trail in each service up to this one, and in the one that was hit."""
+        """Return a record's trails in this service, those upstream, and the trouble's target."""
         handovers = self._handovers
         marks = frozenset({*subject.marks, *handovers.marks_of(record)})
         on_way = [self._service, *handovers.topology.upstream_of(self._service)]

@@ -1,4 +1,4 @@
-"""Finds the input behind a harmed result, and its trail. It does no I/O."""
+"""Traces a harmed result back to its input record, and builds the trail of that record."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ _WORD: Final = re.compile(rb"[\w-]+")
 
 
 class Trails:
-    """Tells the trails of the inputs of one start, as of one time."""
+    """Builds and caches the trails of one service's input records, from a snapshot of its log."""
 
     def __init__(self, baseline: Baseline, start: Start, service: str) -> None:
         self._baseline, self._start, self._ledger = baseline, start, start.ledger
@@ -47,10 +47,11 @@ class Trails:
         self._known: dict[tuple[int, Subject, float], Trail] = {}
 
     def behind(self, played: Played, outputs: Sequence[Output], until_s: float = EVER) -> Trail:
-        """Return the trail of an input behind these results, if possible one that met the trouble.
+        """Return the trail of one input record from which these results were made.
 
-        A total belongs to all inputs with its key. Of those, one that came twice is preferred.
-        Steps after `until_s` are left out.
+        A result such as a total comes from all records with its key. Among several candidates, a
+        record that met the trouble is preferred, and then a record that was delivered twice. Steps
+        after `until_s` are left out.
         """
         found = (each for output in outputs[:CANDIDATES_MAX] for each in self._subjects(output))
         subjects = [*islice(found, CANDIDATES_MAX)] or [Subject()]
@@ -65,15 +66,15 @@ class Trails:
     def first_waiting(
         self, played: Played, behind: Sequence[tuple[str, TopicPartition, int]]
     ) -> Trail:
-        """Return the trail of the first uncommitted record of a partition that is behind.
+        """Return the trail of the first uncommitted record in one of the lagging partitions.
 
-        The partition of a bad record is chosen before others, which may only wait for it.
+        A partition with a bad record is preferred, since the others may only be waiting for it.
         """
         trails = (self.at(played, *each[1:]) for each in behind[:CANDIDATES_MAX])
         return max(trails, key=lambda each: each.is_beside_bad_record, default=Trail())
 
     def records_behind(self, output: Output) -> list[tuple[int, int]]:
-        """Return the copy and the position of each record that a result may come from."""
+        """Return (copy, position) for each input record that a result may have come from."""
         if (page := self._ledger.page_of(output)) is None or page.is_aborted:
             return []
         position = self._baseline.owner_in(page, output)
@@ -81,7 +82,7 @@ class Trails:
         return [(page.copy.number, each) for each in positions]
 
     def is_overtaken(self, output: Output) -> bool:
-        """Return True if a record behind that of a result, in its partition, has its own."""
+        """Return True if a later record in the partition of this result's input has a result."""
         page = self._ledger.page_of(output)
         location = None if page is None else self._location_of(page, output)
         return location is not None and any(
@@ -97,9 +98,10 @@ class Trails:
 
     @cached_property
     def _handled(self) -> dict[TopicPartition, list[Location]]:
-        """The last inputs that have a result, by partition.
+        """Maps each partition to the highest offsets whose input records have a result.
 
-        The last one stands for all that truncations affect alike, since a backlog has too many.
+        A backlog has too many records to list. So only the highest offset is kept, once for each
+        stretch of the log between truncations.
         """
         pages = self._ledger.pages.values()
         found = (self._location_of(page, each) for page in pages for each in page.outputs)
@@ -111,7 +113,7 @@ class Trails:
         return {where: [*each.values()] for where, each in last.items()}
 
     def last_step_s(self, played: Played) -> float:
-        """Return the time after which no step can have made a result of a round."""
+        """Return the time up to which steps count for a round: its end, unless it is the last."""
         return played.ended_s if played.number < self._round_count else EVER
 
     def at(self, played: Played, where: TopicPartition, offset: int) -> Trail:
@@ -131,7 +133,7 @@ class Trails:
 
     @cached_property
     def _passed_over(self) -> set[TopicPartition]:
-        """The partitions with input that was never fetched, although others were fetched since."""
+        """The partitions with unfetched input that the service left while it fetched others."""
         fetches = [each for each in self._steps if isinstance(each, Fetched)]
         last = {each.where: each for each in fetches}
         locations = (
@@ -205,6 +207,6 @@ class Trails:
 
 
 def _with_key_of(page: Page, output: Output) -> list[int]:
-    """Return the positions of the records whose key a result has or names."""
+    """Return the positions of the input records whose key is a result's key or a word in it."""
     words = {*_WORD.findall(b" ".join(output.contents)), output.key} - {None}
     return [at for at, each in enumerate(page.copy.records) if each.key in words]

@@ -44,7 +44,10 @@ _NOT_RUN: Final = re.compile(
 
 
 def calm_failure(options: Options, calm: CalmRound, topic: str) -> DrillFinding | None:
-    """Return why a calm round on the input `topic` cannot serve as the baseline, or None."""
+    """Return an error if the service did not work properly in a calm round, or else None.
+
+    `topic` names the input topics, for the message.
+    """
     symptom = f"never read {topic}" if options.feed is None else "never took its input"
     if failed := failed_start(calm.played, calm.unstarted, symptom):
         return failed
@@ -66,7 +69,7 @@ def calm_failure(options: Options, calm: CalmRound, topic: str) -> DrillFinding 
 
 
 def _with_slowest_as_target(played: Played) -> Played:
-    """Let the first service of a system that has not caught up answer for the round."""
+    """Make the first service that has not caught up the round's target, so that it is blamed."""
     late = (name for name, each in played.services.items() if not each.has_caught_up)
     name = next(late, None) if played.is_system else None
     return played if name is None else replace(played, target=name, is_consumed=False)
@@ -114,7 +117,7 @@ def _own_failure(options: Options, calm: CalmRound, topic: str) -> DrillFinding 
 
 
 def _stopped_fetching(calm: CalmRound) -> DrillFinding | None:
-    """Return the finding on a process that lives on without its consumer's loop, or None."""
+    """Return an error if the service's process still runs but has stopped consuming, or None."""
     played = calm.played
     if played.end != "stuck" or played.hit.exit is not None:
         return None
@@ -138,7 +141,10 @@ def _stopped_fetching(calm: CalmRound) -> DrillFinding | None:
 
 
 def lost_after_start(first: CalmRound, second: CalmRound) -> DrillFinding | None:
-    """Return the loss of a first round, if only the next one on its start has results."""
+    """Return an error if the first calm round had no results, although the second had some.
+
+    Both rounds ran in the same process, so the service drops the first records after it starts.
+    """
     if first.outputs or not second.outputs:
         return None
     count = len(first.page.copy.records)
@@ -153,7 +159,10 @@ def lost_after_start(first: CalmRound, second: CalmRound) -> DrillFinding | None
 
 
 def calm_difference(baseline: Baseline, second: CalmRound) -> DrillFinding | None:
-    """Return how the second calm round differs from the first in spite of the masks, or None."""
+    """Return an error if the two calm rounds have different results, or else None.
+
+    Fields that the baseline ignores, such as timestamps, do not count.
+    """
     expected, outputs = baseline.expected, baseline.translated(second.page, second.outputs)
     difference = expected.compare(outputs)
     odd = [*difference.missing, *difference.unexpected, *difference.repeated]
@@ -189,8 +198,8 @@ def calm_difference(baseline: Baseline, second: CalmRound) -> DrillFinding | Non
 
 
 def _has_harm(baseline: Baseline, page: Page) -> bool:
-    harm = baseline.differences_in(page, page.outputs)
-    return bool(harm.missing or harm.repeated)
+    differences = baseline.differences_in(page, page.outputs)
+    return bool(differences.missing or differences.repeated)
 
 
 def _never_read(calm: CalmRound, topic: str) -> DrillFinding:

@@ -1,4 +1,4 @@
-"""Takes the calm run through the judge's steps."""
+"""Judges the two rounds of the calm run, and builds the reference from them."""
 
 from __future__ import annotations
 
@@ -55,7 +55,10 @@ def judge_calm(options: Options, run: CalmRun) -> tuple[Verdict, Reference | Non
 
 
 def failed_round(options: Options, run: CalmRun) -> Verdict | None:
-    """Return the verdict on the first calm round that has failed without being compared."""
+    """Return the verdict on the first calm round that has an error of its own, or None.
+
+    This does not compare the rounds' results with each other, so it also works for a single round.
+    """
     if run.is_on_one_start and (lost := lost_after_start(run.rounds[0], run.rounds[-1])):
         return Verdict(run.rounds[0].played, [lost])
     for each in run.rounds:
@@ -67,7 +70,7 @@ def failed_round(options: Options, run: CalmRun) -> Verdict | None:
 
 
 def _baseline_of(options: Options, run: CalmRun) -> Baseline:
-    """Take the right results from the first round, and the fields that vary from the second."""
+    """Take the expected results from the first round, and the varying fields from the second."""
     (first, second), has_state = run.rounds, run.profile.has_state
     tables = {*run.compacted_topics}
     if has_state:
@@ -84,7 +87,7 @@ def _baseline_of(options: Options, run: CalmRun) -> Baseline:
 
 
 def _reference_of(run: CalmRun, baseline: Baseline, differences: Differences) -> Reference:
-    """Return the reference, in which a service that has reordered results counts as parallel."""
+    """Build the reference. A service whose calm rounds differ in order is marked as parallel."""
     late = {each.late.source for each in differences.overtakings}
     parallel = {name for each in late for name in run.topology.writers_of(each)}
     services = {n: replace(e, is_parallel=n in parallel) for n, e in run.profile.services.items()}
@@ -98,7 +101,7 @@ def _promise_of(options: Options, run: CalmRun, service: str, calm: CalmRound) -
 
 
 def _of_checker(options: Options, run: CalmRun, calm: CalmRound) -> Iterator[DrillFinding]:
-    """Yield the checker's findings with the levels that each service's promise gives them."""
+    """Yield the checker's findings in a calm round, graded by what each service promises."""
     for name, service in calm.played.services.items():
         part = Part(
             played=calm.played,
@@ -112,7 +115,7 @@ def _of_checker(options: Options, run: CalmRun, calm: CalmRound) -> Iterator[Dri
 def _disorder(
     options: Options, run: CalmRun, reference: Reference, differences: Differences
 ) -> Iterator[DrillFinding]:
-    """Yield the findings on the order of results, in the places where it is promised."""
+    """Yield a finding for each service that promises order but broke it in the calm run."""
     first, second = run.rounds
     for name, service in second.played.services.items():
         promise = _promise_of(options, run, name, first)

@@ -1,4 +1,4 @@
-"""Judges whether each service of a system has taken part in the calm run. It does no I/O."""
+"""Checks that each service has started and has kept running during the calm run."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 def exit_finding(message: str, service: ServiceRound, *, has_started: bool) -> DrillFinding:
-    """Return the error on a service that has exited by itself."""
+    """Return the error for a service that has exited although the drill did not stop it."""
     if (service.exit or "").startswith("exited with status 0"):
         cause = "It ends without an error, or goes into the background."
         fix = "give a command that keeps running, and stays in the foreground"
@@ -37,9 +37,9 @@ def exit_finding(message: str, service: ServiceRound, *, has_started: bool) -> D
 
 
 def failed_start(played: Played, unstarted: Collection[str], symptom: str) -> DrillFinding | None:
-    """Return the error on a service that has exited, and has never done any work.
+    """Return an error if a service has exited before it ever did any work, or else None.
 
-    `symptom` says how that shows in a service that is not part of a system.
+    `symptom` completes the message "The service ..." if the drill has only one service.
     """
     for own in (e for e in played.services.values() if e.exit is not None and e.name in unstarted):
         what = f"{own.name} does not start." if played.is_system else f"The service {symptom}."
@@ -48,7 +48,10 @@ def failed_start(played: Played, unstarted: Collection[str], symptom: str) -> Dr
 
 
 def absent_service(played: Played, silent: Sequence[str]) -> DrillFinding | None:
-    """Return the error on a service that keeps exiting, or is `silent` in Kafka and on links."""
+    """Return an error if a service of a system keeps exiting or does nothing, or else None.
+
+    `silent` names the services that have neither used Kafka nor been called through a link.
+    """
     if not played.is_system:
         return None
     for own in played.services.values():

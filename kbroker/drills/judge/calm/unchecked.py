@@ -1,4 +1,4 @@
-"""Says what the drills cannot check after a calm run, and fails a promise that is among that."""
+"""Lists what the drills cannot check, and reports an error if that includes a user's promise."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ def unverifiable_order(options: Options, baseline: Baseline) -> DrillFinding | N
 
 
 def unverifiable_promise(options: Options, reference: Reference) -> DrillFinding | None:
-    """Return an error if no result of the calm run falls under a promise that the user has made."""
+    """Return an error if the user has promised something for results that do not exist."""
     topology, sources = reference.topology, reference.baseline.sources
     for topic in (each for each in options.exactly_once if each not in sources):
         message = f"--exactly-once {topic}: the calm run wrote no result there."
@@ -76,7 +76,7 @@ def unverifiable_promise(options: Options, reference: Reference) -> DrillFinding
 
 
 def _is_once_nowhere(options: Options, reference: Reference) -> bool:
-    """Return True if a system promises exactly-once, but none of its results falls under that."""
+    """Return True if a system promises exactly-once, but the promise applies to no result."""
     topology, sources = reference.topology, reference.baseline.sources
     places = ((each, writer) for each in sources for writer in topology.writers_of(each))
     is_promised = topology.is_system and options.expect == "exactly-once"
@@ -84,7 +84,7 @@ def _is_once_nowhere(options: Options, reference: Reference) -> bool:
 
 
 def unchecked_by(options: Options, reference: Reference) -> list[str]:
-    """Return a sentence on each thing that the drills cannot show of these services."""
+    """Return the sentences with which the report lists what the drills cannot check."""
     baseline, profile = reference.baseline, reference.profile
     expected = baseline.expected
     few_acks = FEW_ACKS + (_SHOWN_WITH_ACKS_1 if 1 in profile.acks else "")
@@ -108,7 +108,10 @@ def unchecked_by(options: Options, reference: Reference) -> list[str]:
 
 
 def alike(expected: Expected) -> list[str]:
-    """Return what cannot be checked because results of the calm run have the same identity."""
+    """Return a sentence for the report if two expected results are indistinguishable.
+
+    A repeat of one of them would then hide the loss of the other.
+    """
     outputs = expected.judged(expected.outputs)
     counts = Counter(map(expected.identify, outputs))
     for each in outputs:
@@ -121,7 +124,7 @@ def alike(expected: Expected) -> list[str]:
 
 
 def _unchecked_services(options: Options, reference: Reference) -> list[str]:
-    """Return what the drills cannot show of the services of a system."""
+    """Return sentences on the promises and the services of a system that cannot be checked."""
     topology, sources, found = reference.topology, reference.baseline.sources, []
     if _is_once_nowhere(options, reference):
         found.append(

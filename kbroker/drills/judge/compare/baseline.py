@@ -1,4 +1,4 @@
-"""Keeps the expected results of a copy of the seed, and finds the harm in a round's. No I/O."""
+"""Keeps the results that one copy of the seed should have, and compares rounds with them."""
 
 from __future__ import annotations
 
@@ -31,6 +31,8 @@ _DEAD_LETTERS: Final = re.compile(r"dead|(?<![a-z])dl[qt](?![a-z])", re.IGNORECA
 
 
 class Baseline:
+    """The expected results of one copy of the seed, against which each page is compared."""
+
     def __init__(
         self,
         page: Page,
@@ -40,9 +42,11 @@ class Baseline:
         *,
         may_differ: bool = False,
     ) -> None:
-        """Take the right results from the page of a calm round. `names` are those of --identify.
+        """Take the expected results from the page of a calm round.
 
-        If results `may_differ`, only records without any unusual result are compared.
+        `names` are the fields given with --identify, and `tables` the topics in which only the last
+        record of each key counts. With `may_differ`, an input record that has a result unknown to
+        the calm run is left out of the comparison, because the user's invariant judges it.
         """
         self.may_differ = may_differ
         self._ids = ids
@@ -52,13 +56,14 @@ class Baseline:
         self._record_keys = [each.key for each in records]
         marks = [self._marks([each.key or b"", each.value or b""]) for each in records]
         counts = Counter(mark for each in marks for mark in each)
-        # The ids and words that only one record has, with its position.
+        # Maps each id or word that occurs in only one input record to that record's position.
         self._owners = {m: at for at, each in enumerate(marks) for m in each if counts[m] == 1}
         self._use(Expected(page.outputs, Identifier(names, ids_in=self._ids_in), tables))
 
     def _use(self, expected: Expected) -> None:
         self.expected = expected
-        # The results of each page in which no harm was found. A baseline outlasts the pages.
+        # Caches the results of each page without differences. The keys are weak, since a baseline
+        # outlives the pages.
         self._harmless: WeakKeyDictionary[Page, list[Output]] = WeakKeyDictionary()
         self.ordering = Ordering(expected, self._keys, self._origin)
         self.sources = {each.source for each in expected.outputs}
@@ -74,7 +79,7 @@ class Baseline:
         self._use(replace(self.expected, tables={*self.expected.tables, *topics}))
 
     def learn(self, page: Page) -> None:
-        """Mask the fields in which another calm round differs, such as times."""
+        """Ignore from now on the fields, such as times, in which a second calm round differs."""
         expected, identify = self.expected, self.expected.identify
         runs = map(expected.judged, (expected.outputs, self.translated(page, page.outputs)))
         masks = {source: set(fields) for source, fields in identify.masks.items()}
@@ -82,24 +87,27 @@ class Baseline:
             is_identified = any(
                 self._ids_in(e) for e in expected.outputs if e.source == each.source
             )
-            if each.stable or is_identified:  # or nothing would be left to compare
+            if each.stable or is_identified:  # otherwise no field would be left to compare
                 masks.setdefault(each.source, set()).update([each.field, *each.others])
         self._use(replace(expected, identify=Identifier(identify.names, masks, self._ids_in)))
 
     def translated(self, page: Page, outputs: Iterable[Output]) -> list[Output]:
-        """Translate the ids in a page's results to those of the expected results."""
+        """Rewrite the ids in a page's results to the calm round's, so both can be compared."""
         return self._translate(outputs, page.copy.number, self._copy.number)
 
     def owner_in(self, page: Page, output: Output) -> int | None:
-        """Return the position of the only record of a page that a result of it names."""
+        """Return the position in the seed of the input record that a result was made from.
+
+        Returns None if the result has the ids or words of no input record, or of several.
+        """
         return self._owner(self.translated(page, [output])[0])
 
     def results_of(self, position: int) -> Sequence[Output]:
-        """Return the expected results that name only the record at a position."""
+        """Return the expected results of the input record at a position in the seed."""
         return self._results.get(position, ())
 
     def marks_in(self, page: Page, position: int) -> tuple[list[int], list[bytes]]:
-        """Return the ids and the words that only this record of a page has."""
+        """Return the ids and the words that identify the input record at `position` in a page."""
         shift = self._ids.round_of(page.copy.number) - self._ids.round_of(self._copy.number)
         record = self._copy.records[position]
         words = _WORD.findall(b" ".join([record.value or b"", record.key or b""]))
@@ -112,13 +120,17 @@ class Baseline:
     def differences_in(
         self, page: Page, outputs: Sequence[Output], read: Collection[str] = ()
     ) -> Differences:
-        """Judge results of a page. `read` are the topics that the service reads, as for retries."""
+        """Return how `outputs`, the results of a page, differ from the expected results.
+
+        `read` are the topics that the service reads. An unexpected record in such a topic is taken
+        for a retry and not for a dead letter, unless the topic's name says otherwise.
+        """
         # The thousands of pages of a backlog are judged again and again, while all brokers wait.
         if self._harmless.get(page) == outputs:
             return Differences()
-        if (harm := self._compared(page, outputs, read)) == Differences():
+        if (differences := self._compared(page, outputs, read)) == Differences():
             self._harmless[page] = list(outputs)
-        return harm
+        return differences
 
     def _compared(
         self, page: Page, outputs: Sequence[Output], read: Collection[str]
@@ -171,16 +183,19 @@ class Baseline:
     def differences_by_round(
         self, pages: Iterable[Page], read: Collection[str]
     ) -> dict[int, Differences]:
-        """Charge each harm to the round in which it appeared. A late result is no harm."""
+        """Return the differences of all pages, by the number of the round that caused them.
+
+        A result that was missing after one round but arrived in a later round is not counted.
+        """
         found: dict[int, Differences] = defaultdict(Differences)
         for page in pages:
             if not page.is_judged or not page.history:
                 continue
-            harms = {
+            by_round = {
                 n: self.differences_in(page, outputs, read) for n, outputs in page.history.items()
             }
-            before, final = Differences(), harms[max(harms)]
-            for number, now in harms.items():
+            before, final = Differences(), by_round[max(by_round)]
+            for number, now in by_round.items():
                 found[number].add_new(now, before, final)
                 before = now
         return found
@@ -191,7 +206,7 @@ class Baseline:
         return [each.changed(lambda c: self._ids.translate(c, source, target)) for each in outputs]
 
     def _owner(self, output: Output) -> int | None:
-        """Return the position of the only record that a result names, by an id or else a word."""
+        """Return the position of the one input record whose id, or else word, is in a result."""
         marks = self._marks(output.contents) & self._owners.keys()
         marks = {each for each in marks if isinstance(each, int)} or marks
         owners = {self._owners[each] for each in marks}

@@ -14,28 +14,36 @@ if TYPE_CHECKING:
 
 @dataclass(slots=True)
 class Differences:
-    """How the results of a round differ from the right ones. They have that round's ids."""
+    """How the results of a round differ from the expected results.
+
+    All results listed here, even the missing ones, have the ids of the round and not those of the
+    calm run.
+    """
 
     missing: list[Output] = field(default_factory=list)
     wrong: list[Output] = field(default_factory=list)  # these came in place of missing ones
     repeated: list[Output] = field(default_factory=list)
     additional: list[Output] = field(default_factory=list)
     set_aside: list[Output] = field(default_factory=list)  # dead letters
-    given_up: list[Output] = field(default_factory=list)  # the missing results of their records
+    # The missing results of the input that became dead letters.
+    given_up: list[Output] = field(default_factory=list)
     overtakings: list[Overtaking] = field(default_factory=list)
     scattered: list[Output] = field(default_factory=list)
-    # With an invariant, the differences of records that have another outcome. They are no harm.
+    # With --invariant, an input record may rightly have other results than in the calm run. These
+    # two lists have the differences of such records, which are not reported as harm.
     other_missing: list[Output] = field(default_factory=list)
     other_extra: list[Output] = field(default_factory=list)
-    # Results are missing, and those of the last records are not known to have come.
+    # True if the missing results include that of the last input record, or one that cannot be tied
+    # to a record. The service may then have stopped, and not have skipped records.
     lacks_end: bool = False
     repeats_start: bool = False  # the result of the first record is repeated
     sets_end_aside: bool = False  # the last record has a dead letter, and not its results
 
     def add_new(self, now: Differences, before: Differences, final: Differences) -> None:
-        """Add the differences that a round has caused in a page, unless later ones undid them.
+        """Add the differences that one round caused in a page, unless later rounds undid them.
 
-        The arguments compare that page after the round, before the round, and after the last round.
+        `now` are the page's differences after the round, `before` those before the round, and
+        `final` those after the last round.
         """
 
         def lasting(

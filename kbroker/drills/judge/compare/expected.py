@@ -17,16 +17,16 @@ if TYPE_CHECKING:
 @dataclass(slots=True)
 class Comparison:
     missing: list[Output] = field(default_factory=list)
-    repeated: list[Output] = field(default_factory=list)  # each copy beyond the calm run's
-    unexpected: list[Output] = field(default_factory=list)  # the calm run has none of them
+    repeated: list[Output] = field(default_factory=list)  # occurrences beyond the expected number
+    unexpected: list[Output] = field(default_factory=list)  # results that the calm run did not have
 
 
 @dataclass(frozen=True, slots=True)
 class Expected:
-    """The right results.
+    """The results that one copy of the seed should have.
 
-    The topics in `tables` hold updates, of which a service may leave out or add any but the last
-    of each key.
+    In the topics named in `tables`, only the last record of each key counts. A service may leave
+    out or add earlier updates.
     """
 
     outputs: Sequence[Output]
@@ -34,7 +34,7 @@ class Expected:
     tables: Collection[str] = ()
 
     def judged(self, outputs: Iterable[Output]) -> list[Output]:
-        """Return the results without the updates that a later one has replaced."""
+        """Return the results that count: of a table's records, only the last for each key."""
         last: dict[tuple[str, bytes | None], Output] = {}
         others = []
         for each in outputs:
@@ -65,9 +65,10 @@ class Expected:
 
 
 def replaced_by(wrong: Output, missing: Sequence[Output]) -> Output | None:
-    """Return the missing result in whose place a wrong one has come, or None if none is like it.
+    """Return the missing result that a wrong result most likely replaces, or None.
 
-    It has the same source and key. Among those, equal text fields count more than equal numbers.
+    The two must have the same source and key. Among several candidates, equal text fields count
+    more than equal numbers.
     """
     fields = fields_of(wrong)
 
@@ -83,7 +84,7 @@ def replaced_by(wrong: Output, missing: Sequence[Output]) -> Output | None:
 
 
 def without(outputs: Iterable[Output], known: Iterable[Output]) -> list[Output]:
-    """Return the results in order, without one copy of each of the `known` ones."""
+    """Subtract `known` from `outputs` as multisets, and keep the order of `outputs`."""
     left = Counter(known)
     kept = []
     for each in outputs:

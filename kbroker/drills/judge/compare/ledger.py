@@ -1,4 +1,4 @@
-"""Keeps the results of a running service by the copy of the seed that they belong to. No I/O."""
+"""Collects the results of a running service, on one page for each copy of the seed."""
 
 from __future__ import annotations
 
@@ -22,21 +22,23 @@ if TYPE_CHECKING:
 
 @dataclass(slots=True, weakref_slot=True, eq=False)
 class Page:
-    """The results of one copy."""
+    """One copy of the seed, with the results that the service has made from it."""
 
     copy: Copy
     is_judged: bool = True
-    is_aborted: bool = False  # it is in aborted transactions, so it must have no results
-    is_extra: bool = False  # it comes amid another copy, whose records begin and end the round
-    given_count: int = 0  # of its records, which a feeder passes on in their order
-    # With --feed, by their positions: the records whose command has not succeeded, and those for
-    # which it has failed at least once.
+    # The copy was written in aborted transactions, so it must have no results.
+    is_aborted: bool = False
+    is_extra: bool = False  # the copy is written in the middle of the round's main copy
+    given_count: int = 0  # how many of its records have been given to the service
+    # With --feed, the positions of the records whose command has never succeeded
+    # (`unacknowledged`), and of those whose command has failed at least once (`doubtful`).
     unacknowledged: set[int] = field(default_factory=set)
     doubtful: set[int] = field(default_factory=set)
-    locations: dict[int, Location] = field(default_factory=dict)  # of its input, by position
+    # Where each input record lies, by position.
+    locations: dict[int, Location] = field(default_factory=dict)
     records: list[Output] = field(default_factory=list)
     lines: list[Output] = field(default_factory=list)
-    version: int = 0  # changes with anything that its judgement depends on
+    version: int = 0  # rises whenever the page must be compared again
     # The results at the end of each round that has changed them.
     history: dict[int, list[Output]] = field(default_factory=dict)
 
@@ -45,10 +47,11 @@ class Page:
         return self.records + self.lines
 
     def take_in_order(self, inputs: Sequence[Input]) -> Iterator[Input]:
-        """Yield inputs after the earlier records of their copy, and no record twice.
+        """Yield `inputs` in the seed's order: first any records left out so far, none twice.
 
-        A trouble may ask for its portion while the one before still trickles in. The right results,
-        such as running totals, are those of the seed's order.
+        A trouble may ask for its portion of the input while the previous portion is still being
+        written. The order must hold all the same, since results such as running totals depend on
+        it.
         """
         for each in inputs:
             if each.first != NO_POSITION and each.positions:
@@ -66,7 +69,7 @@ class Page:
         self.doubtful.add(position)
 
     def note_fed(self, position: int, *, is_acknowledged: bool) -> None:
-        """Note the last run of --feed for a record."""
+        """Record whether the last attempt of --feed for an input record has succeeded."""
         if not is_acknowledged:
             self.doubtful.add(position)
             self.unacknowledged.add(position)
@@ -74,16 +77,18 @@ class Page:
 
 
 class Ledger:
+    """Files each result on the page of the copy of the seed whose ids the result contains."""
+
     def __init__(self, ids: Ids | None) -> None:
         """Create a ledger. Without `ids`, all results belong to its first page."""
         self.pages: dict[int, Page] = {}
         self.version = 0  # changes with the results
         self.stray: Output | None = None  # the first result that has no id
-        self.is_closed = False  # later results are those of input that repeats the first page's
-        self.last_changed: list[Page] = []  # by the round that has ended last
+        self.is_closed = False  # if True, further results are ignored
+        self.last_changed: list[Page] = []  # the pages that the last finished round changed
         self._ids = ids
         self._changed: dict[Page, None] = {}
-        self._early: list[Output] = []  # from before the first page, as from the tables of a join
+        self._early: list[Output] = []  # results that came before the first page was opened
         self._line_copies: dict[Output, int | None] = {}
 
     @property
@@ -91,7 +96,7 @@ class Ledger:
         return self._ids is not None
 
     def open_page(self, page: Page) -> Page:
-        """Add a page, and return it. Only the first gets results if copies cannot be separated."""
+        """Add a page and return it. Without ids, only the first page is kept and gets results."""
         if self.separates_copies or not self.pages:
             self.pages[page.copy.number] = page
             self._changed[page] = None
@@ -127,7 +132,7 @@ class Ledger:
                 self._note_change(page)
 
     def end_round(self, number: int) -> None:
-        """Note that the changes since the last call are this round's."""
+        """Save the results of each page that has changed, as its state after round `number`."""
         self.last_changed, self._changed = list(self._changed), {}
         for each in self.last_changed:
             each.history[number] = each.outputs
@@ -136,9 +141,9 @@ class Ledger:
         self.is_closed = True
 
     def leave_round_unjudged(self) -> None:
-        """Stop judging the copies of the present round."""
+        """Exclude the pages that were opened in the current round from all comparisons."""
         for page in self.pages.values():
-            page.is_judged &= bool(page.history)  # only the pages of earlier rounds have one
+            page.is_judged &= bool(page.history)  # only the pages of earlier rounds have a history
 
     def _note_change(self, page: Page) -> None:
         page.version += 1

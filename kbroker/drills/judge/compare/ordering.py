@@ -1,9 +1,10 @@
 """Finds results that are out of order within a key.
 
-Only the first copy of a result counts, because a redelivery repeats earlier results after later
-ones, and a reader that drops repeats still sees them in order. A result belongs to the key of the
-seed that it names, and a record otherwise to the key of its input. Kafka keeps no order between
-partitions, so the results of a key must lie in one.
+Only the first occurrence of a result counts, because a redelivery repeats earlier results after
+later ones, and a reader that drops repeats still sees them in order. A result is assigned to the
+key of the seed that appears in it. An output record without such a key is assigned to the key of
+the input record that it was made from. Kafka keeps no order between partitions, so the results of a
+key must lie in one partition.
 """
 
 from __future__ import annotations
@@ -26,6 +27,8 @@ _Sequences: TypeAlias = "dict[tuple[str, bytes | None], list[Output]]"
 
 
 class Overtaking(NamedTuple):
+    """Two results of one key that have arrived in the opposite order to the calm run's."""
+
     early: Output  # it came first, but is the later one in the calm run
     late: Output
 
@@ -47,7 +50,7 @@ class Ordering:
         keys: Collection[bytes | None],
         origin_of: Callable[[Output], Origin | None] = lambda _: None,
     ) -> None:
-        """Take the order from the calm run.
+        """Learn the expected order of each key's results from the calm run.
 
         `keys` are the seed's keys that stay in one partition, and None if the seed is one
         partition without keys.
@@ -56,7 +59,8 @@ class Ordering:
         self._keys = keys
         self._origin_of = origin_of
         self._topics = {e.source for e in expected.outputs if not is_of_lines(e.source)}
-        # Where only some results show their input, as totals may, that is chance.
+        # The topics in which every result can be tied to an input record. If only some can, as with
+        # totals, those match by chance.
         self._traced = self._topics - {e.source for e in expected.outputs if not origin_of(e)}
         self._sequences = self._split(expected.outputs)
         calm = self._by_key(expected.outputs)
@@ -64,7 +68,7 @@ class Ordering:
 
     @property
     def has_order(self) -> bool:
-        """True if some key has two results that could change places."""
+        """True if order can be checked at all: some key has at least two distinct results."""
         identify = self._expected.identify
         return any(len({*map(identify, each)}) > 1 for each in self._sequences.values())
 
@@ -77,9 +81,10 @@ class Ordering:
         return found
 
     def scattered(self, outputs: Iterable[Output]) -> list[Output]:
-        """Return the records of one key of the seed that lie in several partitions.
+        """Return the results of the first key of the seed that is spread over partitions.
 
-        Those with a key count only if the calm run spreads them too: new partitions move any key.
+        Output records that have a key count only in topics where the calm run spread a key too,
+        because adding partitions moves keys even in a correct service.
         """
         if None in self._keys:
             return []
@@ -120,5 +125,5 @@ class Ordering:
         return [origin.key] if origin and origin.key in self._keys else []
 
     def _in(self, text: bytes | None) -> list[bytes | None]:
-        """Return the keys of the seed that a text names."""
+        """Return the keys of the seed that appear as words in a text."""
         return list({w for each in _WORDS for w in each.findall(text or b"") if w in self._keys})

@@ -1,4 +1,4 @@
-"""The results of a service: the records that it wrote and the lines of `--results`.
+"""Defines the results of a service: the records that it wrote and the lines of `--results`.
 
 A result consists of fields: `key`, and the members of a JSON object or the columns of a text.
 Two results are the same if they have the same source and the same identifying fields.
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 ARCHIVED: Final = "(archived)"
 REJECTED: Final = "(rejected)"
 LINES: Final = ""  # the source of the lines of --results; no topic has this name
-_OF_SERVICE: Final = ":results"  # after its name, the source of a service's lines in a system
+_OF_SERVICE: Final = ":results"  # suffix of a service's name in the source of its lines
 KEY: Final = "key"
 VALUE: Final = "value"
 IDS: Final = "ids"
@@ -40,9 +40,9 @@ Identity: TypeAlias = tuple[str, tuple[tuple[str, str], ...]]
 
 
 class Output(NamedTuple):
-    """One result. A line has no key."""
+    """One result: a record in an output topic, or a line of `--results`, which has no key."""
 
-    source: str  # a topic, or as `lines_of` returns it
+    source: str  # a topic, or a name from `lines_of`
     key: bytes | None
     value: bytes | None
     partition: int = 0
@@ -63,7 +63,7 @@ class Output(NamedTuple):
         return [(raw or b"") if text is None else text.encode() for raw, text in pairs]
 
     def changed(self, change: Callable[[bytes], bytes]) -> Output:
-        """Return the result with a change to its key and value, in all their forms."""
+        """Return a copy with `change` applied to the key and the value, both raw and decoded."""
         key, value = (each and change(each) for each in (self.key, self.value))
         texts = (
             each and change(each.encode()).decode() for each in (self.key_json, self.value_json)
@@ -72,7 +72,7 @@ class Output(NamedTuple):
 
 
 def lines_of(service: str) -> str:
-    """Return the source of the lines that a service's command for results prints."""
+    """Return the name that stands in `Output.source` for a service's `--results` command."""
     return service + _OF_SERVICE if service else LINES
 
 
@@ -119,7 +119,7 @@ def fields_of(output: Output) -> dict[str, str]:
 
 
 def is_too_high(wrong: Sequence[Output], right: Sequence[Output]) -> bool:
-    """Return True if each wrong result differs from a right one only by higher numbers."""
+    """Return True if each wrong result equals an expected result except for higher numbers."""
 
     def exceeds(fields: Mapping[str, str], others: Mapping[str, str]) -> bool:
         pairs = [(text, others.get(name, "")) for name, text in fields.items()]
@@ -147,12 +147,16 @@ def short_name(field: str) -> str:
 
 
 def is_named(field: str, name: str) -> bool:
-    """Return True if `name`, as a user has written it, means this field or one that holds it."""
+    """Return True if a name from --identify means `field` or a JSON object that contains it."""
     return any(f"{each}.".startswith(f"{name}.") for each in (field, short_name(field)))
 
 
 class Identifier:
-    """Reduces results to what identifies them: the named fields, or all that are not masked."""
+    """Computes the identity by which two results count as the same result.
+
+    The identity consists of the fields named with --identify, or else of all fields except the
+    masked ones, which differ between runs.
+    """
 
     def __init__(
         self,

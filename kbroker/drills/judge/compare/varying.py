@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
     from .outputs import Identifier, Output
 
-FIELDS_MAX: Final = 50  # that are tried as a counter
+FIELDS_MAX: Final = 50  # how many fields are tested for being a counter
 
 
 class Varying(NamedTuple):
@@ -42,7 +42,7 @@ def field_text(source: str, field: str) -> str:
 def find_varying(
     first: Sequence[Output], second: Sequence[Output], identify: Identifier
 ) -> Iterator[Varying]:
-    """Yield a field for each source whose results are as many in both runs, but not the same."""
+    """Yield one varying field for each source whose results differ in content but not in count."""
     for source in dict.fromkeys(each.source for each in first):
         ones, others = (
             [dict(identify(each)[1]) for each in run if each.source == source]

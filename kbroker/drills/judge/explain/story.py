@@ -1,4 +1,4 @@
-"""Tells the trail of an input in words. It does no I/O."""
+"""Turns the trail of an input record into a story: the timed lines printed with a finding."""
 
 from __future__ import annotations
 
@@ -60,9 +60,11 @@ def story_of(
     remarks: Sequence[str] = (),
     errors: Sequence[tuple[str, str]] = (),
 ) -> list[StoryLine]:
-    """Return the lines of a story, with times since `began_s` or its first step, and `remarks`.
+    """Return a line for each step of a trail, followed by the `remarks`.
 
-    It ends with those of the round's `errors` that no line has named.
+    Times count from `began_s`, or from the first step if that is earlier. `errors` are the pairs of
+    API and error that Kafka returned in the round. A last line lists the errors that no other line
+    mentions.
     """
     hops = trail.hops or [trail]
     began_s = min([began_s, *(each.time_s for hop in hops for each in hop.steps[:1])])
@@ -90,7 +92,10 @@ def story_of(
 
 
 def _of_hop(trail: Trail, hop: Trail) -> Iterator[tuple[float, tuple[str, bool]]]:
-    """Yield the clauses of one service. Of another's that has met no trouble, only its writes."""
+    """Yield the time, the text and the trouble flag of each step in one service, `hop`.
+
+    For a service that is neither blamed nor hit by a trouble, only writes and calls are told.
+    """
     clauses = list(_clauses(hop))
     if hop.service != trail.service and not any(is_trouble for _, (_, is_trouble) in clauses):
         passing = {each.time_s for each in hop.steps if isinstance(each, Wrote | Called)}
@@ -100,7 +105,7 @@ def _of_hop(trail: Trail, hop: Trail) -> Iterator[tuple[float, tuple[str, bool]]
 
 
 def upstream_repeat_text(trail: Trail) -> str:
-    """Return a sentence on how a record came to a service twice, through an earlier one."""
+    """Return a sentence that says which earlier service sent a record twice, and why."""
     assert trail.upstream_repeat is not None
     sender, topic = trail.upstream_repeat
     why = next((_ending(hop) for hop in trail.hops if hop.service == sender), "")
@@ -119,7 +124,7 @@ def _ending(hop: Trail) -> str:
 
 
 def _repeat_after_ending(hop: Trail) -> str:
-    """Return a clause if a service's process has ended, and it has written the input twice."""
+    """Return a clause such as "orders was killed and wrote it to paid again", if that is so."""
     topics = [e.where[0] for e in hop.of(Wrote) if e.offset is not None and not e.is_void]
     topic = next((each for each in topics if topics.count(each) > 1), None)
     why = _ending(hop)
@@ -136,7 +141,7 @@ def errors_text(errors: Sequence[tuple[str, str]]) -> str:
 
 
 def after_rounds(story: Sequence[StoryLine], earlier: Sequence[Cell]) -> list[StoryLine]:
-    """Mark earlier rounds as a story's trouble, since its own does no harm without them."""
+    """Prefix a story with the earlier rounds that the failure needs, and highlight only them."""
     before = [
         StoryLine(time=None, text=f"the service had been through {each}", is_trouble=True)
         for each in earlier
@@ -145,7 +150,7 @@ def after_rounds(story: Sequence[StoryLine], earlier: Sequence[Cell]) -> list[St
 
 
 def silence_text(trail: Trail) -> str:
-    """Say for how long the result of an input was awaited."""
+    """Return a clause that says how long the drill waited in vain for a record's result."""
     if trail.later_rounds:
         return f"{NO_RESULT} in {count_text(trail.later_rounds, 'further round')}"
     return NO_RESULT + (f" in the next {trail.waited_s:.0f} s" if trail.waited_s >= 1 else "")
@@ -181,7 +186,7 @@ def _locations_in(trail: Trail, fetch: Fetched) -> list[Location]:
 
 
 def _told(trail: Trail, step: Step, past: _Past) -> tuple[str, bool] | None:
-    """Return a step as a clause, and whether it is a trouble. Return None if it adds nothing."""
+    """Return the text for a step and whether it is a trouble, or None to leave the step out."""
     has_begun = past.has_begun
     match step:
         case Fetched():

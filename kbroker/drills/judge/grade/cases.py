@@ -1,4 +1,4 @@
-"""Defines a case, which is one harm of a round before it has a level and words, and grades it."""
+"""Defines `Case`, a harm that has no level or message yet, and looks up the levels of cases."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 
 class Kind(Enum):
-    """What has gone wrong. A value begins with the rule under which the harm is reported."""
+    """The kinds of harm to results. Each value begins with the rule that reports show for it."""
 
     LOST = "lost: results will never come"
     GIVEN_UP = "lost: a share group has archived records, or the service has rejected them"
@@ -53,9 +53,10 @@ class Case:
 
 
 def graded(options: Options, cases: Iterable[Case]) -> Iterator[tuple[Case, Level]]:
-    """Yield each case that is reported, with its level.
+    """Yield each case with its level, and leave out the cases that are not to be reported.
 
-    A case is divided in two if the results that a trouble has hit get another level than the rest.
+    A case is split in two if the results that a trouble has directly hit get another level than the
+    remaining results.
     """
     for case in cases:
         level = level_of(case.rule, case.facts, options)

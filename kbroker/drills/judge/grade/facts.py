@@ -15,8 +15,9 @@ class Fact(Flag):
     # What the user has promised for the service.
     EXACTLY_ONCE = auto()
     ORDERED = auto()
-    # It has promised nothing in this place: a topic that another service reads, or one beside
-    # those with exactly-once. It also holds if an earlier service has broken its own promise.
+    # The service has promised nothing for these results: they are in a topic that another service
+    # reads, or exactly-once is promised only for other topics. This fact also holds if an earlier
+    # service has caused the repeat by breaking its own promise.
     NO_PROMISE_THERE = auto()
 
     # What even a correct service may do after the round's troubles. Their definitions say so.
@@ -28,11 +29,11 @@ class Fact(Flag):
     MAY_STALL = auto()  # a stock client waits for longer than a drill does
     MAY_KEEP_EXITING = auto()  # the trouble stays, so each new start fails too
     MAY_RESTART = auto()  # exiting until the trouble is over is a correct way to wait
-    MAY_ABANDON_WRITES = auto()  # it has no chance to retry them
+    MAY_ABANDON_WRITES = auto()  # the service has no chance to retry failed writes
     MAY_COMMIT_BACKWARDS = auto()
     # The trouble has added records or offsets, and the service's results depend on those.
     MAY_SHIFT = auto()
-    # It may stop, and it makes no commits that would show how far it has got.
+    # The service may stop, and it makes no commits that would show how far it has got.
     MAY_STOP_UNSEEN = auto()
     # These are the very records that the trouble has destroyed, or has delivered a second time.
     HIT_BY_TROUBLE = auto()
@@ -42,7 +43,7 @@ class Fact(Flag):
     KEEPS_EXITING = auto()
     STUCK = auto()  # the service also has the finding `stuck`
     NOTHING_MISSING = auto()  # no result of the service is missing
-    REQUEST_FAILED = auto()  # or a member was dropped from its group
+    REQUEST_FAILED = auto()  # a request has failed, or a member was dropped from its group
     FETCHED_AGAIN = auto()  # the service has fetched some input a second time
     BAD_RECORD = auto()  # the trouble has put a record amid the input that may be unreadable
 
@@ -50,11 +51,12 @@ class Fact(Flag):
     COMMITS_ALL = auto()  # it has committed its input to the very end
     NOT_IDEMPOTENT = auto()  # it has a producer without idempotence
 
-    # What kind of repeat it is.
+    # Facts about a repeat.
     ADDITIONAL = auto()  # unlike any result of the calm run, such as a total that is counted on
     OF_ABORTED_INPUT = auto()  # additional, in a round with input in an aborted transaction
-    # A trouble that MAY_REPEAT, a failed request, an exit or an earlier service explains it. It is
-    # avoidable all the same if the service has a new group id, has no group, or has started over.
+    # The repeat follows from a trouble with MAY_REPEAT, a failed request, an exit or an earlier
+    # service. This fact does not hold if the service has changed its group id, has no group, or has
+    # read its input from the beginning again.
     UNAVOIDABLE = auto()
 
     # The service has held back work while one of its input topics was quiet.

@@ -24,7 +24,11 @@ if TYPE_CHECKING:
 
 
 class Row(NamedTuple):
-    """Fits a finding with one of the `rules`, all facts of `when`, and no fact of `unless`."""
+    """One row of the table of levels.
+
+    It applies to a finding that has one of the `rules`, every fact in `when`, and no fact in
+    `unless`.
+    """
 
     rules: tuple[str, ...]
     level: Literal["error", "excused", "warning", "note", "unreported"]
@@ -86,7 +90,8 @@ TABLE: Final = (
     Row(STUCK, "excused", Fact.MAY_STALL, unless=Fact.KEEPS_EXITING),
     #
     Row(("stored-twice",), "unreported", Fact.NO_PROMISE_THERE),
-    # One commit to the end clears a group, but the checker forgets that after each round.
+    # A group that has once committed up to the end does not have this bug, but the checker forgets
+    # such commits after each round.
     Row(("commit-one-short",), "unreported", Fact.COMMITS_ALL),
     Row(("restart-loop",), "unreported", Fact.MAY_RESTART | Fact.FINISHED),
     # The records were written again, or the process hung or was killed before it could retry.
@@ -119,7 +124,7 @@ def level_of(rule: str, facts: Fact, options: Options | None = None) -> Level | 
 
 
 def regraded(finding: DrillFinding, fact: Fact) -> DrillFinding:
-    """Return a finding with the level that one further fact gives it, whatever it had before."""
+    """Return a finding with the level that the table gives to its rule and `fact` alone."""
     level = level_of(finding.rule, fact)
     assert level is not None, f"{fact} does not remove a finding"
     return replace(finding, level=level)
@@ -128,7 +133,7 @@ def regraded(finding: DrillFinding, fact: Fact) -> DrillFinding:
 def new_warnings(
     findings: Iterable[DrillFinding], calm: Sequence[DrillFinding]
 ) -> list[DrillFinding]:
-    """Return the warnings that mark a drill: any loss, and those that the calm run did not have."""
+    """Return the warnings that the calm run did not have too, and all warnings of a loss."""
     old = {mistake_of(each) for each in calm if each.rule != "lost"}
     return [each for each in findings if each.level == "warning" and mistake_of(each) not in old]
 
@@ -136,6 +141,6 @@ def new_warnings(
 def failing_warnings(
     options: Options, findings: Iterable[DrillFinding], calm: Sequence[DrillFinding]
 ) -> list[DrillFinding]:
-    """Return the new warnings as errors under `--fail-on warning`, and otherwise none of them."""
+    """Return the new warnings as errors if `--fail-on warning` is set, or else an empty list."""
     failing = new_warnings(findings, calm) if options.fail_on == "warning" else []
     return [replace(each, level="error") for each in failing]
