@@ -1,0 +1,251 @@
+"""The real drills from which the recordings are made.
+
+A scenario is called with an empty folder, which must be the current one. It returns a context
+manager that prepares the folder, and yields the keyword arguments of `kbroker.testing.drill`.
+"""
+
+import json
+import sys
+import tomllib
+from collections.abc import Callable
+from contextlib import AbstractContextManager, contextmanager
+from functools import partial
+from pathlib import Path
+
+from kbroker.drills import example
+from tests.interop.mistakes import commands
+from tests.interop.mistakes.catalogue import MISTAKES
+from tests.interop.mistakes.programs import application
+from tests.interop.systems.catalogue import prepare
+from tests.kbroker.drills import search
+from tests.kbroker.drills.samples import POST
+from tests.kbroker.drills.search.store import store
+
+Scenario = Callable[[Path], AbstractContextManager[dict]]
+
+PATIENCE_S = 6  # a recording needs no more to show that a service is stuck
+TOPICS = [{"topic": name, "partitions": 3} for name in ("orders", "invoices", "retries")]
+
+
+def orders(value, count=12):
+    """Return a seed of orders. `value` gives the value for an order's number."""
+    records = [{"topic": "orders", "key": f"c{n % 6}", "value": value(n)} for n in range(count)]
+    return TOPICS + records
+
+
+WITH_IDS = orders(lambda _: '{"id": {{id}}}')
+MORE_THAN_A_QUEUE = orders(lambda _: '{"id": {{id}}}', count=42)
+WITHOUT_IDS = orders(lambda number: json.dumps({"id": number}))
+# The order of lines can be checked only if they name their keys.
+KEYS_IN_IDS = orders(lambda number: json.dumps({"id": f"c{number % 6}-{{{{id}}}}"}))
+# The applications of the catalogue read an amount, and some treat a large one differently.
+WITH_AMOUNTS = orders(lambda n: json.dumps({"id": "o{{id}}", "cents": 990 if n else 150_000}))
+TWO_TOPICS = [
+    {"topic": topic, "key": f"k{{{{round}}}}-{n}", "value": f"{topic}-{{{{id}}}}"}
+    for topic in ("payments", "orders")
+    for n in range(6)
+]
+
+IN_A_FILE = {"setup": "rm -f invoices.txt", "results": "cat invoices.txt"}
+FED = {"env": {"PORT": "{port}"}, "feed": POST}
+ONCE = {"expect": "exactly-once"}
+EXITS = ["sh", "-c", "echo no database; exit 3"]
+SLEEPS = ["sh", "-c", "echo last words; exec sleep 600"]
+
+# Reads the orders in a group of its own. With an argument, it exits with that at the first one.
+AUDIT = """
+import os, sys
+from confluent_kafka import Consumer
+settings = {"group.id": "audit", "auto.offset.reset": "earliest", "auto.commit.interval.ms": 20}
+settings |= {"bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"]}
+consumer = Consumer(settings | {"heartbeat.interval.ms": 100})
+consumer.subscribe(["orders"])
+while True:
+    if consumer.poll(0.05) and sys.argv[1:]:
+        sys.exit(sys.argv[1])
+"""
+
+
+def program(words):
+    """Return the command for a service of the search's tests, such as "billing no-flush"."""
+    name, *flags = words.split()
+    return [sys.executable, str(Path(search.__file__).with_name(f"{name}.py")), *flags]
+
+
+def seeded(folder, lines):
+    (folder / "seed.jsonl").write_text("".join(f"{json.dumps(each)}\n" for each in lines))
+    return {"seed": "seed.jsonl"}
+
+
+def scenario(prepared):
+    """Turn a generator of arguments into a function that makes a row of the table.
+
+    A row has the generator's subject, the cells with spaces between them, and further arguments
+    of `drill`. The cells are played in that order.
+    """
+
+    @contextmanager
+    def enter(subject, cells, options, folder):
+        with contextmanager(prepared)(folder, subject, **options) as arguments:
+            yield {"only": cells.split(), "jobs": 1, "patience": PATIENCE_S} | arguments
+
+    return lambda subject, cells, **options: partial(enter, subject, cells, options)
+
+
+@scenario
+def service(folder, command, seed=WITH_IDS, **options):
+    """Drill a command, or a service of the search's tests."""
+    words = program(command) if isinstance(command, str) else command
+    yield {"command": words, "service": True, **seeded(folder, seed), **options}
+
+
+@scenario
+def shop(folder, words, seed=WITH_IDS, **options):
+    """Drill a service of shop.py that has its results in the database behind the link `db`."""
+    with store(folder / "rows") as address:
+        rows = {"links": {"db": address}, "setup": ": >rows", "results": "sed '/^at /d' rows"}
+        command = program(f"shop {words}")
+        yield {"command": command, "service": True, **seeded(folder, seed), **rows, **options}
+
+
+@scenario
+def mistake(folder, name, is_twin=False, **options):
+    """Drill an application of the catalogue of mistakes, with the promises of its team."""
+    found = next(each for each in MISTAKES if each.id == name)
+    yield {
+        "command": application(found, is_twin=is_twin),
+        "service": True,
+        **seeded(folder, WITH_AMOUNTS),
+        "setup": commands.SETUP,
+        "results": commands.RESULTS.get(found.output),
+        "expect": found.expect,
+        "ordered": found.ordered,
+        **options,
+    }
+
+
+@scenario
+def system(_, name, bug="", **options):
+    """Drill a system of the catalogue, in which the service `bug` has its planted bug."""
+    yield prepare(name, bug) | {"patience": 2 * PATIENCE_S} | options
+
+
+@scenario
+def beside_billing(folder, command):
+    """Drill a system of a correct service, and of `audit`, which has this command."""
+    services = {"billing": {"command": program("billing")}, "audit": {"command": command}}
+    yield {"services": services, **seeded(folder, WITH_IDS)}
+
+
+@scenario
+def shipped(folder, which, fix=None):
+    """Drill an example of `kbroker drill --example`. `fix` is a file, a text and its successor."""
+    example.write_example(folder, which)
+    if fix:
+        name, old, new = fix
+        text = (folder / name).read_text()
+        assert old in text, f"{name} has changed"
+        (folder / name).write_text(text.replace(old, new))
+    keys = tomllib.loads((folder / example.OPTIONS_FILE).read_text())
+    for table in keys.get("services", {"only": keys}).values():
+        table["command"][0] = sys.executable
+    del keys["budget"]
+    yield keys
+
+
+TOTALS = [sys.executable, str(Path(__file__).with_name("totals.py"))]
+TWO_GROUPS = ["sh", "-c", '"$1" -c "$0" & exec "$@"', AUDIT, *program("billing")]
+CHARGES_BY_ORDER = ("payments.py", 'placed["event"]', 'placed["order"]')
+CRASH = "commit+reset+sigkill"  # just before a commit is stored
+
+SCENARIOS: dict[str, Scenario] = {
+    # The examples
+    "example": shipped(example.SERVICE, "write+lost-response commit+sigkill"),
+    "example-system": shipped(example.SYSTEM, f"orders:{CRASH}"),
+    "example-system-fixed": shipped(example.SYSTEM, f"orders:{CRASH}", fix=CHARGES_BY_ORDER),
+    # Correct services on librdkafka
+    "billing-crashes": service(
+        "billing kip-848",
+        f"commit+sigkill {CRASH} write+delayed+sigkill write+sigkill write+sigterm",
+        ordered=True,
+    ),
+    "billing-bad-input": service(
+        "billing kip-848",
+        "fetch+denied idle+sigkill+transactions idle+tombstone idle+unreadable",
+        ordered=True,
+    ),
+    "billing-two-instances": service(
+        "billing kip-848", "write+second-instance write+freeze", ordered=True
+    ),
+    "transactions": service(
+        "billing transactions", "commit+eviction end+reset+sigkill end+fencing", **ONCE
+    ),
+    "failed-insert-fixed": shop(
+        "failed-insert fixed",
+        "db.2+reset db.2+lost-response db.2+eviction commit+refused fetch+short",
+        **ONCE,
+    ),
+    "dead-letter": shop("permanent-errors fixed", "db.2+status-404 db.2+poison-record"),
+    "feed-fixed": service("shop early-response fixed", "write+delayed+sigkill", **FED),
+    "share-group": service("share_billing", "commit+sigkill write+expired-locks"),
+    # Faulty services on librdkafka
+    "commit-first-without-ids": service(
+        "billing commit-first file", "commit+sigkill", seed=WITHOUT_IDS, **IN_A_FILE
+    ),
+    "no-commit": service("billing no-commit", "commit+sigkill fetch+short idle+sigterm", **ONCE),
+    "exits-at-bad-record": service("billing fragile", "idle+tombstone idle+unreadable"),
+    "two-groups": service(TWO_GROUPS, "eviction", **ONCE),
+    "latest-after-retention": service("copier latest", "idle+retention"),
+    "failed-insert": shop("failed-insert", "db.2+reset db.2+reset+sigterm db.1+reset"),
+    "unchecked-dead-letter": shop("unchecked-dead-letter", "db.2+reset db.2+down+rejection"),
+    "lost-coordinator": shop("lost-coordinator", "commit+move"),
+    "two-epochs": service("shop two-epochs", "write+split", fail_on="warning"),
+    "feed-early-response": service("shop early-response", "write+delayed+sigkill", **FED),
+    "share-group-accepts-first": service("share_billing implicit accept-first", "commit+sigkill"),
+    "share-group-releases": service("share_billing release", "write+rejection"),
+    "quiet-topic-after-restart": service(
+        "two_topics after-start payments", "idle+sigterm idle+sigterm+quiet-topic", seed=TWO_TOPICS
+    ),
+    "quiet-topic-late-commit": service(
+        "two_topics late-commit", "idle+quiet-topic", seed=TWO_TOPICS
+    ),
+    "counts-in-memory": service(TOTALS, "commit.3+sigkill", seed=WITHOUT_IDS),
+    "retry-topic-reorders": shop("retry-topic fixed", "db.1+reset", seed=KEYS_IN_IDS, ordered=True),
+    "library-bug": service("billing", "start.offsets+old-coordinator"),
+    # The catalogue of mistakes
+    "handler-not-idempotent": mistake("handler-not-idempotent", f"commit+refused {CRASH}"),
+    "dual-write": mistake("dual-write", "write+lost-response write+delayed+sigkill"),
+    "dual-write-fixed": mistake(
+        "dual-write", "write+lost-response write+delayed+sigkill", is_twin=True
+    ),
+    "consumer-task-dies": mistake("consumer-task-dies", "fetch+short commit+eviction"),
+    "random-group-id": mistake("random-group-id", "commit+sigterm"),
+    "handler-error-swallowed": mistake("handler-error-swallowed", "write+refused write+down"),
+    "commit-before-work": mistake("commit-before-work", "commit+refused commit+sigkill"),
+    "reads-aborted-records": mistake("reads-aborted-records", "commit+eviction"),
+    "no-rewind-after-abort": mistake("no-rewind-after-abort", "write+down"),
+    # Systems
+    "chain-fixed": system(
+        "chain", f"orders:commit+eviction payments:bank.1+lost-response payments:{CRASH}"
+    ),
+    "chain-skips-aborted": system("chain", "orders:write+rejection", bug="orders"),
+    "chain-swallows-failed-call": system("chain", "payments:bank.1+reset", bug="payments"),
+    "chain-charges-twice": system("chain", "payments:bank.1+lost-response", bug="bank"),
+    "fan-out-hangs": system("fan_out", "billing:commit+eviction", bug="billing"),
+    "join-in-memory": system("join", "shipping:commit+sigkill", bug="shipping"),
+    "saga-without-refund": system("saga", "shipping:orders.1+reset", bug="shipping"),
+    # The saga is a circle, so the repeats of its services could excuse each other.
+    "saga-promises-in-circle": system(
+        "saga", f"orders:{CRASH}", exactly_once=["payment-requests", "shipping-requests", "replies"]
+    ),
+    # Calm runs that fail
+    "calm-exits-at-start": service(EXITS, "calm"),
+    "calm-no-results": service("billing file", "calm"),
+    "calm-results-differ": shop("full-queue", "calm", seed=MORE_THAN_A_QUEUE),
+    "calm-key-missing": mistake("key-missing", "calm"),
+    "calm-audit-exits-at-start": beside_billing(EXITS, "calm"),
+    "calm-audit-exits-at-record": beside_billing(
+        [sys.executable, "-c", AUDIT, "last words"], "calm"
+    ),
+    "calm-audit-without-kafka": beside_billing(SLEEPS, "calm"),
+}
