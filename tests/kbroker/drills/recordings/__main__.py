@@ -1,0 +1,102 @@
+"""Records what the judge is given in real drills: `python -m tests.kbroker.drills.recordings`."""
+
+import argparse
+import contextlib
+import re
+import sys
+import tempfile
+from dataclasses import replace
+from pathlib import Path
+from unittest.mock import patch
+
+from kbroker.drills.judge.compare.baseline import Baseline
+from kbroker.drills.judge.compare.ledger import Ledger
+from kbroker.drills.options import Options
+from kbroker.drills.search import calm, drilled, player
+from kbroker.drills.search.confirmer import Confirmer
+from kbroker.testing import drill
+
+from .replay import Recording, save
+from .scenarios import SCENARIOS
+
+# The options that the judge and the reports read. Others name files or hold functions.
+KEPT_OPTIONS = (
+    *("command", "is_service", "results", "links", "feed", "only", "accepted", "kept"),
+    *("fail_on", "expect", "is_ordered", "exactly_once", "invariant", "identify"),
+)
+_FOLDERS = re.compile(r"(?<![\w/.])(?:/[\w.@+-]+)+/(?=[\w.@+-])")
+
+
+def without_folders(text):
+    """Leave only the last name of each absolute path, so that a recording names no machine."""
+    return _FOLDERS.sub("", text)
+
+
+def recording_of(options, run, starts):
+    """Return a recording without the parts of the input that only the running drill needs."""
+    services = [replace(each, templates={}) for each in options.named_services]
+    kept = Options(named_services=services, **{e: getattr(options, e) for e in KEPT_OPTIONS})
+
+    def bare(start):
+        ledger = Ledger(run.ids if start.ledger.separates_copies else None)
+        ledger.pages = start.ledger.pages
+        return replace(start, ledger=ledger)
+
+    return Recording(kept, run, [(pages, bare(start)) for pages, start in starts])
+
+
+def record(arguments):
+    """Run a drill without confirming its failures, and return what its judge was given."""
+    calm_runs, starts, learned = [], [], []
+
+    def spy(owner, name, note):
+        real = getattr(owner, name)
+
+        def noting(*given):
+            note(*given)
+            return real(*given)
+
+        return patch.object(owner, name, noting)
+
+    def note_start(_options, _reference, start):
+        calm_pages = [each.page for each in calm_runs[-1][1].rounds]
+        starts.append(([each for each in learned if each not in calm_pages], start))
+        learned.clear()
+
+    def note_calm(options, run):
+        calm_runs.append((options, run))
+        learned.clear()
+
+    async def no_further_rounds(*_):
+        return None
+
+    with (
+        spy(calm, "failed_round", note_calm),
+        spy(calm, "judge_calm", note_calm),
+        spy(Baseline, "learn", lambda _, page: learned.append(page)),
+        spy(player, "judge_start", note_start),
+        patch.object(Confirmer, "time_s", lambda *_: 0.0),
+        patch.object(drilled, "run_control", no_further_rounds),
+    ):
+        drill(**arguments)
+    return recording_of(*calm_runs[-1], starts)
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("names", nargs="*", metavar="NAME", help="a scenario (default: all)")
+    names = parser.parse_args().names
+    if unknown := set(names) - SCENARIOS.keys():
+        parser.error(f"there is no scenario {min(unknown)}")
+    for name in names or SCENARIOS:
+        with (
+            tempfile.TemporaryDirectory() as folder,
+            contextlib.chdir(folder),
+            SCENARIOS[name](Path(folder)) as arguments,
+        ):
+            save(name, record(arguments), without_folders)
+        print(name, file=sys.stderr)
+
+
+if __name__ == "__main__":
+    main()
