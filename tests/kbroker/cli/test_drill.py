@@ -16,8 +16,8 @@ import pytest
 from kbroker.cli import drill, main
 from kbroker.cli.shared.progress import steps
 from kbroker.compat.kit.waiting import comes_to, until
-from kbroker.drills.example import FILES, write_example
 from kbroker.drills.commands import repeat_command
+from kbroker.drills.example import FILES, write_example
 from kbroker.drills.results import DrillReport
 from kbroker.drills.suite.plans import DRILLS
 from kbroker.system.commands import quote

@@ -21,7 +21,7 @@ from .reports.outcomes import report
 SEED = Path(example.__file__).with_name("orders.jsonl")
 
 
-def test_the_parameters_before_those_of_a_cluster_are_the_declared_options():
+def test_the_function_has_one_parameter_for_each_declared_option():
     parameters = inspect.signature(drill).parameters
     names = list(parameters)
     own = {*names[: names.index("nodes")]} - {"command", "on_progress", "accept", "keep"}

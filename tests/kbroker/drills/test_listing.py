@@ -77,7 +77,7 @@ def test_each_bug_of_a_round_has_its_own_cells_command_and_lines():
     assert tomllib.loads(lost.to_keep) == {"keep": [{"cells": ["commit+eviction"]}]}
 
 
-def test_unnamed_harm_that_was_put_down_to_a_part_of_its_troubles_is_that_bug():
+def test_a_failure_of_a_pair_that_was_reduced_to_one_trouble_is_listed_with_that_bug():
     pair = failure("db.2+reset+sigkill", LOST, same_as="db.2+reset")
     bugs = report_on([pair, failure("db.2+reset", LOST)]).bugs
     assert listed(bugs) == [("lost", ["lost"], ["db.2+reset", "db.2+reset+sigkill"])]

@@ -17,7 +17,9 @@ from kbroker.testing import launcher, process
         ("calm", {}, 50),
     ],
 )
-async def test_a_service_gets_one_offsets_partition_unless_more_would_matter(name, asked, count):
+async def test_the_offsets_topic_has_one_partition_unless_the_drill_or_the_options_need_more(
+    name, asked, count
+):
     options = Options(command=["true"], **asked)
     async with (
         open_sandbox(options, find_drill(name).settings) as sandbox,
@@ -28,7 +30,7 @@ async def test_a_service_gets_one_offsets_partition_unless_more_would_matter(nam
 
 
 @pytest.mark.slow
-async def test_a_cluster_starts_on_a_machine_where_a_tests_broker_would_be_too_slow(monkeypatch):
+async def test_a_drills_cluster_gets_more_time_to_start_than_a_broker_of_a_test(monkeypatch):
     monkeypatch.setattr(launcher, "TIMEOUT_S", 0.2)
     monkeypatch.setattr(process, "START_TIMEOUT_S", 0.01)
     monkeypatch.setattr("kbroker.drills.sandbox._NODE_PATIENCE", 10_000)

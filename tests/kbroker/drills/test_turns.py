@@ -55,7 +55,7 @@ async def test_jobs_that_seem_to_disturb_each_other_go_on_one_at_a_time(autojump
     assert len(jobs.told) == 1
 
 
-async def test_a_single_job_never_blames_others(autojump_clock):
+async def test_a_failed_start_with_a_single_job_is_not_blamed_on_parallel_jobs(autojump_clock):
     jobs = Jobs()
     await jobs.start(1)
     jobs.turns.note_failed_start()

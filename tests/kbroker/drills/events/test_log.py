@@ -46,7 +46,7 @@ def test_an_aborted_transaction_commits_nothing():
     assert (type(wrote), wrote.is_void, type(end), end.writes) == (Wrote, True, Aborted, [wrote])
 
 
-def test_a_fetch_of_offsets_that_a_truncation_has_freed_is_no_repeat():
+def test_fetching_an_offset_that_is_used_again_after_a_truncation_is_not_a_repeat():
     log = EventLog()
     log.feed(events.Served(Origin(1), PLACE, 0, 10, next_offset=10))
     log.add(Truncated(2, PLACE[:2], 4))
@@ -56,7 +56,7 @@ def test_a_fetch_of_offsets_that_a_truncation_has_freed_is_no_repeat():
     assert [each.is_repeat for each in log.steps()[::2]] == [False, False, True]
 
 
-def test_only_a_fetch_at_the_end_that_was_just_asked_for_is_a_skip():
+def test_a_fetch_counts_as_a_skip_only_at_an_end_offset_that_the_client_has_just_listed():
     asked = events.Listed(Origin(1), PLACE, 20, is_latest=True)
     assert not traced(asked, events.Fetching(Origin(2), PLACE, 15))
     assert not traced(events.Fetching(Origin(2), PLACE, 20))

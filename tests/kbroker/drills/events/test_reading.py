@@ -17,7 +17,7 @@ def reading():
     return found
 
 
-def test_a_service_reads_once_it_fetches_every_partition_in_a_stable_group(reading):
+def test_a_service_counts_as_reading_once_it_fetches_every_partition_in_a_stable_group(reading):
     reading.feed(Fetching(BY, Place(*FIRST), 0))
     assert not reading.is_reading
     reading.feed(Fetching(BY, Place(*SECOND), 0))
@@ -35,7 +35,7 @@ def test_a_group_that_has_lost_its_member_is_rebalancing(reading):
     assert reading.is_rebalancing
 
 
-def test_the_input_is_fetched_until_the_service_goes_back_or_ends(reading):
+def test_fetched_input_counts_as_unfetched_again_if_the_service_rewinds_or_exits(reading):
     serve(reading, FIRST, 0, 5)
     assert not reading.is_fetched
     serve(reading, SECOND, 0, 3)
@@ -62,7 +62,7 @@ def test_an_empty_partition_needs_no_commit(reading):
     assert is_committed(reading)
 
 
-def test_another_topic_counts_only_if_a_group_reads_it(reading):
+def test_a_round_waits_for_another_topic_only_if_a_member_of_a_group_reads_it(reading):
     reading.ends[OTHER] = 2
     serve(reading, FIRST, 0, 5)
     serve(reading, SECOND, 0, 3)
@@ -129,7 +129,7 @@ def test_records_joins_and_rebalances_are_activity_but_empty_fetches_are_not(rea
     assert reading.activity == 3
 
 
-def test_one_partition_shows_that_a_service_reads_unless_it_may_start_at_the_end():
+def test_one_fetch_proves_reading_unless_the_client_has_listed_the_end_of_another_partition():
     reading = Reading({"in": 2}, may_skip=False)
     assert not reading.is_reading
     reading.feed(Fetching(BY, Place(*FIRST), 0))
@@ -149,7 +149,7 @@ def test_with_two_input_topics_both_must_be_committed():
     assert is_committed(reading)
 
 
-def test_a_fetch_that_a_dead_instance_has_left_waiting_shows_no_reading(reading):
+def test_a_late_response_to_the_fetch_of_a_dead_instance_does_not_count_as_reading(reading):
     log = log_of(reading)
     log.feed(Polled(BY))
     log.add(AllInstancesEnded(0.0))

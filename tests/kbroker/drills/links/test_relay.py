@@ -58,7 +58,9 @@ async def test_a_fault_resets_its_connection_before_or_after_the_effect(fault, h
         assert (b"hit" in scene.received, await ask(other, b"ok")) == (has_effect, b"ok")
 
 
-async def test_a_call_without_a_response_to_lose_is_reset_in_the_end(monkeypatch):
+async def test_a_call_that_is_to_lose_its_response_but_gets_none_is_reset_after_the_outage(
+    monkeypatch,
+):
     monkeypatch.setattr(module, "OUTAGE_S", 0)
     async with relayed(lambda _, stream: read_all(stream)) as (scene, stream):
         await scene.fail(stream, TROUBLES["lost-response"])

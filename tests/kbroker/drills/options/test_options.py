@@ -142,6 +142,6 @@ def test_a_template_without_its_suffix_or_its_file_is_refused(tmp_path, name, te
 
 
 @pytest.mark.parametrize("text", ["0/8", "9/8", "1/0", "2", "", "2/8/1", "-1/8", "a/b", 2])
-def test_a_shard_that_is_no_part_of_a_whole_is_refused(text):
+def test_a_shard_that_is_not_a_valid_fraction_is_refused(text):
     with pytest.raises(InvalidArgument, match="Write 2/8"):
         parse_shard(text)

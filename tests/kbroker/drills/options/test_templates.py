@@ -37,7 +37,9 @@ def test_a_template_keeps_its_mode(tmp_path, mode):
 
 
 @pytest.mark.parametrize(("before", "mode"), [(0o644, 0o600), (0o600, 0o644)])
-def test_a_file_that_exists_is_as_private_as_the_stricter_of_the_two(tmp_path, before, mode):
+def test_an_overwritten_file_gets_the_stricter_of_its_own_mode_and_the_templates(
+    tmp_path, before, mode
+):
     (tmp_path / "a").write_text("81")
     (tmp_path / "a").chmod(before)
     assert stat.S_IMODE(written(tmp_path, mode=mode).stat().st_mode) == 0o600

@@ -7,16 +7,14 @@ from xml.etree import ElementTree
 import pytest
 
 from kbroker.drills.catalogue import NAMED, drill_of
-from kbroker.drills.outcomes.coverage import part_results
 from kbroker.drills.outcomes.drills import BACKLOG_RESULTS, calm_result, drill_result
 from kbroker.drills.plan.planning import Planned
 from kbroker.drills.reports.files import json_text, junit_text
 from kbroker.drills.reports.page import html_text
 from kbroker.drills.reports.text import details, line
-from kbroker.drills.results import DrillReport, StoryLine
+from kbroker.drills.results import StoryLine
 from kbroker.drills.troubles.definitions.changes import WAS_MET
-from kbroker.drills.verdicts import FinalVerdicts, Verdict
-from kbroker.drills.wording import conclusion
+from kbroker.drills.verdicts import Verdict
 from tests.kbroker.drills.reports import outcomes
 from tests.kbroker.drills.samples import (
     baseline_of,
@@ -70,7 +68,7 @@ def report_of(*results, untried=()):
         ),
     ],
 )
-def test_a_drill_is_plainly_ok_only_with_its_trouble_and_without_a_warning(verdicts, shown):
+def test_a_drill_is_shown_as_ok_only_if_its_trouble_happened_and_it_has_no_warning(verdicts, shown):
     assert " ".join(line(result_of("second-instance", verdicts)).split()[1:]) == shown
 
 
@@ -99,7 +97,7 @@ def test_a_warning_of_the_calm_run_marks_no_drill():
     ]
 
 
-def test_a_failure_comes_with_its_count_and_the_command_for_its_fewest_troubles():
+def test_a_failure_shows_how_often_it_recurred_and_the_command_for_its_smallest_cell():
     report = report_of(result_of("db.1+reset+sigkill", [CONFIRMED]))
     for text in (details(report), html_text(report), junit_text(report)):
         assert "3 of 3" in text
@@ -115,7 +113,7 @@ def test_one_cause_is_reported_once_under_the_cell_that_has_confirmed_it(step):
     assert line(same).endswith("FAILED  as in db.1+reset")
 
 
-def test_a_cell_to_which_a_pair_was_reduced_gives_its_harm_and_does_not_refer_to_itself():
+def test_the_cell_to_which_a_pair_was_reduced_shows_its_harm_and_not_a_reference_to_itself():
     again = Verdict(played("db.1+reset"), [LOST], same_as="db.1+reset")
     single = result_of("db.1+reset", [again])
     assert line(single) == line(result_of("db.1+reset", [CONFIRMED]))
@@ -155,7 +153,9 @@ def test_a_mistake_of_several_cells_is_listed_once():
     ("right", "is_ordered", "does"),
     [(CALM, True, True), (CALM, False, False), (lines("1", "2"), True, False)],
 )
-def test_a_drill_answers_the_question_of_order_only_if_results_have_one(right, is_ordered, does):
+def test_a_drill_claims_to_check_order_only_if_it_is_promised_and_the_results_have_one(
+    right, is_ordered, does
+):
     result = result_of("zombie", [Verdict(played())], right=right, is_ordered=is_ordered)
     assert ("order" in result.questions) is does
 
@@ -170,7 +170,7 @@ def test_a_failure_without_its_trouble_says_so():
     assert result.reason == "the drill's trouble did not happen, but lost: 1 result is missing"
 
 
-def test_a_trouble_that_a_hanging_service_never_met_is_not_said_to_have_failed_to_happen():
+def test_a_change_that_a_hanging_service_never_met_is_not_reported_as_a_failed_trouble():
     hung = played("idle+deleted-group", unreached=WAS_MET.missing)
     del hung.hit.summary.proved[hung.cell.troubles[0], WAS_MET]
     assert result_of("zombie", [Verdict(hung, [WARNED])]).reason == (
@@ -249,35 +249,3 @@ def test_a_drill_tells_its_worst_harm_first():
     result = result_of("crash-after-commit", verdicts)
     assert [each.rule for each in result.findings] == ["lost", "stuck"]
     assert result.reason.startswith("lost")
-
-
-@pytest.mark.parametrize("others", [(), (cell("write+down"),)])
-def test_a_later_round_of_a_cell_does_not_hide_an_unconfirmed_loss(others):
-    verdicts, tried = FinalVerdicts(), played().cell
-    verdicts.add(tried, (), Verdict(played(), [replace(LOST, level="warning")]), 1.0)
-    verdicts.add(tried, others, Verdict(played(), [WARNED]), 2.0)
-    assert verdicts[tried].has_loss
-
-
-def test_a_failure_of_a_cell_replaces_its_unconfirmed_loss():
-    verdicts, tried = FinalVerdicts(), played().cell
-    verdicts.add(tried, (), Verdict(played(), [replace(LOST, level="warning")]), 1.0)
-    verdicts.add(tried, (), Verdict(played(), [LOST], failures=3, repeats=3), 2.0)
-    assert verdicts[tried].errors == [LOST]
-
-
-def test_the_summary_says_how_much_of_each_part_of_the_search_was_tried():
-    names = ("db.1+reset", "db.2+reset", "idle+unreadable", "idle+gzip", "idle+sigkill+lz4")
-    cells = [cell(each) for each in names]
-    report = DrillReport(
-        command=["x"],
-        is_service=True,
-        drills=[outcomes.drill("calm"), outcomes.drill("db.1+reset")],
-        untried=list(names[1:]),
-        parts=part_results(cells, cells[:1]),
-        order=7,
-    )
-    assert (
-        "It tried 1 of the 2 troubles that reach the service's code (1 of 3 cells), and 0 of the "
-        "2 troubles that its client absorbs (0 of 2 cells)."
-    ) in conclusion(report)

@@ -30,7 +30,7 @@ def drawn(cells):
     return [each for each in cells if each.is_drawn]
 
 
-def test_a_number_draws_the_same_sizes_on_a_machine_of_another_speed():
+def test_the_same_order_number_draws_the_same_sizes_on_a_slower_machine():
     slow = replace(SEEN, pace=Pace(start_s=20, work_s=3, busy_s=2, commit_s=8))
     assert scheduled(slow, 1).cells == cells_in(1)
     assert len({*drawn(cells_in(1))} & {*drawn(cells_in(2))}) < len(drawn(cells_in(1))) / 2
@@ -57,7 +57,7 @@ def test_a_trouble_with_many_values_is_drawn_often_enough_however_many_moments_i
         assert counts[name] >= VALUES_MIN, name
 
 
-def test_troubles_of_every_target_meet_every_load():
+def test_each_load_is_drawn_together_with_troubles_of_every_target():
     loaded = (e for n in NUMBERS for e in drawn(cells_in(n)) if e.of(Target.LOAD))
     pairs = {(each.troubles[0].target, each.troubles[-1].name) for each in loaded}
     assert pairs == {(t, name) for t in Target for name in ("backlog", "trickle", "large")}
@@ -105,7 +105,7 @@ def test_each_search_draws_other_values_than_the_default_for_a_single_trouble():
     assert all(found == drawn(found) != [] for found in drawn_for("write+down", NUMBERS))
 
 
-def test_beside_a_kill_sizes_are_drawn_but_not_for_the_outage_that_it_ends():
+def test_sizes_are_drawn_for_a_trouble_with_a_kill_unless_the_kill_ends_its_outage():
     assert not any(drawn_for("write+down+sigkill"))
     assert any(drawn_for("idle+sigkill+compacted-between", NUMBERS))
 

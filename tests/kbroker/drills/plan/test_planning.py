@@ -215,3 +215,18 @@ def test_a_static_member_gets_the_troubles_of_its_kind_of_group(fields, cells):
     dynamic = profile(calls=CALLS | {(Phase.START, Site.HEARTBEAT): 1}, **fields)
     static = replace(dynamic, traits={Trait.STATIC_MEMBERS})
     assert set(names(static)) - set(names(dynamic)) == cells
+
+
+@pytest.mark.parametrize(
+    ("size", "seen", "reason"),
+    [
+        ("", {"input_topics": 1}, "only one input topic"),
+        ("", {"is_fed": True}, "--feed"),
+        ("", {"separates_copies": False}, "no ids"),
+        (":skip=2", {}, "skips all"),
+    ],
+)
+def test_a_quiet_topic_that_cannot_be_made_has_a_reason(size, seen, reason):
+    tried = cell(f"idle+quiet-topic{size}")
+    assert reason in why_impossible(tried, profile(**{"input_topics": 2} | seen), True)
+    assert why_impossible(tried, profile(input_topics=3), True) is None

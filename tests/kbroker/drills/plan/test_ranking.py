@@ -20,7 +20,7 @@ def times_first(*names, tried=()):
     return [counts[each] for each in names]
 
 
-def test_a_number_repeats_its_order_on_a_machine_of_another_speed():
+def test_the_same_order_number_gives_the_same_order_on_a_slower_machine():
     slow = replace(WITH_LINK, pace=Pace(start_s=20, work_s=3, commit_s=8))
     ordered = in_order(CELLS, WITH_LINK, 7)
     assert in_order(CELLS[::-1], slow, 7) == ordered != in_order(CELLS, WITH_LINK, 8)
@@ -42,7 +42,7 @@ def test_every_trouble_comes_once_before_any_comes_at_a_second_moment():
     assert met == {trouble for each in ordered for trouble in each.troubles}
 
 
-def test_a_trouble_that_comes_only_in_a_pair_is_a_new_kind():
+def test_a_pair_with_an_untried_trouble_runs_before_a_cell_whose_trouble_was_tried():
     names, tried = ("idle+sigkill+transactions", "db.3+sigkill"), [cell("write+sigkill")]
     assert times_first(*names, tried=tried) == [200, 0]
 
@@ -63,7 +63,7 @@ def test_every_trouble_comes_once_before_any_comes_with_a_larger_size():
     assert times_first("idle+unreadable", "db.3+down:lasts=8s") == [200, 0]
 
 
-def test_a_fault_that_kafka_has_had_is_still_a_new_kind_of_trouble_for_a_link():
+def test_a_fault_that_was_tried_on_kafka_still_counts_as_untried_on_a_link():
     names = ("db.3+reset", "db.3+lost-response")
     assert times_first(*names, tried=[cell("write+reset")]) == times_first(*names)
 
@@ -90,7 +90,7 @@ def test_the_cells_for_a_cluster_come_in_groups_that_leave_time_for_others():
         assert sum(each % CLUSTER_CELLS != 0 for each in runs[:-1]) <= 1
 
 
-def test_once_each_kind_is_tried_only_the_last_group_for_a_cluster_is_incomplete():
+def test_cells_that_need_a_cluster_run_in_full_groups_apart_from_the_last_group():
     for number in range(5):
         cells = in_order(CELLS, WITH_LINK, number, tried=CELLS)
         ordered = [each for each in cells if each.is_absorbed and not is_long_wait(each)]
@@ -135,7 +135,7 @@ def test_a_round_costs_at_least_its_waits(name):
     assert cost_s(cell(name), WITH_LINK) > cell(name).wait_s
 
 
-def test_a_backlog_costs_more_with_its_records_and_a_slower_service_until_it_would_be_cut():
+def test_the_cost_of_a_backlog_grows_with_its_size_and_a_slow_service_up_to_a_limit():
     def backlog_s(copies, seed_records=30, busy_s=0.01):
         seen = replace(WITH_LINK, seed_records=seed_records, pace=Pace(busy_s=busy_s))
         return cost_s(cell(f"idle+backlog:copies={copies}"), seen)

@@ -7,20 +7,12 @@ from dataclasses import replace
 import pytest
 
 from kbroker.drills.options.values import Shard
-from kbroker.drills.outcomes.coverage import essential_results
 from kbroker.drills.troubles.moments import Link, Site
 from kbroker.drills.troubles.profile import Pace
-from kbroker.drills.verdicts import Verdict
 from kbroker.harness.control.errors import InvalidArgument
-from tests.kbroker.drills.samples import DB, cell, played, profile, working
+from tests.kbroker.drills.samples import DB, profile, working
 
-from .schedules import READS, SHOP, WRITES, names, scheduled
-
-
-def states(schedule, verdicts=None, interrupted=""):
-    if verdicts is None:
-        verdicts = {each: Verdict(played()) for each in schedule.essential}
-    return {each.name: each.state for each in essential_results(schedule, verdicts, interrupted)}
+from .schedules import READS, SHOP, WRITES, names, scheduled, states
 
 
 def test_the_essential_cells_come_first_and_only_several_jobs_begin_with_the_cluster():
@@ -67,7 +59,7 @@ def test_a_budget_of_0_reports_only_the_essential_cells_and_no_order():
     assert schedule.order is None
 
 
-def test_the_given_number_replaces_the_drawn_one():
+def test_an_order_number_from_the_user_replaces_the_random_one():
     drawn, given = scheduled(drawn=5), scheduled(order=5)
     assert drawn.order == given.order == 5
     assert drawn.cells == given.cells != scheduled(drawn=6).cells
@@ -78,30 +70,6 @@ def test_cells_that_are_chosen_by_name_all_run_in_their_order():
     assert (names(schedule.cells), schedule.search_s) == (["fetch+short", "write+down"], math.inf)
 
 
-@pytest.mark.parametrize(
-    ("skip", "name"),
-    [("deployment", "a deployment"), ("db.2+sigterm", "a deployment"), ("zombie", None)],
-)
-def test_an_essential_trouble_is_skipped_if_any_of_its_cells_is(skip, name):
-    found = states(scheduled(skip=[skip]))
-    assert [each for each in found if found[each] == "skipped"] == [name] * bool(name)
-
-
-def test_a_trouble_that_does_not_apply_differs_from_one_that_failed_to_happen():
-    verdicts = {
-        cell("write+down"): Verdict(played()),
-        cell("db.2+down"): Verdict(played(unreached="no call came")),
-    }
-    results = {e.name: e for e in essential_results(scheduled(), verdicts, "it was interrupted")}
-    shown = ("an outage of Kafka", "a fenced producer", "an outage of each link", "an eviction")
-    assert [(e.state, e.reason, e.is_missing) for e in map(results.get, shown)] == [
-        ("happened", "", False),
-        ("not applicable", "no transaction was made", False),
-        ("not reached", "no call came", True),
-        ("untried", "it was interrupted", True),
-    ]
-
-
 def test_kept_failures_run_with_the_essential_troubles_even_if_no_plan_has_them():
     kept = ["db.9+reset", "db.2+long-down,commit+refused", "end+move"]
     schedule = scheduled(kept=kept, budget_s=0)
@@ -109,26 +77,6 @@ def test_kept_failures_run_with_the_essential_troubles_even_if_no_plan_has_them(
     assert {"db.9+reset", "db.2+long-down", "commit+refused"} <= reported
     assert [names(each) for each in schedule.histories] == [kept[1].split(",")]
     assert [states(schedule)[each] for each in kept] == ["happened", "happened", "not applicable"]
-
-
-def test_a_kept_history_that_no_start_went_through_is_not_reached():
-    schedule = scheduled(kept=["db.2+long-down,commit+refused"])
-    verdicts = {each: Verdict(played()) for each in schedule.essential}
-    kept = essential_results(schedule, verdicts, "", {schedule.histories[0]: "it was cut"})[-1]
-    assert (kept.state, kept.reason) == ("not reached", "it was cut")
-    kept = essential_results(schedule, verdicts, "it ended", {schedule.histories[0]: ""})[-1]
-    assert (kept.state, kept.reason) == ("untried", "it ended")
-
-
-def test_an_essential_trouble_has_not_happened_while_any_of_its_cells_is_missing():
-    verdicts = {cell("write+sigterm"): Verdict(played())}
-    assert states(scheduled(), verdicts)["a deployment"] == "untried"
-    verdicts[cell("db.2+sigterm")] = Verdict(played(unreached="no call came"))
-    assert states(scheduled(), verdicts)["a deployment"] == "not reached"
-    (name,) = {each.to_skip for each in essential_results(scheduled(), verdicts, "")} - {""}
-    assert states(scheduled(skip=[name]), verdicts)["a deployment"] == "skipped"
-    results = essential_results(scheduled(), verdicts, "", reached=[cell("db.2+sigterm")])
-    assert {each.name: each.state for each in results}["a deployment"] == "happened"
 
 
 def test_one_shard_plays_a_kept_history_whole():

@@ -1,4 +1,4 @@
-"""The cells of a system's services and of their groups, and what a run says it has never hit."""
+"""The cells of a system's services and of their groups."""
 
 from collections import Counter
 from dataclasses import replace
@@ -8,7 +8,6 @@ import pytest
 
 from kbroker.drills.options.services import ServiceOptions
 from kbroker.drills.options.values import Shard
-from kbroker.drills.outcomes.coverage import never_hit
 from kbroker.drills.plan.dealing import in_fair_order
 from kbroker.drills.plan.planning import chosen_drills, why_impossible
 from kbroker.drills.plan.schedule import schedule_of
@@ -16,16 +15,19 @@ from kbroker.drills.troubles.cells import why_illegal
 from kbroker.drills.troubles.moments import Site
 from kbroker.drills.troubles.trouble import Does, Target
 from kbroker.harness.control.errors import InvalidArgument
-from tests.kbroker.drills.samples import DB, cell, options, profile, working
+from tests.kbroker.drills.samples import cell, options, working
 
-from .schedules import LINKS, WRITES, names, scheduled
-
-GROUPS = ("audit-*", "billing")
-ORDERS = profile(calls=WRITES, record_count=30, reads=frozenset({"in"}), groups=("orders",))
-TWO_GROUPS = replace(ORDERS, groups=GROUPS, aims={Site.COMMIT: GROUPS})
-PAYMENTS = replace(TWO_GROUPS, calls=WRITES | working(DB, count=30), is_downstream=True)
-STOCK = profile(calls=working(Site.WRITE, count=30), has_group=False, is_downstream=True)
-SYSTEM = replace(ORDERS, services={"orders": ORDERS, "payments": PAYMENTS, "stock": STOCK})
+from .schedules import (
+    GROUPS,
+    LINKS,
+    ORDERS,
+    STOCK,
+    SYSTEM,
+    TWO_GROUPS,
+    WRITES,
+    names,
+    scheduled,
+)
 
 
 def of_system(drawn=1, **asked):
@@ -81,7 +83,7 @@ def test_a_wrong_service_or_aim_is_refused_before_the_calm_run():
         chosen_drills([], ["paymnts:"], [], known)
 
 
-def test_the_parts_of_a_cell_keep_its_service_and_aim_unless_they_hit_all():
+def test_splitting_a_pair_keeps_its_service_and_aim_except_for_a_trouble_that_hits_all():
     assert names(cell("a:commit@g+reset+sigkill").parts) == [
         *("a:commit@g+reset", "a:commit@g+sigkill")
     ]
@@ -89,7 +91,7 @@ def test_the_parts_of_a_cell_keep_its_service_and_aim_unless_they_hit_all():
     assert names(cell("a:commit@g+sigkill+backlog").parts) == ["a:commit@g+sigkill", "idle+backlog"]
 
 
-def test_a_cell_includes_one_that_lacks_its_service_or_aim_but_none_with_another():
+def test_a_cell_matches_a_name_without_a_service_or_aim_but_not_one_with_another():
     whole = cell("a:commit@g+reset+sigkill")
     assert all(
         whole.includes(cell(e)) for e in ("commit+reset", "a:commit+reset", "commit@g+reset")
@@ -169,7 +171,7 @@ def test_the_shards_share_the_essential_cells_of_all_services():
     assert sorted(names([*shards[0], *shards[1]])) == sorted(names(default_run().essential))
 
 
-def test_only_and_skip_stand_for_each_service_and_aim_that_they_leave_open():
+def test_only_and_skip_without_a_service_or_an_aim_apply_to_all_of_them():
     def check(only, skip, expected):
         assert set(names(of_system(only=only, skip=skip).cells)) == expected
 
@@ -216,23 +218,6 @@ def test_an_aim_that_the_calm_run_has_not_seen_is_not_reached():
     (drill,) = scheduled(TWO_GROUPS, only=["commit@biling+eviction"]).drills
     assert drill.reason.endswith("of the group biling, but only of audit-* and billing")
     assert why_impossible(cell("commit@orders+eviction"), ORDERS, True) is None
-
-
-def test_the_groups_and_producers_that_no_cell_has_hit_are_named():
-    def check(seen, happened, expected):
-        assert never_hit(seen, [cell(each) for each in happened.split()]) == expected
-
-    producing = replace(SYSTEM, services={"orders": replace(ORDERS, producers=("tx",))})
-    of_payments = [f"the group {each} of payments" for each in GROUPS]
-    rows = [
-        (ORDERS, "", []),
-        (TWO_GROUPS, "commit@billing+eviction write@audit-*+down", ["the group audit-*"]),
-        (SYSTEM, "orders:write+sigkill payments:write+sigkill", of_payments),
-        (SYSTEM, "idle+backlog", ["the group orders of orders", *of_payments]),
-        (producing, "orders:commit+down", ["the transactional producer tx of orders"]),
-    ]
-    for row in rows:
-        check(*row)
 
 
 def test_a_service_with_several_groups_gets_no_more_turns_than_the_others():

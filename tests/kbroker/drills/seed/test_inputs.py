@@ -82,7 +82,9 @@ def test_the_input_is_the_topic_with_the_most_records_and_the_last_of_equals():
     assert Template(Seed([], {"a": [given()], "b": [given()]}), None).topics == ["b"]
 
 
-def test_topics_with_ids_and_chosen_ones_go_side_by_side_and_others_are_tables(template_of):
+def test_input_topics_are_interleaved_and_the_other_topics_of_the_seed_are_written_first(
+    template_of,
+):
     seed = [*[line("prices")] * 9, *[line("a", "{{id}}")] * 4, *[line("b")] * 2]
     template = template_of(*seed, chosen=["b"])
     inputs = template.copy(COUNTS).inputs
@@ -169,7 +171,7 @@ def test_input_comes_before_during_and_after_the_trouble_as_far_as_there_is_any(
     ],
     ids=["gaps", "a large transaction first", "one transaction"],
 )
-def test_any_seed_has_records_in_the_portions_during_the_trouble(entries):
+def test_every_seed_leaves_some_records_to_be_written_during_the_trouble(entries):
     inputs = Template(Seed([], {"a": entries}), None).copy(COUNTS).inputs
     portions = portions_of(inputs)
     assert any(each.positions for each in portions.during)

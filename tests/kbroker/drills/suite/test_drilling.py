@@ -71,7 +71,9 @@ async def is_reached(drilling):
     return (await drilling.account())["is_reached"]
 
 
-async def test_a_hit_adds_a_used_up_rule_and_a_timeline_entry_and_reaches_the_drill(autojump_clock):
+async def test_a_hit_is_recorded_as_a_spent_rule_and_in_the_timeline_and_marks_the_drill_as_reached(
+    autojump_clock,
+):
     async with under_way(provocations=(SLOW,)) as (hub, drilling):
         assert not await is_reached(drilling)
         rule = await provoke(hub)
@@ -97,7 +99,7 @@ async def test_the_refusals_of_one_outage_are_one_hit(autojump_clock):
         assert drilling.firing.hits == 1
 
 
-async def test_the_request_waits_for_the_first_steps_only_and_no_other_is_hit_meanwhile(
+async def test_a_hit_request_waits_only_for_the_steps_before_it_and_blocks_other_hits_meanwhile(
     autojump_clock, done
 ):
     steps = {"before": (Sleep(1), Do("kill", {})), "after": (Sleep(5), Do("start", {}))}
@@ -160,7 +162,7 @@ async def test_a_node_is_lost_only_from_a_whole_cluster_that_keeps_its_majority(
         assert drilling.firing.hits == is_hit
 
 
-async def test_chaos_gets_the_requests_that_the_drill_leaves(autojump_clock):
+async def test_chaos_may_hit_the_requests_that_the_drill_does_not_hit(autojump_clock):
     async with under_way(provocations=(SLOW,)) as (hub, _):
         hub.modes = Modes(chaos=7)
         hub.begin_chaos()

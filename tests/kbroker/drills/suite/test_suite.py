@@ -319,7 +319,7 @@ def test_a_broker_in_a_drill_saves_an_account_and_has_its_rule_again_after_a_res
 
 
 @pytest.mark.slow
-def test_the_host_has_its_brokers_report_when_the_tests_end_without_stopping_them(in_drill):
+def test_brokers_that_the_tests_never_stop_still_save_a_final_account(in_drill):
     pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
     with subprocess.Popen([sys.executable, "-m", "kbroker", "host"], text=True, **pipes) as host:
         host.stdout.readline()

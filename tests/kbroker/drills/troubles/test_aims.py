@@ -15,7 +15,9 @@ UUID = "0b9f6c1e-abcd-4c58-9d55-1f2e3a4b5c6d"
         (["a+b, c:d"], ["a*b*c*d"]),
     ],
 )
-def test_a_pattern_keeps_only_what_is_the_same_in_each_start_or_tells_names_apart(names, patterns):
+def test_the_pattern_for_a_name_replaces_its_random_parts_and_keeps_what_identifies_it(
+    names, patterns
+):
     assert patterns_of(names) == dict(zip(names, patterns, strict=True))
 
 
@@ -30,6 +32,6 @@ def test_a_name_belongs_to_the_most_specific_pattern():
     assert fitting("billing-audit", names, patterns, names) == ["billing-audit"]
 
 
-def test_an_aim_whose_random_part_looked_fixed_means_the_group_that_fits_no_pattern():
+def test_an_aim_at_a_group_whose_name_has_changed_hits_the_group_that_fits_no_other_pattern():
     names = ["billing", "audit-qwerty"]
     assert fitting("audit-asdfgh", names, ["billing", "audit-asdfgh"], names) == ["audit-qwerty"]

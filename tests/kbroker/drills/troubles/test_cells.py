@@ -64,7 +64,7 @@ def test_a_misspelled_name_is_no_cell(name):
     assert parse_cell(name, ["db"]) is None
 
 
-def test_only_a_pair_has_parts_and_they_keep_its_moment():
+def test_a_pair_splits_into_two_cells_at_its_moment_and_a_single_trouble_does_not_split():
     assert cell("db.2+reset+sigkill").parts == [cell("db.2+reset"), cell("db.2+sigkill")]
     assert cell("db.2+reset").parts == cell("db.2+sigkill").parts == []
 
@@ -99,3 +99,8 @@ def test_a_trouble_without_a_moment_gets_an_example_that_can_be_played():
     for name in TROUBLES:
         example = why_misspelled(name, ["db"]).split(" as in ")[1].removesuffix(".")
         assert why_illegal(parse_cell(example, ["db"])) is None, example
+
+
+@pytest.mark.parametrize("name", ["write+sigkill", "idle+tombstone", "first.idle+sigkill"])
+def test_a_quiet_topic_does_not_go_with_a_trouble_that_needs_input_first(name):
+    assert why_illegal(cell(f"{name}+quiet-topic"))

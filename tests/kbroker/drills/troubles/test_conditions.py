@@ -39,7 +39,9 @@ def test_a_former_coordinator_refuses_a_client_until_that_looks_for_the_new_one(
 @pytest.mark.parametrize(
     ("first", "is_of_group"), [("TxnOffsetCommit", True), ("AddOffsetsToTxn", False)]
 )
-def test_a_former_coordinator_is_not_found_by_a_lookup_of_another(first, is_of_group):
+def test_looking_up_another_kind_of_coordinator_does_not_end_the_refusals_of_a_former_one(
+    first, is_of_group
+):
     refused, asked = "NOT_COORDINATOR", COMMIT._replace(api=first, transactional_id="t")
     end = request("EndTxn", transactional_id="t")
     lookups = [request("FindCoordinator", transactional_id="t"), LOOKUP]
@@ -57,7 +59,7 @@ def test_a_former_leader_refuses_a_client_that_asks_only_for_other_metadata():
     assert errors(ongoing, request("Metadata", 0, 1), fetch) == [None, None]
 
 
-def test_only_a_partition_that_is_asked_for_its_end_does_not_know_it():
+def test_a_missing_end_offset_fails_only_the_partition_whose_latest_offset_is_requested():
     mixed = request("ListOffsets", 0, 1, asks_latest=(("in", 1),), version=5)
     ongoing = Ongoing(condition("no-end-offset"), mixed)
     opposite = mixed._replace(asks_latest=(("in", 0),))

@@ -27,7 +27,7 @@ OTHER_CODE = [
 HOMONYMS = {
     ("trouble.py", "backlog"),
     ("questions.py", "backlog"),
-    ("judging.py", "transactions"),
+    ("outcome.py", "transactions"),
     ("timeline.py", "transactions"),
 }
 # Everybody knows what causes these.

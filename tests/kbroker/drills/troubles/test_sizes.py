@@ -123,7 +123,7 @@ def test_a_pair_lasts_as_long_as_its_longer_trouble():
     ("name", "is_drawn"),
     [("idle+trickle", False), ("idle+trickle:gap=2s", True), ("write+down+trickle", True)],
 )
-def test_only_a_load_of_the_default_size_without_another_trouble_is_in_every_search(name, is_drawn):
+def test_a_load_is_drawn_at_random_unless_it_is_alone_and_has_its_default_size(name, is_drawn):
     assert cell(name).is_drawn == is_drawn
 
 

@@ -3,18 +3,23 @@
 import pytest
 
 from kbroker.drills.events.trail import Location
+from kbroker.drills.judge.compare.differences import Differences
 from kbroker.drills.troubles.definitions import TROUBLES
 from kbroker.drills.troubles.events import Called, Committed, Fetched
+from kbroker.drills.troubles.trouble import AFTER_FATAL, OTHER_RESULTS, Excuse
+from tests.kbroker.drills.judge.judged import excusing, judged, outcome, summary
 from tests.kbroker.drills.samples import (
     DB,
     NEVER,
     STALLED,
     Books,
+    checked,
     invoice,
     options,
     played,
     profile,
     record,
+    records,
     verdict_on,
 )
 
@@ -86,7 +91,9 @@ def test_with_fail_on_warning_an_excused_loss_is_an_error():
 
 
 @pytest.mark.parametrize(("shows_id", "found"), [(True, [LOST, MAY_LOSE]), (False, [MAY_LOSE])])
-def test_a_status_concerns_only_the_records_of_its_call(shows_id, found):
+def test_an_http_status_excuses_the_loss_only_of_the_records_in_the_call_that_got_it(
+    shows_id, found
+):
     def steps(orders):
         return [Called(1.5, DB, {orders[0]} if shows_id else (), trouble=TROUBLES["status-409"])]
 
@@ -141,7 +148,7 @@ def test_without_commits_only_a_later_result_tells_a_loss_from_a_stop():
     assert found_in("idle+unreadable", [2], seen={"pace": NEVER}) == [LOST]
 
 
-def test_without_commits_a_total_that_a_stop_has_left_short_only_warns():
+def test_without_commits_a_total_that_is_too_low_after_an_excused_stop_is_a_warning():
     books = Books(lambda orders: [record({"round": orders[0], "total": 3})])
     page, orders = books.open()
     books.add(record({"round": orders[0], "total": 1}))
@@ -150,3 +157,51 @@ def test_without_commits_a_total_that_a_stop_has_left_short_only_warns():
         options(), played("idle+tombstone"), differences, profile(pace=NEVER), books
     )
     assert [(each.rule, each.level) for each in verdict.findings] == [("wrong", "warning")]
+
+
+@pytest.mark.parametrize("name", ["idle+tombstone", "fetch+denied", "idle+zstd"])
+def test_a_stop_after_a_trouble_at_which_stock_frameworks_also_stop_is_a_warning(name):
+    found = judged(outcome([], name, findings=[checked("restart-loop")], **STALLED))
+    assert summary(found) == [("stuck", "warning"), ("restart-loop", "warning")]
+
+
+@pytest.mark.parametrize(
+    ("fields", "rule", "level"), [({}, "lost", "error"), (STALLED, "stuck", "warning")]
+)
+def test_rejected_writes_fail_a_service_only_if_it_loses_records(fields, rule, level):
+    differences = Differences(missing=records("1"))
+    verdict = verdict_on(options(), played("write+rejection", **fields), differences)
+    assert [(each.rule, each.level) for each in verdict.findings] == [(rule, level)]
+
+
+@pytest.mark.parametrize(
+    ("excuses", "outputs", "facts", "found"),
+    [
+        (AFTER_FATAL, records("1", "2", "3"), {"exit": "exited with status 1"}, []),
+        (AFTER_FATAL, records("2", "1", "3"), {}, [("reordered", "warning")]),
+        (AFTER_FATAL, [*records("1", "3"), record("2", topic="dlq")], {}, [("set-aside", "note")]),
+        (AFTER_FATAL, records("1", "3"), {}, [("lost", "error")]),
+        (AFTER_FATAL, records("1"), STALLED, [("stuck", "error")]),
+        (AFTER_FATAL, records("1"), STALLED | {"end": "exits"}, [("stuck", "error")]),
+        (Excuse.EXITS, records("1"), STALLED | {"end": "exits"}, [("stuck", "warning")]),
+        (Excuse.EXITS, records("1"), STALLED, [("stuck", "error")]),
+        (OTHER_RESULTS, records("1", "2", "4"), {}, [("wrong", "warning")]),
+        (OTHER_RESULTS, records("1", "4"), {}, [("lost", "error"), ("wrong", "warning")]),
+    ],
+)
+def test_an_excuse_never_covers_a_loss_or_a_service_that_hangs(excuses, outputs, facts, found):
+    assert summary(judged(excusing(excuses, outputs, **facts), is_ordered=True)) == found
+
+
+@pytest.mark.parametrize(
+    ("cell", "outputs", "facts", "found"),
+    [
+        ("start.get-metadata+server-error", records("1"), STALLED, ("stuck", "warning")),
+        ("start.get-metadata+server-error", records("1", "3"), {}, ("lost", "error")),
+        ("write+server-error", records("1"), STALLED, ("stuck", "error")),
+    ],
+)
+def test_a_stall_is_a_warning_only_at_a_call_that_stock_clients_retry_after_minutes(
+    cell, outputs, facts, found
+):
+    assert summary(judged(outcome(outputs, cell, **facts))) == [found]

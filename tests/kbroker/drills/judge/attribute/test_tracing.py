@@ -5,7 +5,7 @@ import pytest
 from kbroker.drills.events import log as module
 from kbroker.drills.events.log import EventLog, mark_of
 from kbroker.drills.events.played import Played
-from kbroker.drills.events.trail import Location, Trail
+from kbroker.drills.events.trail import Location
 from kbroker.drills.judge.attribute.blame import Blame
 from kbroker.drills.judge.attribute.tracing import Trails
 from kbroker.drills.judge.compare.baseline import Baseline
@@ -89,7 +89,7 @@ def test_the_story_follows_the_lost_record_that_the_trouble_hit():
     assert (trail.later_rounds, trail.waited_s, trail.has_blind_calls) == (40, 15, False)
 
 
-def test_without_ids_a_record_is_named_by_its_own_word_and_its_write_is_tied_by_content():
+def test_without_ids_a_record_is_named_by_a_unique_word_and_its_write_is_found_by_content():
     results = [record("bill o1"), record("bill o2")]
     wrote = Wrote(2, 1, ("out", 0), {mark_of(b"k", b"bill o2"): 0}, failure="REFUSED")
     trail = without_ids(results, wrote, Called(3, DB, ())).behind(played(), results)
@@ -120,7 +120,7 @@ def with_offsets_used_again(*steps, results=("o1", "o2", "o3")):
     return trails
 
 
-def test_a_trail_has_no_steps_of_another_record_that_had_or_got_its_offset():
+def test_a_trail_leaves_out_the_steps_of_other_records_that_have_used_the_same_offset():
     old = [Fetched(2, IN, range(2)), Committed(3, IN, 2)]
     new = [Skipped(7, IN, 1), Fetched(8, IN, range(1)), Committed(9, IN, 1)]
     trails = with_offsets_used_again(*old, *new)
@@ -133,7 +133,7 @@ def test_the_record_at_an_offset_is_the_one_that_lay_there_at_the_end_of_the_rou
     assert with_offsets_used_again().at(played(ended_s=ended_s), IN, 0).subject.name == name
 
 
-def test_an_unknown_record_at_an_offset_has_no_steps_of_the_one_that_lay_there_before():
+def test_an_unknown_record_does_not_inherit_the_steps_of_the_earlier_one_at_its_offset():
     trail = with_offsets_used_again(Fetched(2, IN, range(2))).at(played(ended_s=10), IN, 1)
     assert (trail.subject.name, trail.steps) == ("Offset 1 of in-0", [])
 
@@ -158,7 +158,7 @@ def test_a_record_is_overtaken_although_the_topic_had_higher_offsets_before_it_w
     assert trails.is_overtaken(record("bill o2"))
 
 
-def test_the_missing_results_of_a_backlog_are_not_compared_with_each_result_that_has_come():
+def test_checking_a_backlog_for_overtaken_records_takes_linear_time():
     class Offset(int):
         def __gt__(self, other):
             compared.append(self)
@@ -179,28 +179,8 @@ def test_input_that_a_truncation_has_removed_is_not_passed_over():
     assert not trails.at(played(), IN, 0).is_passed_over
 
 
-@pytest.mark.parametrize(
-    ("truncation", "holds"),
-    [
-        (Truncated(5, IN, 3), False),
-        (Truncated(5, IN, 4), True),
-        (Truncated(5, OTHER, 0), True),
-        (Truncated(1, IN, 0), True),
-        (Truncated(9, IN, 0), True),
-    ],
-)
-def test_an_offset_is_another_records_only_beyond_a_truncation_that_removes_it(truncation, holds):
-    assert Location(IN, 3, 2).holds_at(8, [truncation]) is holds
-    assert Location(IN, 3, 8).holds_at(2, [truncation]) is holds
-
-
 def found(books, steps, round_, **differences):
     return findings_on(books, steps, round_, Differences(**differences), expect="exactly-once")[0]
-
-
-def test_a_commit_of_a_records_own_offset_does_not_release_it():
-    trail = Trail(steps=[Committed(1, IN, 11), Committed(2, IN, 12)], locations=[Location(IN, 11)])
-    assert trail.released_s == 2
 
 
 def test_a_result_of_aborted_input_is_blamed_on_the_client():
@@ -219,7 +199,7 @@ def test_without_ids_a_result_too_many_amid_aborted_input_is_blamed_on_the_clien
     assert "aborted transactions" in findings[0].cause
 
 
-def test_a_repeat_is_not_told_as_the_story_of_a_record_that_is_merely_waiting():
+def test_a_repeat_does_not_get_the_story_of_an_unrelated_record_that_is_waiting():
     books, waiting = Books(), STALLED | {"behind": [("g", IN, 1)]}
     finding = found(books, [Fetched(1, IN, range(3))], played(**waiting), repeated=lines("7"))
     assert (finding.rule, finding.headline) == ("repeated", "")
@@ -239,7 +219,7 @@ def test_a_repeat_is_not_explained_by_the_steps_of_a_later_round():
     assert (finding.cause, len(finding.story)) == ("", 2)
 
 
-def test_the_record_of_a_story_has_lost_a_result_of_the_topic_that_the_mistake_names():
+def test_the_story_of_a_loss_is_about_a_record_that_lacks_a_result_in_the_first_place_listed():
     books = Books()
     _, orders = books.open()
     steps = Fetched(1, IN, range(10, 13)), Called(2, DB, {orders[1]}, LinkEffect(resets=True))
@@ -247,7 +227,7 @@ def test_the_record_of_a_story_has_lost_a_result_of_the_topic_that_the_mistake_n
     assert finding.headline == f"Record {orders[0]} was lost."
 
 
-def test_no_story_is_told_of_a_round_whose_first_steps_are_forgotten(monkeypatch):
+def test_a_finding_has_no_story_if_the_log_has_dropped_the_first_steps_of_its_round(monkeypatch):
     monkeypatch.setattr(module, "STEPS_MAX", 1)
     books = Books()
     _, orders = books.open()

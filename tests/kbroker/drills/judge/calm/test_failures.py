@@ -1,43 +1,20 @@
-from dataclasses import fields
-
 import pytest
 
 from kbroker.drills.events.played import Violation
 from kbroker.drills.judge.calm.failures import calm_difference, calm_failure
-from kbroker.drills.judge.calm.run import judge_calm
-from kbroker.drills.judge.calm.unchecked import FEW_ACKS, TIMED, alike, unchecked_by
-from kbroker.drills.judge.inputs import CalmRound, CalmRun
-from kbroker.drills.judge.topology import Topology
-from kbroker.drills.seed.ids import Ids
-from kbroker.drills.troubles.moments import Site
+from tests.kbroker.drills.judge.calm.calm_rounds import CALM, outcome, unchecked
 from tests.kbroker.drills.samples import (
-    DB,
-    FIRST_ID,
     STALLED,
     baseline_of,
-    expected,
     lines,
     options,
     page_with,
     profile,
     record,
     records,
-    reference_with,
-    round_with,
-    working,
 )
 
-CALM = records("1", "2", "3")
 GONE = {"is_polling": False, "fetched_topics": ["in"]}
-
-
-def unchecked(baseline, seen):
-    return unchecked_by(options(), reference_with(baseline, seen))
-
-
-def outcome(outputs, **facts):
-    own = {each.name: facts.pop(each.name) for each in fields(CalmRound) if each.name in facts}
-    return CalmRound(played=round_with(**facts), page=page_with(outputs), **own)
 
 
 @pytest.mark.parametrize(
@@ -91,7 +68,9 @@ NEVER = {"has_read": False, "unstarted": [""]}
         (outcome(CALM, violation=Violation("exited with status 1", [])), False, "status 0"),
     ],
 )
-def test_only_a_command_that_has_never_worked_is_a_problem_of_the_setup(left, is_of_setup, fix):
+def test_only_a_command_that_has_never_worked_is_reported_as_a_problem_of_the_setup(
+    left, is_of_setup, fix
+):
     found = calm_failure(options(), left, "in")
     assert (found.is_of_setup, fix in found.fix) == (is_of_setup, True)
 
@@ -99,12 +78,6 @@ def test_only_a_command_that_has_never_worked_is_a_problem_of_the_setup(left, is
 @pytest.mark.parametrize("end", ["finished", "exits"])
 def test_a_calm_run_that_has_consumed_the_seed_and_has_results_passes(end):
     assert calm_failure(options(identify=["key"]), outcome(CALM, end=end), "in") is None
-
-
-def test_results_that_cannot_be_told_apart_are_mentioned():
-    assert alike(expected(CALM)) == alike(expected(CALM, "key", tables=["out"])) == []
-    (text,) = alike(expected(CALM, "key"))
-    assert "3 results have the same identity as out: k = 1" in text
 
 
 def test_equal_calm_runs_do_not_differ():
@@ -117,25 +90,9 @@ def test_calm_runs_with_other_numbers_of_results_differ(second):
     assert f"3 with the seed written at once, and {len(second)} with" in found.message
 
 
-def test_lines_that_were_left_from_the_first_calm_run_point_to_setup():
+def test_lines_left_over_from_the_first_calm_run_are_named_as_the_cause_of_a_difference():
     found = calm_difference(baseline_of(lines("a", "b")), outcome(lines("a"), lines_before=1))
     assert found.cause == "The second run saw what the first had left."
-
-
-@pytest.mark.parametrize(("has_state", "tables"), [(False, {"names"}), (True, {"names", "counts"})])
-def test_compacted_topics_and_merged_updates_of_a_service_with_state_are_tables(has_state, tables):
-    outputs = CALM + records("3", topic="counts") + lines("a")
-    run = CalmRun(
-        rounds=[outcome(outputs), outcome(outputs)],
-        is_on_one_start=False,
-        profile=profile(has_state=has_state),
-        topology=Topology(),
-        ids=Ids(FIRST_ID, 3),
-        input_topics=["in"],
-        compacted_topics=["names"],
-    )
-    _, reference = judge_calm(options(), run)
-    assert set(reference.baseline.expected.tables) == tables
 
 
 def test_calm_runs_that_differ_in_a_field_are_equal_once_it_is_masked_and_the_report_says_so():
@@ -155,25 +112,3 @@ def test_calm_runs_that_differ_in_every_field_cannot_be_masked():
     baseline = baseline_of(lines("8"))
     baseline.learn(page_with(lines("9")))
     assert "{{id}}" in calm_difference(baseline, outcome(lines("9"))).fix
-
-
-def test_the_calm_run_says_what_its_results_cannot_show():
-    (same,) = unchecked(baseline_of(lines("a", "a")), profile())
-    assert same.partition(":")[0] == "A loss that a repeat hides"
-
-
-@pytest.mark.parametrize(("callee", "said"), [(Site.COMMIT, [TIMED]), (Site.WRITE, []), (DB, [])])
-def test_a_service_that_calls_nothing_while_it_works_is_said_to_have_timed_moments(callee, said):
-    seen = profile(calls=working(Site.FETCH, callee))
-    assert unchecked(baseline_of(CALM), seen) == said
-
-
-def test_a_service_that_writes_without_all_acks_is_told_that_no_leader_will_crash():
-    (said,) = unchecked(baseline_of(CALM), profile(acks=frozenset({-1, 1})))
-    assert said == f"{FEW_ACKS} The cell write+isolated-node shows such a loss."
-
-
-def test_a_service_with_acks_0_is_not_pointed_to_a_cell_that_it_cannot_meet():
-    (said,) = unchecked(baseline_of(CALM), profile(acks=frozenset({0})))
-    assert said == FEW_ACKS
-    assert "isolated-node" not in said

@@ -41,7 +41,7 @@ def in_binary(order, time):
 
 
 @pytest.mark.parametrize("result", [in_json, in_binary])
-def test_a_time_is_masked_without_an_option_and_hides_no_loss(result):
+def test_a_timestamp_that_differs_between_calm_rounds_is_ignored_and_hides_no_loss(result):
     books = Books(lambda orders: [result(each, 1) for each in orders])
     calm, orders = books.open()
     books.add(*(result(each, 2) for each in orders))
@@ -52,7 +52,7 @@ def test_a_time_is_masked_without_an_option_and_hides_no_loss(result):
     assert harm == Differences(missing=[result(second, 1)], repeated=[result(third, 4)])
 
 
-def test_a_mask_hides_no_other_field():
+def test_ignoring_a_timestamp_does_not_hide_a_wrong_value_in_another_field():
     books = Books(lambda orders: [invoice(each, at=1, total=5) for each in orders])
     calm, orders = books.open()
     books.add(*(invoice(each, at=2, total=5) for each in orders))
@@ -74,7 +74,9 @@ def test_a_total_that_differs_from_the_calm_run_is_wrong_and_not_repeated():
     ("topic", "read", "is_dead"),
     [("failed", [], True), ("orders.DLT", ["orders.DLT"], True), ("retry", ["retry"], False)],
 )
-def test_a_dead_letter_excuses_only_its_own_record_and_a_retry_none(topic, read, is_dead):
+def test_a_dead_letter_excuses_only_its_own_record_and_a_retry_topic_excuses_none(
+    topic, read, is_dead
+):
     books = Books()
     page, (first, second, third) = books.open()
     letter = record(str(first), topic=topic)
@@ -150,14 +152,14 @@ def test_a_total_that_is_right_in_the_end_is_not_wrong():
     assert charged(books) == {}
 
 
-def test_a_page_that_is_not_judged_has_no_harm():
+def test_a_copy_of_the_seed_that_is_not_judged_has_no_missing_results():
     books = Books()
     books.open(is_judged=False)
     books.ledger.end_round(1)
     assert charged(books) == {}
 
 
-def test_only_the_round_that_repeats_the_first_result_is_said_to_have_read_everything_again():
+def test_a_repeat_of_the_first_result_is_charged_only_to_the_round_that_made_it():
     books = Books()
     _, orders = books.open()
     for number, results in enumerate([orders, orders[:1], orders[2:]], 1):
@@ -166,7 +168,7 @@ def test_only_the_round_that_repeats_the_first_result_is_said_to_have_read_every
     assert {n: each.repeats_start for n, each in charged(books).items()} == {2: True, 3: False}
 
 
-def test_only_acknowledged_records_have_a_place_in_the_order():
+def test_the_order_is_checked_only_among_acknowledged_records():
     books = Books()
     page, (first, second, third) = books.open()
     books.add(*map(invoice, (second, third, first)))

@@ -17,7 +17,7 @@ def test_the_first_result_without_an_id_is_noted():
     assert (books.ledger.stray, page.outputs) == (record("total"), [])
 
 
-def test_results_from_before_the_first_page_are_kept_for_it():
+def test_results_that_come_before_any_input_count_for_the_first_copy_of_the_seed():
     ledger = Ledger(None)
     ledger.add(record("early"))
     for text in ("a", "b"):
@@ -25,7 +25,7 @@ def test_results_from_before_the_first_page_are_kept_for_it():
     assert ledger.open_page(page_with([])).outputs == [record("early"), *lines("b")]
 
 
-def test_without_ids_only_the_first_page_gets_results_until_the_ledger_is_closed():
+def test_without_ids_all_results_count_for_the_first_copy_until_the_ledger_is_closed():
     ledger = Ledger(None)
     first, second = (ledger.open_page(page_with([])) for _ in range(2))
     ledger.add(record("1"))
@@ -35,7 +35,7 @@ def test_without_ids_only_the_first_page_gets_results_until_the_ledger_is_closed
     assert (first.outputs, second.outputs) == ([record("1")], [])
 
 
-def test_a_row_that_vanishes_is_a_change_and_another_order_is_none():
+def test_a_deleted_row_counts_as_a_change_of_the_results_but_reordered_rows_do_not():
     books = Books()
     page, orders = books.open()
     rows = lines(*map(str, orders))
@@ -47,7 +47,7 @@ def test_a_row_that_vanishes_is_a_change_and_another_order_is_none():
     assert (page.outputs, books.ledger.version) == ([], version + 1)
 
 
-def test_a_round_touches_only_the_pages_that_it_has_changed():
+def test_a_round_is_recorded_only_in_the_pages_whose_results_it_has_changed():
     books = Books()
     first, orders = books.open()
     books.ledger.end_round(1)

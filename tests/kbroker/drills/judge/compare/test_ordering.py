@@ -17,7 +17,7 @@ def test_repeated_missing_and_unexpected_results_are_not_out_of_order():
     assert not overtakings(calm, records("1", "x", "4"))
 
 
-def test_a_first_copy_out_of_order_is_not_excused_by_a_later_one():
+def test_a_result_that_comes_too_early_is_out_of_order_even_if_it_is_repeated_later():
     assert overtakings(records("1", "2"), records("2", "1", "2"))
 
 
@@ -35,7 +35,7 @@ def test_the_updates_of_a_table_have_no_order():
     assert not overtakings(records("1", "2"), records("2", "1"), tables=["out"])
 
 
-def test_a_line_or_a_derived_key_belongs_to_the_one_key_that_it_names():
+def test_a_result_is_ordered_by_an_input_key_only_if_it_names_exactly_one():
     for calm in (
         lines("1,c-1", "2,c-1"),
         lines('{"n": 1, "to": "c-1"}', '{"n": 2, "to": "c-1"}'),
@@ -50,7 +50,7 @@ def test_all_results_of_one_partition_without_keys_are_in_order():
     assert overtakings(lines("1", "2"), lines("2", "1"), [None])
 
 
-def test_there_is_an_order_only_if_a_key_has_two_different_results():
+def test_order_can_be_checked_only_if_a_key_has_two_different_results():
     assert Ordering(expected(records("1", "2")), [b"k"]).has_order
     assert not Ordering(expected([*records("1", "1"), record("2", "j")]), [b"k", b"j"]).has_order
 

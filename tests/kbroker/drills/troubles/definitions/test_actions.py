@@ -30,7 +30,9 @@ SETTINGS = {
 
 
 @pytest.mark.parametrize("name", STEPS)
-async def test_a_trouble_takes_the_steps_that_its_row_says(autojump_clock, monkeypatch, name):
+async def test_each_trouble_performs_the_steps_that_are_listed_for_it(
+    autojump_clock, monkeypatch, name
+):
     found = await Script(monkeypatch).of(name)
     if "blackout" in name:  # its nodes start at once, in any order
         steps = found.split("; ")
@@ -65,7 +67,9 @@ def test_the_brokers_begin_with_the_settings_that_a_trouble_needs(name):
         ("blackout", "is_fed", "kill node=3; input; 16s"),
     ],
 )
-async def test_the_steps_follow_the_kind_of_service(autojump_clock, monkeypatch, name, seen, step):
+async def test_the_steps_of_a_trouble_depend_on_how_the_service_uses_kafka(
+    autojump_clock, monkeypatch, name, seen, step
+):
     assert step in await Script(monkeypatch, **{seen: True}).of(f"idle+{name}") + "$"
 
 

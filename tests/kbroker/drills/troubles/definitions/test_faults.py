@@ -91,7 +91,7 @@ async def test_flaky_brokers_hit_several_apis_within_their_time(autojump_clock, 
         ("500", False, False),
     ],
 )
-def test_a_status_spares_the_calls_for_which_it_would_be_ordinary_or_impossible(
+def test_an_http_status_is_not_injected_where_it_would_be_ordinary_or_impossible(
     name, spares_reads, spares_unconditional
 ):
     fault = TROUBLES[f"status-{name}"].fault

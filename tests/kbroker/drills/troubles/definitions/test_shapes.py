@@ -117,7 +117,7 @@ async def test_a_large_batch_lies_between_the_limits_of_a_fetch_and_of_a_topic()
     assert 1024 * 1024 < len(encode(inputs[-1].entry, 0)) <= 1_048_588
 
 
-async def test_a_duplicate_is_the_batch_before_it():
+async def test_an_upstream_duplicate_is_equal_to_the_batch_before_it():
     _, (first, second, *_), _ = await written("upstream-duplicates")
     assert first.entry == second.entry
 

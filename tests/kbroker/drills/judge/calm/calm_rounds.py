@@ -1,0 +1,24 @@
+"""Builds the rounds of a calm run of a single service."""
+
+from dataclasses import fields
+
+from kbroker.drills.judge.calm.unchecked import unchecked_by
+from kbroker.drills.judge.inputs import CalmRound
+from tests.kbroker.drills.samples import (
+    options,
+    page_with,
+    records,
+    reference_with,
+    round_with,
+)
+
+CALM = records("1", "2", "3")
+
+
+def outcome(outputs, **facts):
+    own = {each.name: facts.pop(each.name) for each in fields(CalmRound) if each.name in facts}
+    return CalmRound(played=round_with(**facts), page=page_with(outputs), **own)
+
+
+def unchecked(baseline, seen):
+    return unchecked_by(options(), reference_with(baseline, seen))

@@ -1,0 +1,30 @@
+import pytest
+
+from kbroker.drills.judge.calm.run import judge_calm
+from kbroker.drills.judge.inputs import CalmRun
+from kbroker.drills.judge.topology import Topology
+from kbroker.drills.seed.ids import Ids
+from tests.kbroker.drills.judge.calm.calm_rounds import CALM, outcome
+from tests.kbroker.drills.samples import (
+    FIRST_ID,
+    lines,
+    options,
+    profile,
+    records,
+)
+
+
+@pytest.mark.parametrize(("has_state", "tables"), [(False, {"names"}), (True, {"names", "counts"})])
+def test_compacted_topics_and_merged_updates_of_a_service_with_state_are_tables(has_state, tables):
+    outputs = CALM + records("3", topic="counts") + lines("a")
+    run = CalmRun(
+        rounds=[outcome(outputs), outcome(outputs)],
+        is_on_one_start=False,
+        profile=profile(has_state=has_state),
+        topology=Topology(),
+        ids=Ids(FIRST_ID, 3),
+        input_topics=["in"],
+        compacted_topics=["names"],
+    )
+    _, reference = judge_calm(options(), run)
+    assert set(reference.baseline.expected.tables) == tables

@@ -1,0 +1,105 @@
+"""What the drills say that they cannot check after a calm run."""
+
+import pytest
+
+from kbroker.drills.judge.calm.unchecked import (
+    FEW_ACKS,
+    TIMED,
+    alike,
+    unchecked_by,
+    unverifiable_promise,
+)
+from kbroker.drills.judge.compare.outputs import Output
+from kbroker.drills.judge.topology import Connections, Topology
+from kbroker.drills.troubles.moments import Site
+from tests.kbroker.drills.judge.calm.calm_rounds import CALM, unchecked
+from tests.kbroker.drills.samples import (
+    DB,
+    baseline_of,
+    expected,
+    lines,
+    profile,
+    reference_with,
+    service,
+    system_options,
+    working,
+)
+
+
+def test_results_that_cannot_be_told_apart_are_mentioned():
+    assert alike(expected(CALM)) == alike(expected(CALM, "key", tables=["out"])) == []
+    (text,) = alike(expected(CALM, "key"))
+    assert "3 results have the same identity as out: k = 1" in text
+
+
+def test_the_calm_run_says_what_its_results_cannot_show():
+    (same,) = unchecked(baseline_of(lines("a", "a")), profile())
+    assert same.partition(":")[0] == "A loss that a repeat hides"
+
+
+@pytest.mark.parametrize(("callee", "said"), [(Site.COMMIT, [TIMED]), (Site.WRITE, []), (DB, [])])
+def test_a_service_that_makes_no_calls_while_it_works_is_told_that_its_moments_are_timed(
+    callee, said
+):
+    seen = profile(calls=working(Site.FETCH, callee))
+    assert unchecked(baseline_of(CALM), seen) == said
+
+
+def test_a_service_that_writes_without_all_acks_is_told_that_no_leader_will_crash():
+    (said,) = unchecked(baseline_of(CALM), profile(acks=frozenset({-1, 1})))
+    assert said == f"{FEW_ACKS} The cell write+isolated-node shows such a loss."
+
+
+def test_a_service_with_acks_0_is_not_pointed_to_a_cell_that_it_cannot_meet():
+    (said,) = unchecked(baseline_of(CALM), profile(acks=frozenset({0})))
+    assert said == FEW_ACKS
+    assert "isolated-node" not in said
+
+
+# In this system, orders writes to placed, and payments only reads that.
+CHAIN = Topology({"orders": Connections({"in"}, {"placed"}), "payments": Connections({"placed"})})
+
+
+def asked(own=None, **shared):
+    return system_options([service("orders"), service("payments", **own or {})], **shared)
+
+
+def calm_with(*sources, seen=None, topology=CHAIN):
+    """Return the reference of a calm run that had one result in each of these places."""
+    return reference_with(
+        baseline_of([Output(each, None, b"1") for each in sources]), seen, topology
+    )
+
+
+@pytest.mark.parametrize(
+    ("options", "message"),
+    [
+        (asked(expect="exactly-once"), "exactly-once cannot be checked"),
+        (asked({"expect": "exactly-once"}), "The promise of payments cannot be checked"),
+        (asked(exactly_once=["plced"]), "the calm run wrote no result there"),
+    ],
+)
+def test_a_promise_under_which_no_result_falls_fails_the_run(options, message):
+    assert message in unverifiable_promise(options, calm_with("placed")).message
+    if not options.exactly_once:
+        assert unverifiable_promise(options, calm_with("placed", "payments:results")) is None
+
+
+def test_exactly_once_that_only_an_invariant_checks_is_named_as_unchecked():
+    options = asked(expect="exactly-once", invariant="true")
+    assert unverifiable_promise(options, calm_with("placed")) is None
+    assert "Repeats that keep the invariant" in unchecked_by(options, calm_with("placed"))[0]
+    assert unchecked_by(options, calm_with("placed", "payments:results")) == []
+
+
+def test_a_single_service_is_not_told_that_another_reads_its_results():
+    alone = Topology({"": Connections({"in"})})
+    assert unchecked_by(asked(expect="exactly-once"), calm_with(topology=alone)) == []
+
+
+def test_a_service_without_results_is_named_as_unchecked():
+    seen = profile(services={"orders": profile(writes={"placed"}), "payments": profile()})
+    assert unchecked_by(asked(), calm_with("placed", seen=seen)) == [
+        "The work of payments, since it has no results."
+    ]
+    assert unchecked_by(asked(), calm_with("placed", "payments:results", seen=seen)) == []

@@ -1,0 +1,267 @@
+"""Situations, and the level that the table of levels must give to each."""
+
+from dataclasses import replace
+
+import pytest
+
+from kbroker.drills.judge.grade.facts import Fact
+from kbroker.drills.judge.grade.levels import failing_warnings, level_of, new_warnings, regraded
+from tests.kbroker.drills.samples import checked, options
+
+# Under each sentence stand the rule of the finding, its facts, and the level that it must get.
+# A sentence with "although" decides which of two rows of the table comes first. A few of those
+# combine facts that no round has together today, and only fix the order for when one does.
+LOST_OR_WRONG = """
+A result is missing, and nothing excuses that.
+    lost -> error
+A result is missing after a trouble that allows a stop and may cost some other records.
+    lost MAY_STOP MAY_DROP -> error
+The missing result is that of the very record which the trouble has destroyed.
+    lost HIT_BY_TROUBLE -> excused
+The service has rejected a record of its share group.
+    lost GIVEN_UP -> warning
+A rejected record is a plain warning, although the trouble has hit it.
+    lost GIVEN_UP HIT_BY_TROUBLE -> warning
+The service has written a record to a topic for dead letters.
+    set-aside -> note
+A total has changed after a crash.
+    wrong MAY_REPEAT -> error
+A total has changed after a trouble that changes what the right results are.
+    wrong MAY_CHANGE_RESULTS -> excused
+The trouble has added offsets, and the results depend on offsets.
+    wrong MAY_SHIFT -> excused
+A total is too low, and a service without commits may rightly have stopped on the way.
+    wrong MAY_STOP_UNSEEN -> excused
+"""
+OUT_OF_ORDER = """
+Results are out of order, and no order was promised.
+    reordered -> unreported
+Disorder without a promise stays unreported, although the trouble would excuse it.
+    reordered MAY_REORDER -> unreported
+Results are out of order against a promise.
+    reordered ORDERED -> error
+Results are out of order against a promise, after a trouble that reorders them.
+    reordered ORDERED MAY_REORDER -> excused
+"""
+REPEATED = """
+A service with at-least-once repeats a result after a crash.
+    repeated MAY_REPEAT UNAVOIDABLE -> note
+A service with at-least-once repeats a result that it could have avoided.
+    repeated -> warning
+A service with exactly-once repeats a result.
+    repeated EXACTLY_ONCE -> error
+Exactly-once forbids a repeat, although a crash explains it.
+    repeated EXACTLY_ONCE MAY_REPEAT UNAVOIDABLE -> error
+A service with exactly-once repeats the very record that the trouble has delivered twice.
+    repeated EXACTLY_ONCE HIT_BY_TROUBLE -> excused
+A service with exactly-once repeats a result in a topic for which it has promised nothing.
+    repeated EXACTLY_ONCE NO_PROMISE_THERE -> note
+There is one further result, which may be that of the bad record.
+    repeated BAD_RECORD ADDITIONAL -> unreported
+The bad record's own result stays unreported, although exactly-once was promised.
+    repeated BAD_RECORD ADDITIONAL EXACTLY_ONCE -> unreported
+It also stays unreported, although a record that the trouble has hit would be excused.
+    repeated BAD_RECORD ADDITIONAL EXACTLY_ONCE HIT_BY_TROUBLE -> unreported
+A further result in a topic without a promise is listed, although it may be the bad record's.
+    repeated BAD_RECORD ADDITIONAL NO_PROMISE_THERE -> note
+A repeat in a topic without a promise is listed, although without ids it may be the bad record's.
+    repeated BAD_RECORD MAY_SHIFT NO_PROMISE_THERE -> note
+Without ids, the bad record's result looks like a repeat, but no input was fetched twice.
+    repeated BAD_RECORD MAY_SHIFT EXACTLY_ONCE -> unreported
+Without ids, a service with exactly-once has fetched input twice because of a bad record.
+    repeated BAD_RECORD MAY_SHIFT EXACTLY_ONCE FETCHED_AGAIN -> excused
+With ids, a service with exactly-once repeats another record because of a bad one.
+    repeated BAD_RECORD EXACTLY_ONCE FETCHED_AGAIN -> error
+A record of an aborted transaction has a result.
+    repeated OF_ABORTED_INPUT -> error
+A service is not blamed for what an earlier one has passed on, although that input was aborted.
+    repeated OF_ABORTED_INPUT NO_PROMISE_THERE -> note
+An aborted record must have no result, although a failed request would explain a repeat.
+    repeated OF_ABORTED_INPUT UNAVOIDABLE -> error
+What looks like the result of an aborted record may be a repeat after a crash.
+    repeated OF_ABORTED_INPUT MAY_REPEAT UNAVOIDABLE -> warning
+With exactly-once that result is an error, although it may be a repeat after a crash.
+    repeated OF_ABORTED_INPUT MAY_REPEAT EXACTLY_ONCE -> error
+"""
+STUCK_OR_UNCOMMITTED = """
+The service makes no progress.
+    stuck -> error
+The results have come, but their commits have not.
+    uncommitted -> error
+The service stops after a trouble that needs an operator.
+    stuck MAY_STOP -> excused
+The service commits no more after a trouble that needs an operator.
+    uncommitted MAY_STOP -> excused
+The service keeps exiting, and the trouble makes each new start fail.
+    stuck MAY_KEEP_EXITING KEEPS_EXITING -> excused
+The service may keep exiting, but it hangs.
+    stuck MAY_KEEP_EXITING -> error
+The service waits as long as a stock client does.
+    stuck MAY_STALL -> excused
+The service may wait as long as a stock client does, but it keeps exiting.
+    stuck MAY_STALL KEEPS_EXITING -> error
+The service waits for a quiet topic, with which it may join its other input.
+    stuck HELD_BACK -> note
+Such a wait stays a note, although the trouble would excuse a stop.
+    stuck HELD_BACK MAY_STOP -> note
+Such a wait stays a note, although the trouble would excuse a stall.
+    stuck HELD_BACK MAY_STALL -> note
+Such a wait stays a note, although the trouble would excuse the service's exits.
+    stuck HELD_BACK MAY_KEEP_EXITING KEEPS_EXITING -> note
+The service waits for a quiet topic, but no result joins records of two topics.
+    uncommitted HELD_BACK SEPARATE_TOPICS -> excused
+The service waits for a quiet topic, but later does the same work without it.
+    stuck HELD_BACK DID_NOT_WAIT_LATER -> error
+That needless wait is an error, although separate topics alone would be excused.
+    uncommitted HELD_BACK DID_NOT_WAIT_LATER SEPARATE_TOPICS -> error
+A stream processor waits for a quiet topic only after its start.
+    stuck HELD_BACK DID_NOT_WAIT_LATER HAS_STATE -> excused
+"""
+OF_THE_CHECKER = """
+The checker has found an error.
+    commit-past-end -> error
+The checker warns.
+    risky-setting CHECKER_WARNS -> warning
+The checker only notes something.
+    producer-per-record CHECKER_NOTES -> note
+The checker has found an error after a trouble that allows the service to stop.
+    commit-past-end MAY_STOP -> excused
+The checker has found an error after a trouble that may cost records.
+    commit-before-output MAY_DROP -> excused
+A warning of the checker stays a plain one, although the trouble would excuse an error.
+    risky-setting CHECKER_WARNS MAY_STOP MAY_DROP -> warning
+A retry has overtaken another write, and no order was promised.
+    retry-overtaken -> unreported
+A key lies in two partitions, and no order was promised.
+    key-in-two-partitions -> unreported
+A retry has overtaken another write against a promise of order.
+    retry-overtaken ORDERED -> error
+A key lies in two partitions against a promise of order, after a trouble that moves keys.
+    key-in-two-partitions ORDERED MAY_REORDER -> excused
+A warning on moved keys stays a plain one, although the trouble would excuse an error.
+    key-in-two-partitions ORDERED MAY_REORDER CHECKER_WARNS -> warning
+A service with exactly-once has stored a batch twice.
+    stored-twice EXACTLY_ONCE -> error
+A service with exactly-once has stored a batch twice, and its producer is not idempotent.
+    stored-twice EXACTLY_ONCE NOT_IDEMPOTENT -> error
+A batch was stored twice in a topic for which nothing was promised.
+    stored-twice EXACTLY_ONCE NO_PROMISE_THERE -> unreported
+With at-least-once, a producer without idempotence has stored a batch twice.
+    stored-twice NOT_IDEMPOTENT -> note
+Without a promise for its topic that is unreported, although it would be a note elsewhere.
+    stored-twice NOT_IDEMPOTENT NO_PROMISE_THERE -> unreported
+With at-least-once, a batch was stored twice in spite of idempotence.
+    stored-twice -> warning
+A note on a risk of repeats stays a note, although an error would become a warning.
+    stored-twice CHECKER_NOTES -> note
+With at-least-once, input is committed outside the transaction.
+    input-outside-transaction -> warning
+With exactly-once, input is committed outside the transaction.
+    input-outside-transaction EXACTLY_ONCE -> error
+With at-least-once, a member commits a partition that is not its own.
+    foreign-commit -> warning
+With exactly-once, a member commits a partition that is not its own.
+    foreign-commit EXACTLY_ONCE -> error
+With at-least-once, the commits are one short.
+    commit-one-short -> warning
+With exactly-once, the commits are one short.
+    commit-one-short EXACTLY_ONCE -> error
+The commits seem one short, but the calm run was committed to its end.
+    commit-one-short COMMITS_ALL -> unreported
+Those commits stay unreported, although the checker has a note on them.
+    commit-one-short COMMITS_ALL CHECKER_NOTES -> unreported
+The service restarts again and again.
+    restart-loop FINISHED -> error
+The service restarts until the trouble is over, and then finishes.
+    restart-loop MAY_RESTART FINISHED -> unreported
+Those restarts stay unreported, although the checker has a note on them.
+    restart-loop MAY_RESTART FINISHED CHECKER_NOTES -> unreported
+The service may restart until the trouble is over, but it never finishes.
+    restart-loop MAY_RESTART KEEPS_EXITING -> error
+The service restarts again and again, and the trouble makes each new start fail.
+    restart-loop MAY_KEEP_EXITING KEEPS_EXITING -> excused
+A warning on such restarts stays a plain one, although the trouble would excuse an error.
+    restart-loop MAY_KEEP_EXITING KEEPS_EXITING CHECKER_WARNS -> warning
+A failed write was not retried, and results are missing.
+    write-abandoned CHECKER_WARNS -> warning
+A failed write seems not to have been retried, but no result is missing.
+    write-abandoned CHECKER_WARNS NOTHING_MISSING -> unreported
+A failed write was not retried because the service hangs.
+    write-abandoned CHECKER_WARNS STUCK -> unreported
+A failed write was not retried because the service was killed.
+    write-abandoned CHECKER_WARNS MAY_ABANDON_WRITES -> unreported
+The checker is sure that a write was abandoned, and no result is missing.
+    write-abandoned NOTHING_MISSING -> error
+A commit goes back without a reason.
+    commit-goes-back CHECKER_WARNS -> warning
+A commit goes back after a request has failed.
+    commit-goes-back CHECKER_WARNS REQUEST_FAILED -> unreported
+A commit goes back after a trouble that can swallow commits.
+    commit-goes-back CHECKER_WARNS MAY_COMMIT_BACKWARDS -> unreported
+"""
+OUTSIDE_A_ROUND = """
+A command has failed.
+    command-failed -> error
+A service has exited in the calm run, but its next start has worked.
+    command-failed WORKED_AFTER_RESTART -> warning
+The team has accepted a loss.
+    lost ACCEPTED -> note
+The team has accepted an error of the checker.
+    commit-past-end ACCEPTED -> note
+An accepted loss is a note, although it needs no trouble.
+    lost ACCEPTED NEEDS_NO_TROUBLE -> note
+A loss has not come again on a fresh service.
+    lost NOT_CONFIRMED -> warning
+An unconfirmed loss is a plain warning, although it was only excused before.
+    lost NOT_CONFIRMED HIT_BY_TROUBLE -> warning
+Any unconfirmed finding is a warning, although its rule alone would make it a note.
+    set-aside NOT_CONFIRMED -> warning
+A repeat has also come in rounds without any trouble.
+    repeated NEEDS_NO_TROUBLE -> error
+A loss without any trouble is an error, although it has not come again in its own cell.
+    lost NEEDS_NO_TROUBLE NOT_CONFIRMED -> error
+"""
+
+
+def situations(*tables):
+    lines = [line for each in tables for line in each.strip().splitlines()]
+    for sentence, line in zip(lines[::2], lines[1::2], strict=True):
+        rule, *names, _, level = line.split()
+        yield pytest.param(rule, Fact.of({Fact[each]: True for each in names}), level, id=sentence)
+
+
+SITUATIONS = [
+    *situations(LOST_OR_WRONG, OUT_OF_ORDER, REPEATED, STUCK_OR_UNCOMMITTED),
+    *situations(OF_THE_CHECKER, OUTSIDE_A_ROUND),
+]
+# What a finding gets by default, and with --fail-on warning.
+REPORTED_AS = {
+    "error": ("error", "error"),
+    "excused": ("warning", "error"),
+    "warning": ("warning", "warning"),
+    "note": ("note", "note"),
+    "unreported": (None, None),
+}
+
+
+@pytest.mark.parametrize(("rule", "facts", "level"), SITUATIONS)
+def test_each_situation_gets_its_level(rule, facts, level):
+    found = (level_of(rule, facts, options(fail_on=each)) for each in ("error", "warning"))
+    assert tuple(found) == REPORTED_AS[level]
+
+
+def test_a_fact_that_is_learnt_later_changes_only_the_level_of_a_finding():
+    lost = checked("lost")
+    assert regraded(lost, Fact.NOT_CONFIRMED) == replace(lost, level="warning")
+
+
+def test_a_warning_that_the_calm_run_had_too_is_not_new_unless_it_is_a_loss():
+    risky, lost, stuck = (checked(each, "warning") for each in ("risky-setting", "lost", "stuck"))
+    findings = [checked("wrong"), risky, lost, stuck, checked("repeated", "note")]
+    assert new_warnings(findings, calm=[risky, lost]) == [lost, stuck]
+
+
+@pytest.mark.parametrize(("fail_on", "errors"), [("error", []), ("warning", [checked("stuck")])])
+def test_new_warnings_become_errors_only_with_fail_on_warning(fail_on, errors):
+    risky, stuck = checked("risky-setting", "warning"), checked("stuck", "warning")
+    assert failing_warnings(options(fail_on=fail_on), [risky, stuck], calm=[risky]) == errors

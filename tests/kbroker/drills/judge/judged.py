@@ -1,0 +1,40 @@
+"""Judges a round of a single service whose seed has no ids, given its results."""
+
+from dataclasses import replace
+
+from tests.kbroker.drills.samples import (
+    PROMPT,
+    baseline_of,
+    options,
+    page_with,
+    played,
+    profile,
+    records,
+    verdict_on,
+)
+
+CALM = records("1", "2", "3")
+
+
+ONCE = {"expect": "exactly-once"}
+
+
+def outcome(outputs, name="work.45+sigkill", **facts):
+    return page_with(outputs), played(name, **facts)
+
+
+def excusing(excuses, outputs, **facts):
+    page, round_ = outcome(outputs, "write+down", **facts)
+    trouble = replace(round_.cell.troubles[0], excuses=excuses)
+    return page, replace(round_, cell=replace(round_.cell, troubles=(trouble,)))
+
+
+def judged(left, calm=CALM, pace=PROMPT, seen=(), **asked):
+    page, round_ = left
+    differences = baseline_of(calm).differences_in(page, page.outputs)
+    seen = profile(pace=pace, **dict(seen))
+    return list(verdict_on(options(**asked), round_, differences, seen).findings)
+
+
+def summary(findings):
+    return [(each.rule, each.level) for each in findings]
