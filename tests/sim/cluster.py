@@ -63,6 +63,7 @@ BEGAN_MS = 1_700_000_000_000  # the wall clock time at which the simulation star
 SYNC_S = (0.0002, 0.004)
 CALL_S = (0.000002, 0.00002)
 LIMIT_S = 3600.0
+NODE_WAIT_S = 120.0  # for a start or an end; a broker gives up its registration after 60 s
 
 
 class Observer:
@@ -275,19 +276,28 @@ class Node:
 
     async def settled(self) -> None:
         """Wait until the node serves clients or has ended."""
-        while self.is_running and not self.is_ready:
-            await self._change()
+        await self._wait_while(lambda: not self.is_ready, "start")
 
     async def ended(self) -> None:
         """Wait until the current process has ended."""
         process = self.process
-        while self.is_running and self.process is process:
-            await self._change()
+        await self._wait_while(lambda: self.process is process, "end")
 
-    async def _change(self) -> None:
-        if self._changed.is_set():
-            self._changed = trio.Event()
-        await self._changed.wait()
+    async def _wait_while(self, holds: Callable[[], bool], awaited: str) -> None:
+        """Wait while the node runs and `holds`. End the simulation after NODE_WAIT_S."""
+
+        def give_up() -> None:
+            raise TimeoutError(f"{self.name} does not {awaited} within {NODE_WAIT_S:g} s")
+
+        # A timeout of Trio would read the story's clock, and so change the run of every seed.
+        timeout = self._world.after(NODE_WAIT_S, give_up)
+        try:
+            while self.is_running and holds():
+                if self._changed.is_set():
+                    self._changed = trio.Event()
+                await self._changed.wait()
+        finally:
+            timeout.cancel()
 
     def stop(self) -> None:
         """Ask the process to shut down, as SIGTERM does."""
@@ -398,6 +408,8 @@ def simulate(
         cluster.here.process = process
         try:
             world.run(lambda: process.outcome is not None, limit_s)
+        except TimeoutError as error:
+            raise TimeoutError(f"{error}; the story waits in {', '.join(process.waits)}") from error
         finally:
             for node in cluster.nodes:
                 node.kill()

@@ -462,11 +462,7 @@ class Host:
 
     def call(self, function: Callable[[], object]) -> None:
         """Call a function that may wake tasks of this host's process."""
-        if self.process is None:
-            return
-        if self.process in current:
-            function()
-        else:
+        if self.process is not None:
             self.process.call(function)
 
     def asked(self, port: int, client: Socket) -> None:

@@ -97,15 +97,31 @@ class Process:
         with self._scope:
             await self._main()
 
+    @property
+    def waits(self) -> list[str]:
+        """Return the functions and lines in which the tasks wait, apart from Trio's own."""
+        stacks = {
+            " > ".join(
+                f"{frame.f_code.co_name}:{line}"
+                for frame, line in task.iter_await_frames()
+                if not frame.f_globals["__name__"].startswith(("trio.", __name__))
+            )
+            for task in self._runner.tasks
+        }
+        return sorted(stacks - {""})
+
     # Operations from outside.
 
     def call(self, function: Callable[[], object]) -> None:
-        """Call a function from outside that may wake tasks of this process."""
+        """Call a function that may wake tasks of this process, from anywhere.
+
+        Even during this process's turn, Trio's globals may be those of another that it is killing.
+        """
         if self.outcome is not None or self.is_killed:
             return
         with self._taking_turn(self._runner):
             function()
-        if self._runner.runq:
+        if self._runner.runq and self not in current:
             self._plan_at(self._world.now_s)
 
     def wake(self, task: trio.lowlevel.Task) -> None:

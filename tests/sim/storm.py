@@ -50,6 +50,7 @@ if TYPE_CHECKING:
 StormT = TypeVar("StormT", bound="Storm")
 
 SEEDS = 1 << 32
+LIMIT_S = 600.0  # of virtual time; longer than the faults and the timeouts that follow them
 AUDITED_SEEDS = 100  # so many must give each invariant something to compare
 YOUNG_OBJECTS_MAX = 500_000  # more than most runs create, so collection happens between seeds
 
@@ -141,6 +142,7 @@ def run(storm: Storm, trace: Trace | None = None, counts: Counts | None = None) 
             settings=lambda node: {**storm.settings_of(node), "kbroker.release": storm.release},
             prepare=storm.prepare,
             trace=trace,
+            limit_s=LIMIT_S,
         )
     if log.unexpected:
         raise Violation(f"a node has logged {log.unexpected[0]!r}") from log.unexpected[0]

@@ -14,8 +14,9 @@ from kbroker.client.producer import Producer
 from kbroker.client.records import BEGINNING, MAX_TIMESTAMP, Reader, list_offsets, offsets_for
 from kbroker.client.topics import create_topic
 
-from .cluster import PORT, simulate
+from .cluster import NODE_WAIT_S, PORT, simulate
 from .hosts import WINDOW_BYTES
+from .process import Process
 from .trace import Trace
 from .twice import difference
 
@@ -225,11 +226,55 @@ def test_an_exception_that_stops_a_node_is_kept_as_its_outcome() -> None:
     run(story)
 
 
-def test_a_simulation_that_never_finishes_times_out() -> None:
+def test_a_process_that_the_story_kills_can_wake_the_story_in_its_last_turns() -> None:
+    """A node does so if it becomes ready while it is killed."""
+
     async def story(cluster: SimCluster) -> None:
+        told = trio.Event()
+
+        async def tell_at_the_end() -> None:
+            try:
+                await trio.sleep_forever()
+            finally:
+                cluster.here.call(told.set)
+
+        process = Process(cluster.world, "other", tell_at_the_end)
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(told.wait)
+            await trio.sleep(1)
+            process.kill()
+
+    simulate(story, started=())
+
+
+@pytest.mark.parametrize(("wait", "what"), [("settled", "start"), ("ended", "end")])
+def test_an_endless_wait_for_a_node_times_out_early_and_names_it(wait: str, what: str) -> None:
+    async def story(cluster: SimCluster) -> None:
+        cluster.node(1).pause()
+        await getattr(cluster.node(1), wait)()
+
+    with pytest.raises(TimeoutError, match=f"node1 does not {what} within {NODE_WAIT_S:g} s"):
+        simulate(story, limit_s=NODE_WAIT_S + 1)
+
+
+def test_a_cancelled_wait_for_a_node_does_not_time_out_later() -> None:
+    async def story(cluster: SimCluster) -> None:
+        cluster.node(1).pause()
+        with trio.move_on_after(1):
+            await cluster.ready()
+        await trio.sleep(2 * NODE_WAIT_S)
+
+    simulate(story)
+
+
+def test_a_simulation_that_never_finishes_times_out_and_says_where_it_waits() -> None:
+    async def wait_in_vain() -> None:
         await trio.sleep_forever()
 
-    with pytest.raises(TimeoutError):
+    async def story(cluster: SimCluster) -> None:
+        await wait_in_vain()
+
+    with pytest.raises(TimeoutError, match=r"after 100 s; .* story:\d+ > wait_in_vain:\d+$"):
         simulate(story, limit_s=100)
 
 
