@@ -28,4 +28,7 @@ def _entry(bug: KnownBug) -> str:
     shown = f"{bug.program} --only {first}" if bug.program else first
     cells = ", ".join(f"`{each}`" for each in (shown, *others))
     lines = textwrap.wrap(text, 118, break_long_words=False, break_on_hyphens=False)
-    return "- " + "\n  ".join([*lines, f"See {cells}. {_TESTS[bug.test]}"])
+    lines.append(f"See {cells}. {_TESTS[bug.test]}")
+    if bug.id:
+        lines.append(f'Id: <a id="{bug.id}"></a>`{bug.id}`.')
+    return "- " + "\n  ".join(lines)

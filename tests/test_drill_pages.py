@@ -12,6 +12,7 @@ import pytest
 
 from kbroker.cli import drill
 from kbroker.cli.drill_file import with_file
+from kbroker.drills.accepting.ids import OWN_IDS
 from tests.manual import DOCS, ROOT, blocks
 
 EXPLAINING = (
@@ -55,9 +56,21 @@ def test_the_drills_have_each_likely_mistake_that_the_page_shows():
         assert any(can_say(each, message) for each in EXPLAINING), message
 
 
-def test_a_cause_that_users_may_have_accepted_keeps_its_words():
-    for cause in Path(__file__).with_name("accepted_causes.txt").read_text("utf-8").splitlines():
-        assert any(can_say(each, cause) for each in EXPLAINING), f"Keep it as known_as: {cause}"
+def stems(ids):
+    return {each.partition(":")[0] for each in ids}
+
+
+def test_the_page_has_an_anchor_for_each_id():
+    page = (DOCS / "mistakes" / "services.md").read_text("utf-8")
+    assert sorted(re.findall(r'<a id="(.*?)">', page)) == sorted(stems(OWN_IDS))
+
+
+def test_accept_takes_the_id_of_each_mistake_in_the_code():
+    files = (ROOT / "kbroker" / "drills").rglob("*.py")
+    source = "".join(each.read_text("utf-8") for each in files)
+    made = re.findall(r'(?:Mistake|why_stuck=|why_never_reads=)\(\s*f?"([a-z0-9-]+)[:"]', source)
+    assert len(made) > 40
+    assert set(made) <= stems(OWN_IDS)
 
 
 @pytest.mark.parametrize("example", EXAMPLES, ids=lambda each: each.splitlines()[0])

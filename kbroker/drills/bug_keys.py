@@ -1,23 +1,24 @@
 """Decides which findings show the same bug, to group, confirm and accept them. It does no I/O.
 
-A bug is a harm and its named cause. A rule of the checker is its own cause. Without a cause, the
-bug is known by its symptom, which holds only as much of the trouble as it needs:
+Two findings are one bug if they have the same harm and the same diagnosed mistake. A rule of the
+checker is itself a mistake. If no mistake is known, the findings must have the same symptom:
 
-- Some ends of a round show the fault, whatever has led to them: the process has outlived its
-  consumer, it keeps exiting with one error, or it sets all records aside. Each has one fix.
-- A service that only stands still may wait for anything. So its symptom says what the trouble has
-  hit: a link, its writes, the cluster, one kind of input, or else its consumer.
-- Harmed results show nothing about the code, so their symptom has the kind of trouble.
+- Some symptoms point to one fault, whichever trouble came first: the process has outlived its
+  consumer, it keeps exiting with one error, or it sets all records aside.
+- A service that only stands still may be waiting for anything. So its symptom names what the
+  trouble has hit: a link, its producer, the cluster, one kind of input, or else its consumer.
+- A lost or repeated result says nothing about the code, so its symptom names the kind of trouble.
 
 Two bugs with one symptom count as one, until the first is fixed. A symptom has no moment, size or
 load, and nothing that depends on how long the drill has waited, such as the time of the last fetch.
-Users' files name accepted failures by their symptoms, so the words must stay.
+Users' files name symptoms by their ids, so the ids must never change.
 """
 
 from __future__ import annotations
 
 import re
 import zlib
+from dataclasses import replace
 from typing import TYPE_CHECKING, Final, TypeAlias
 
 from .events.proof import why_not_recovered
@@ -32,26 +33,27 @@ if TYPE_CHECKING:
 
 BugKey: TypeAlias = tuple[str, ...]
 
-ERROR_WORDS: Final = 4  # that identify a message; later ones are more often a record's data
+ERROR_WORDS: Final = 4  # how many words identify a message; later ones are often a record's data
 _OF_PRODUCERS: Final = (Site.WRITE, Site.END, Site.ENLIST, Site.INIT, Site.PRODUCER_ID)
 _ERROR: Final = re.compile(r"\b(\w*(?:Exception|Error)\b|panic(?=:))(.*)")
 _VALUES: Final = re.compile(r"""'[^']*'|"[^"]*"|[\w.:/@-]*[\d/@][\w.:/@-]*""")
 
 
 def bug_of(played: Played, finding: DrillFinding) -> BugKey:
-    """Return what the findings of one bug have in common, in whichever cell and at any level."""
-    cause = causes_of(finding)[0]
+    """Return a key that is equal for all findings of one bug, in any cell and at any level."""
+    cause = (finding.causes or [finding.cause])[0] if finding.rule in OWN_HARMS else ""
     key = finding.rule, cause, "" if cause else symptom_of(played, finding)
     return (*key, finding.service) if finding.service else key
 
 
-def causes_of(finding: DrillFinding) -> list[str]:
-    """Return the causes of a finding's results, with that of its story first. Unnamed is empty."""
-    return (finding.causes or [finding.cause]) if finding.rule in OWN_HARMS else [""]
+def with_id(played: Played, finding: DrillFinding) -> DrillFinding:
+    """Give a finding the id of its diagnosed mistake, or else the id of its symptom."""
+    diagnosed = finding.diagnoses[0].id if finding.diagnoses else ""
+    return replace(finding, id=diagnosed or symptom_of(played, finding))
 
 
 def symptom_of(played: Played, finding: DrillFinding) -> str:
-    """Return the sentence that stands for an unnamed cause. A rule of the checker needs none."""
+    """Return the id of a finding's symptom, or an empty string for a rule of the checker."""
     if finding.rule not in OWN_HARMS:
         return ""
     if shown := fault_shown(played, finding):
@@ -59,55 +61,60 @@ def symptom_of(played: Played, finding: DrillFinding) -> str:
     cell = played.cell
     has_happened = played.unreached in (None, why_not_recovered(played))
     if finding.rule not in ("stuck", "uncommitted"):
-        return f"The harm comes {'after' if has_happened else 'on the way to'} {_kind_of(cell)}."
-    # The way to such a call is an eviction, which is itself a trouble of the consumer.
-    when = "after" if has_happened or cell.moment.is_in_rejoin else "on the way to"
-    does = "keeps exiting" if played.end == "exits" else "stands still"
-    return f"The service {does} {when} {_part_hit(cell)}."
+        return f"harm-{'after' if has_happened else 'before'}:{_kind_of(cell)}"
+    # To get to a request of a rejoin, kbroker evicts the consumer, which is already a trouble.
+    is_after = has_happened or cell.moment.is_in_rejoin
+    if played.end == "exits":
+        return f"exits-{'after' if is_after else 'before'}:{_part_hit(cell)}"
+    return f"stands-still{'' if is_after else '-before'}:{_part_hit(cell)}"
 
 
 def fault_shown(played: Played, finding: DrillFinding) -> str:
-    """Return the symptom if it is the same after any trouble, or else an empty string."""
+    """Return the id of a symptom that does not depend on the round's trouble, if it has one."""
     if finding.rule != "stuck":
         return ""
     service = played.of(finding.service)
     if played.end == "exits":
         error = _error_name(service.exit or "")
-        return f"The service keeps exiting with {error}." if error else ""
+        return f"keeps-exiting:{error}" if error else ""
     if played.end == "unrecovered":
-        return "The service keeps setting records aside."
+        return "keeps-setting-aside"
     # After an exit, the group may only be waiting for the next start.
     if service.has_group and not service.has_members and service.exit is None:
-        return "The service has left its group, but its process lives on."
+        return "left-group"
     return ""
 
 
 def _error_name(printed: str) -> str:
-    """Return an error's type, and a checksum in place of its message, which may have a password."""
+    """Return the type of a printed error and a checksum of its message, which may be secret."""
     if (found := _ERROR.search(printed)) is None:
         return ""
     words = re.findall(r"\w+", _VALUES.sub(" ", found[2]))[:ERROR_WORDS]
     checksum = zlib.crc32(" ".join(words).encode()) & 0xFFFF
-    return f"{found[1]} (message {checksum:04x})" if words else found[1]
+    return f"{found[1]}-{checksum:04x}" if words else found[1]
 
 
 def _kind_of(cell: Cell) -> str:
-    """Name a cell's troubles. All faults of one callee are alike, and a load counts only alone."""
+    """Join the names of a cell's troubles, leaving out a load unless it is the only trouble.
+
+    All faults of calls to one link, or of one kind of Kafka request, get the same name.
+    """
     unloaded = [each for each in cell.troubles if each.target is not Target.LOAD]
     names = (
-        f"a fault at {cell.moment.callee}" if each.target is Target.CALL else each.name
+        f"fault-at-{cell.moment.callee}" if each.target is Target.CALL else each.name
         for each in unloaded or cell.troubles
     )
-    return " and ".join(names) or "calm work"
+    return "+".join(names) or "calm"
 
 
 def _part_hit(cell: Cell) -> str:
+    """Name the input, the link, the client or the cluster that a cell's trouble hits."""
     if unusual := cell.of(Target.INPUT):
         return unusual.name
     if cell.of(Target.CALL) and cell.moment.is_on_link:
-        return f"a fault at {cell.moment.callee}"
+        return f"fault-at-{cell.moment.callee}"
     if cell.of(Target.CALL) and cell.moment.callee in _OF_PRODUCERS:
-        return "a trouble of its producer"
+        return "producer"
     if cell.of(Target.CALL) or cell.of(Target.SYSTEM):
-        return f"a trouble of {'the cluster' if cell.wants_cluster else 'its consumer'}"
+        return "cluster" if cell.wants_cluster else "consumer"
     return _kind_of(cell)

@@ -1,4 +1,4 @@
-"""Sorts the errors of a run into its distinct bugs, with the worst harm first. It does no I/O."""
+"""Groups the errors of a run into distinct bugs, with the worst harm first. It does no I/O."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 
     from .results import DrillFinding, DrillReport, DrillResult
 
-# The drill's own rules, and then the checker's. Any other rule has the harm "other".
+# The rules of findings, by the harm that they stand for. Any other rule has the harm "other".
 RULES: Final[dict[Harm, tuple[str, ...]]] = {
     "lost": (
         *("lost", "set-aside", "write-abandoned", "commit-past-end", "commit-before-output"),
@@ -37,24 +37,28 @@ class Sighting:
     """One error in one run of a test suite, or in one round of a service."""
 
     key: Hashable  # equal for the sightings of one bug; each service has its own bugs
-    finding: DrillFinding | None  # None if the run has failed without one
+    finding: DrillFinding | None  # None if the run has failed without a finding
     run: DrillResult  # the same object for all errors of that run or round
     drills: Sequence[str]
     cells: Sequence[str]
 
 
 def harm_of(finding: DrillFinding | None) -> Harm:
+    """Return the kind of harm under which reports list a finding's rule."""
     found = (harm for harm, rules in RULES.items() if finding and finding.rule in rules)
     return next(found, "other")
 
 
 def bugs_in(drills: Iterable[DrillResult]) -> list[DrillBug]:
-    """Return the bugs of drills that have one run each, as a test suite's and the calm run do."""
+    """Return the bugs in drills that ran only once each: a test suite's drills, or the calm run."""
     return [bug_from(each) for each in grouped(list(sightings_in(drills)))]
 
 
 def setup_problem(report: DrillReport) -> DrillBug | None:
-    """Return the errors of the set-up in the form of a bug, which no report lists as one."""
+    """Return the errors of commands that could not start in the calm run, or None without any.
+
+    They have the form of a bug so that reports can print them alike, but they do not count as one.
+    """
     found = [
         Sighting(key=None, finding=each, run=drill, drills=[drill.name], cells=[])
         for drill in report.drills
@@ -65,20 +69,24 @@ def setup_problem(report: DrillReport) -> DrillBug | None:
 
 
 def sightings_in(drills: Iterable[DrillResult]) -> Iterator[Sighting]:
+    """Yield each error of the failed drills, except for errors of the set-up."""
     for drill in (each for each in drills if each.result == "failed"):
         cells = [each.name for each in drill.cells if each.result == "failed"]
         findings: Sequence[DrillFinding | None] = errors_in(drill)
         for each in findings or [None]:
             if each and each.is_of_setup:
                 continue
-            # Tests can fail or hang for any reason, so nothing shows that two such runs are alike.
+            # Tests can fail or hang for any reason, so without a cause each drill has its own bug.
             is_named = each and each.cause and each.rule != COMMAND_FAILED
             key = (each and mistake_of(each), None if is_named else drill.name)
             yield Sighting(key=key, finding=each, run=drill, drills=[drill.name], cells=cells)
 
 
 def grouped(sightings: Sequence[Sighting]) -> list[list[Sighting]]:
-    """Return the sightings of each bug, in the order of the list. The first one tells its story."""
+    """Group sightings by bug, with the worst bug first.
+
+    The first sighting of each group is the one that reports show as the bug's example.
+    """
     runs: dict[int, list[Sighting]] = {}
     for each in sorted(sightings, key=_rank):
         runs.setdefault(id(each.run), []).append(each)
@@ -93,7 +101,7 @@ def grouped(sightings: Sequence[Sighting]) -> list[list[Sighting]]:
 
 
 def bug_from(group: Sequence[Sighting]) -> DrillBug:
-    """Make a bug of its sightings, without the lines for the options file."""
+    """Make one bug from a group of sightings. The caller adds `to_accept` and `to_keep`."""
     first = group[0]
     findings = [each.finding for each in group if each.run is first.run and each.finding]
     return DrillBug(
@@ -106,20 +114,23 @@ def bug_from(group: Sequence[Sighting]) -> DrillBug:
 
 
 def _rank(sighting: Sighting) -> tuple[bool, int, bool]:
-    """Put the calm run first, since no other result means much until that passes."""
+    """Return a sort key: errors of the calm run first, and then the worst harm.
+
+    No other result means much until the calm run passes.
+    """
     finding = sighting.finding
     is_of_results = finding is not None and finding.rule in OWN_RULES
     return CALM not in sighting.drills, get_args(Harm).index(harm_of(finding)), not is_of_results
 
 
 def _is_symptom(one: Sighting, other: Sighting) -> bool:
-    """Return True if an error only shows again what another of the same run shows."""
+    """Return True if the error `one` only follows from `other`, an error of the same run."""
     if one.finding is None or other.finding is None or other.finding.rule == COMMAND_FAILED:
         return False
     if one.finding.service not in ("", other.finding.service):
         return False
     if one.finding.rule == COMMAND_FAILED:
         return True
-    # The checker sees in the requests the harm that the drill sees in the results.
+    # The checker has seen in the requests the same harm that the drill has seen in the results.
     is_of_checker = one.finding.rule not in OWN_RULES and other.finding.rule in OWN_RULES
     return is_of_checker and harm_of(one.finding) == harm_of(other.finding)

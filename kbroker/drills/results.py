@@ -32,6 +32,14 @@ class StoryLine:
     is_trouble: bool = False
 
 
+@dataclass(frozen=True, slots=True)
+class Diagnosis:
+    """The two names by which `[[accept]]` can cover some results of a finding."""
+
+    id: str = ""  # of the mistake or the library's bug; empty if only the symptom is known
+    cause: str = ""  # the item of the finding's `causes` that belongs to these results
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DrillFinding(Finding):
     """A finding of the checker, or one of the drill itself.
@@ -44,8 +52,10 @@ class DrillFinding(Finding):
     results: list[str] = field(default_factory=list)
     headline: str = ""  # the sentence that opens the story, such as "o17 was lost."
     story: list[StoryLine] = field(default_factory=list)
+    id: str = ""  # of the likely mistake or the library's bug, or else of the symptom
     # The causes of all its results, as an accepted failure names them. An unnamed one is empty.
     causes: list[str] = field(default_factory=list)
+    diagnoses: list[Diagnosis] = field(default_factory=list)  # of all its results
     sources: list[str] = field(default_factory=list)  # of its results: topics, or "--results"
     # The numbers of the accepted failures that cover it, from 1. Its level is then "note".
     accepted_by: list[int] = field(default_factory=list)
@@ -63,8 +73,10 @@ class Accepted:
     reason: str
     harm: str  # a finding's rule
     service: str = ""  # of a system; empty for any
-    cause: str = ""  # empty if it is unnamed, or the harm is a rule of the checker
-    symptom: str = ""  # in place of an unnamed cause; without either, only `cells` are covered
+    id: str = ""  # of a mistake, a symptom or a library's bug; a rule of the checker needs none
+    # Earlier releases printed one of these in place of an id. With none, it covers its `cells`.
+    cause: str = ""
+    symptom: str = ""
     where: list[str] = field(default_factory=list)  # topics, or "--results"; empty for any
     cells: list[str]  # in which it was found; commas join the cells of a history
     frequency: str = ""  # among the repeats of the first cell, such as "2 of 3"

@@ -1,9 +1,9 @@
 """Decides which findings are failures that the team has accepted. It does no I/O.
 
-An entry covers a finding with its harm, in its places, if the finding has no other cause. It names
-a bug as `bugs.py` does, by a cause or a symptom, and covers that in any cell. An entry with neither
-covers only its own cells, and those that add troubles or have larger sizes. A cell without a
-service or an aim stands for any, and so does an entry without a service.
+An entry of `[[accept]]` covers a finding if the harm, the service and the topics fit, and it names
+the finding's bug: by an id or, in older files, by a cause or a symptom. Such an entry holds in any
+cell. An entry that names no bug holds only in its own cells, also with further troubles or larger
+sizes. If an entry or its cell leaves out the service or the aim, any service or aim fits.
 """
 
 from __future__ import annotations
@@ -14,16 +14,17 @@ from functools import lru_cache
 from itertools import combinations
 from typing import TYPE_CHECKING, Final, TypeVar
 
-from kbroker.drills.bug_keys import causes_of, fault_shown, symptom_of
-from kbroker.drills.results import Accepted
+from kbroker.drills.bug_keys import fault_shown, symptom_of
+from kbroker.drills.results import Accepted, Diagnosis
 from kbroker.drills.troubles.moments import RESERVED_NAMES
 from kbroker.drills.troubles.names import parse_cell
 from kbroker.drills.wording import OWN_HARMS
 
+from .former import former_text
 from .tables import HARMS, REASON
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Iterator, Sequence
 
     from kbroker.drills.events.played import Played
     from kbroker.drills.results import DrillFinding
@@ -32,14 +33,17 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-EXPLAINED_MAX: Final = 30  # results of one finding that each get a diagnosis
+EXPLAINED_MAX: Final = 30  # how many of a finding's results are diagnosed one by one
 
 
 def entries_covering(
     entries: Sequence[Accepted], played: Played, finding: DrillFinding
 ) -> list[int]:
-    """Return the numbers of the entries that accept a finding, or none if a cause is left over."""
-    numbers = [_covering(entries, played, finding, each) for each in causes_of(finding)]
+    """Return the numbers of the entries that together accept a finding.
+
+    The list is empty if any of the finding's results has a cause that no entry covers.
+    """
+    numbers = [_covering(entries, played, finding, each) for each in _diagnoses_of(finding)]
     if finding.level == "note" or not all(numbers):
         return []
     return sorted({number for each in numbers for number in each})
@@ -50,9 +54,10 @@ def divided_by_cause(
     explain: Callable[[Sequence[T]], DrillFinding],
     is_accepted: Callable[[DrillFinding], object],
 ) -> list[DrillFinding]:
-    """Return one finding on harmed results, or two if only some of them are accepted.
+    """Explain harmed results in one finding, or in two if only some of them are accepted.
 
-    A finding tells the story of one result, but another may have been harmed by another mistake.
+    Each result is also diagnosed alone, so that accepting one mistake cannot hide another that has
+    harmed a different result in the same round.
     """
     whole = explain(results)
     if len(results) == 1:
@@ -61,8 +66,10 @@ def divided_by_cause(
     singles = [(each, explain([each])) for each in results[::step]]
 
     def with_causes(finding: DrillFinding, of: Sequence[T]) -> DrillFinding:
-        causes = (cause for each, alone in singles if each in of for cause in alone.causes)
-        return replace(finding, causes=list(dict.fromkeys([*finding.causes, *causes])))
+        others = (found for each, alone in singles if each in of for found in alone.diagnoses)
+        diagnoses = list(dict.fromkeys([*finding.diagnoses, *others]))
+        causes = list(dict.fromkeys(each.cause for each in diagnoses))
+        return replace(finding, causes=causes, diagnoses=diagnoses)
 
     new = [each for each, alone in singles if not is_accepted(alone)]
     if len(new) in (0, len(singles)):
@@ -74,53 +81,68 @@ def divided_by_cause(
 def entries_for(
     entries: Sequence[Accepted], played: Played, finding: DrillFinding, history: Sequence[Cell] = ()
 ) -> list[Accepted]:
-    """Return the entries that would accept a failure, if any can. It may need a `history`."""
+    """Return the new entries that would accept a finding, or none if its harm cannot be accepted.
+
+    `history` has the cells that must run in order for the failure to show. Beside its id, each
+    entry has the cause or symptom by which an older entry would name the same bug.
+    """
     if finding.rule not in HARMS:
         return []
-    # The trouble of a history's last cell only brings out the harm, so it is no symptom.
-    symptom = fault_shown(played, finding) if history else symptom_of(played, finding)
-    causes = causes_of(finding)
-    new = [each for each in causes if not _covering(entries, played, finding, each)]
-    return [
-        Accepted(
+
+    def entry_for(diagnosis: Diagnosis) -> Accepted:
+        # The last cell of a history only reveals earlier damage, so its trouble is no symptom.
+        name = fault_shown if history and not diagnosis.cause else symptom_of
+        symptom = name(played, finding)
+        return Accepted(
             reason=REASON,
             harm=finding.rule,
             service=finding.service,
-            cause=each,
-            symptom="" if each else symptom,
+            id=diagnosis.id or symptom,
+            cause=diagnosis.cause,
+            symptom="" if diagnosis.cause else former_text(symptom),
             where=places_of(finding),
             cells=[",".join(map(str, history or [played.cell]))],
         )
-        for each in new or causes
-    ]
+
+    diagnoses = _diagnoses_of(finding)
+    new = [each for each in diagnoses if not _covering(entries, played, finding, each)]
+    return [entry_for(each) for each in new or diagnoses]
 
 
 def is_named(entry: Accepted) -> bool:
-    """Return True if an entry has a cause or a symptom. Each rule of the checker is a cause."""
-    return bool(entry.cause or entry.symptom) or entry.harm not in OWN_HARMS
+    """Return True if an entry names a bug, and so holds in any cell. A checker's rule names one."""
+    return bool(entry.id or entry.cause or entry.symptom) or entry.harm not in OWN_HARMS
 
 
 def is_round_of(name: str, played: Played) -> bool:
-    """Return True if a round is the last of a history, or has the cell with this name."""
+    """Return True if a round has played the named cell.
+
+    If the name is a history, such as "db.1+down,db.2+reset", the round must have played its last
+    cell, and earlier rounds the others.
+    """
     *before, last = name.split(",")
     return stands_for(last, played.cell) and _has_played(before, played.earlier)
 
 
 def spoils(entries: Sequence[Accepted], earlier: Sequence[Cell], cell: Cell) -> bool:
-    """Return True if `earlier` rounds are accepted to break the service, but not before `cell`."""
+    """Return True if the service needs a fresh start before it plays `cell`.
+
+    That is so if the `earlier` cells begin an accepted history, and thus are known to damage the
+    service, unless `cell` is the one that completes such a history.
+    """
     histories = [name.split(",") for each in entries for name in each.cells if "," in name]
     lasts = {last for *before, last in histories if _has_played(before, earlier)}
     return bool(lasts) and not any(stands_for(each, cell) for each in lasts)
 
 
 def stands_for(name: str, cell: Cell) -> bool:
-    """Return True if a name is that of a cell, apart from a service or an aim that it lacks."""
+    """Return True if a name matches a cell. A name without a service or an aim matches any."""
     named = _parsed(name)
     return named is not None and named.stands_for(cell)
 
 
 def has_cell_of(entry: Accepted, other: Accepted) -> bool:
-    """Return True if one of an entry's cells or histories stands for one of another entry."""
+    """Return True if any cell or history of `entry` matches one of `other`."""
 
     def is_meant(names: Sequence[str], others: Sequence[str]) -> bool:
         pairs = zip(names, map(_parsed, others), strict=True)
@@ -129,9 +151,9 @@ def has_cell_of(entry: Accepted, other: Accepted) -> bool:
     return any(is_meant(a.split(","), b.split(",")) for a in entry.cells for b in other.cells)
 
 
-@lru_cache(maxsize=1024)  # each is compared with every round
+@lru_cache(maxsize=1024)  # each name is compared with the cell of every round
 def _parsed(name: str) -> Cell | None:
-    """Return the cell of a name that has been checked, so that any link in it is known."""
+    """Parse a cell's name that has already been validated, taking any unknown word for a link."""
     return parse_cell(name, set(re.findall(r"\w+", name)) - RESERVED_NAMES)
 
 
@@ -140,15 +162,22 @@ def _has_played(names: Sequence[str], earlier: Sequence[Cell]) -> bool:
     return all(any(stands_for(name, each) for each in rest) for name in names)  # in this order
 
 
+def _diagnoses_of(finding: DrillFinding) -> list[Diagnosis]:
+    return finding.diagnoses or [Diagnosis()]  # a finding of the checker has none
+
+
 def _covering(
-    entries: Sequence[Accepted], played: Played, finding: DrillFinding, cause: str
+    entries: Sequence[Accepted], played: Played, finding: DrillFinding, diagnosis: Diagnosis
 ) -> list[int]:
-    """Return the numbers of the entries for one cause, if together they have all its places."""
+    """Return the numbers of the entries that accept one diagnosis of a finding.
+
+    The list is empty unless they together cover all topics in which the finding has results.
+    """
     alike = {
         number: each
         for number, each in enumerate(entries, 1)
-        if (each.harm, each.cause) == (finding.rule, cause)
-        if each.service in ("", finding.service) and _is_of_bug(each, played, finding)
+        if each.harm == finding.rule and each.service in ("", finding.service)
+        if _is_of_bug(each, played, finding, diagnosis)
     }
     places, numbers = places_of(finding), set()
     for place in places or [""]:
@@ -159,19 +188,36 @@ def _covering(
     return sorted(numbers)
 
 
-def _is_of_bug(entry: Accepted, played: Played, finding: DrillFinding) -> bool:
-    """Return True if an entry with a finding's harm and cause also fits its round."""
-    if not entry.symptom:
-        return is_named(entry) or _has_trouble(entry, played)
-    # A further trouble makes no new bug of the harm that one does alone.
+def _is_of_bug(
+    entry: Accepted, played: Played, finding: DrillFinding, diagnosis: Diagnosis
+) -> bool:
+    """Return True if an entry names this diagnosis or its symptom, or else the round's cell."""
+    if entry.id:
+        # If the diagnosis has become more precise, its `cause` is that of the former mistake.
+        if entry.id == diagnosis.id or former_text(entry.id) == diagnosis.cause:
+            return True
+        return not (diagnosis.id and diagnosis.cause) and entry.id in _symptoms(played, finding)
+    if entry.cause != diagnosis.cause:
+        return False
+    if entry.symptom:
+        return entry.symptom in map(former_text, _symptoms(played, finding))
+    return is_named(entry) or _has_trouble(entry, played)
+
+
+def _symptoms(played: Played, finding: DrillFinding) -> Iterator[str]:
+    """Yield the id of a finding's symptom, and the ids that it would have with fewer troubles.
+
+    If one trouble alone does a harm, the same harm with a further trouble is no new bug.
+    """
+    yield symptom_of(played, finding)
     troubles = played.cell.troubles
-    parts = (part for count in range(len(troubles)) for part in combinations(troubles, count + 1))
-    rounds = (replace(played, cell=replace(played.cell, troubles=each)) for each in parts)
-    return any(entry.symptom == symptom_of(each, finding) for each in (played, *rounds))
+    for part in (each for size in range(1, len(troubles)) for each in combinations(troubles, size)):
+        yield symptom_of(replace(played, cell=replace(played.cell, troubles=part)), finding)
 
 
 def _has_trouble(entry: Accepted, played: Played) -> bool:
-    # A service that earlier rounds have broken may never get to the last trouble.
+    """Return True if a round has had the troubles of one of an entry's cells or histories."""
+    # A history counts even if its last trouble did not happen, since the service may be broken.
     if any("," in each and is_round_of(each, played) for each in entry.cells):
         return True
     named = (_parsed(each) for each in entry.cells if "," not in each)
@@ -179,6 +225,7 @@ def _has_trouble(entry: Accepted, played: Played) -> bool:
 
 
 def places_of(finding: DrillFinding) -> list[str]:
+    """Return the topics or commands of a finding's results, as an entry's `where` lists them."""
     if finding.rule in OWN_HARMS:
         return finding.sources
     return [] if finding.topic is None else [finding.topic]

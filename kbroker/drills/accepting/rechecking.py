@@ -1,9 +1,8 @@
-"""Decides whether an accepted failure is gone. It does no I/O.
+"""Decides whether an accepted failure has been fixed. It does no I/O.
 
-One round without the harm shows little: a race passes now and then, even one that failed all its
-repeats. So the first cell of an entry must pass until luck is an unlikely explanation, by how often
-the failure came when it was accepted. A cell that stands for several services or aims must pass
-so often in each that was played.
+One round without the harm proves little, because a race passes now and then. So the first cell of
+an entry must pass several times, and the more often the rarer the failure was when it was accepted.
+If the cell's name matches several services or aims, each one that was played must pass that often.
 """
 
 from __future__ import annotations
@@ -27,19 +26,22 @@ if TYPE_CHECKING:
     from kbroker.drills.troubles.cells import Cell
     from kbroker.drills.verdicts import FinalVerdicts, Verdict
 
-LUCK_MAX: Final = 0.05  # the chance that a bug which is still there passes all those rounds
-PASSES_MAX: Final = 5  # that a run makes for one entry; a rarer failure is never said to be gone
-_ASSUMED: Final = (2, 3)  # the frequency of an entry without one
-# After these, a round's other results are missing or unjudged, so no harm is shown to be gone.
+LUCK_MAX: Final = 0.05  # the highest allowed chance of reporting an unfixed bug as fixed
+PASSES_MAX: Final = 5  # a failure that would need more passes is never reported as fixed
+_ASSUMED: Final = (2, 3)  # the failures and repeats, if an entry has no `frequency`
+# A round with one of these findings has incomplete results, so it cannot prove another harm fixed.
 _MASKING: Final = (COMMAND_FAILED, "stuck", "uncommitted", "wrong")
 
 
 def state_of(number: int, entry: Accepted, verdicts: FinalVerdicts) -> AcceptedResult:
-    """Return what a run has shown so far of the entry with this number."""
+    """Return whether an accepted failure still fails, no longer fails, or was not checked.
+
+    `number` is the position of the entry in the options file, from 1.
+    """
     rounds = [(cell, each) for cell in verdicts for each in verdicts.on_rounds(cell)]
     seen = [str(c) for c, each in rounds if any(number in f.accepted_by for f in each.findings)]
     passes = {e: min(passes_by_cell(entry, e, verdicts).values(), default=0) for e in entry.cells}
-    # The harm in its own cells, with another cause or place, may be this bug all the same.
+    # The same harm in one of the entry's cells may be this bug, even with another cause or topic.
     doubted = {name for name in passes if any(_has_harm(entry, name, v) for _, v in rounds)}
     passed = [name for name, count in passes.items() if count and name not in doubted]
     first = passes[entry.cells[0]]
@@ -56,12 +58,13 @@ def state_of(number: int, entry: Accepted, verdicts: FinalVerdicts) -> AcceptedR
 def cells_to_recheck(
     options: Options, number: int, verdicts: FinalVerdicts
 ) -> Iterator[tuple[Cell, ...]]:
-    """Yield the cell or history to play next, for as long as an entry seems to be fixed by luck.
+    """Yield further rounds for an accepted failure that has passed, but too seldom to be sure.
 
-    The caller adds the verdict on each round to `verdicts` before it takes the next.
+    Each item is one cell, or the cells of a history in their order. The caller adds the verdict on
+    each round to `verdicts` before it takes the next item.
     """
     entry = options.accepted[number - 1]
-    # This allows one more round for each cell than is needed, for a trouble that does not happen.
+    # The search has played one round already, so this leaves one spare for a trouble that misses.
     for _ in range(PASSES_MAX * len(passes_by_cell(entry, entry.cells[0], verdicts))):
         if not needs_more_rounds(state_of(number, entry, verdicts)):
             return
@@ -71,7 +74,7 @@ def cells_to_recheck(
 
 
 def _least_passed(entry: Accepted, options: Options, verdicts: FinalVerdicts) -> tuple[Cell, ...]:
-    """Return an entry's first cell or history, with the service and aim that have passed least."""
+    """Return an entry's first cell or history, aimed at the service that has passed it least."""
     services = [each.name for each in options.named_services]
     *earlier, _ = kept_cells(entry.cells[0], options.link_names, services)
     passes = passes_by_cell(entry, entry.cells[0], verdicts)
@@ -81,7 +84,10 @@ def _least_passed(entry: Accepted, options: Options, verdicts: FinalVerdicts) ->
 
 
 def passes_by_cell(entry: Accepted, name: str, verdicts: FinalVerdicts) -> dict[Cell, int]:
-    """Count the passes in each played cell that a name, or the last of a history, stands for."""
+    """Count how often one cell of an accepted failure has passed, for each service and aim.
+
+    `name` is an item of the entry's `cells`. For a history, the rounds of its last cell count.
+    """
     last = name.rpartition(",")[2]
     passes: dict[Cell, int] = {}
     for each in (each for cell in verdicts for each in verdicts.on_rounds(cell)):
@@ -91,7 +97,7 @@ def passes_by_cell(entry: Accepted, name: str, verdicts: FinalVerdicts) -> dict[
 
 
 def is_evidence(entry: Accepted, passes: int) -> bool:
-    """Return True if so many rounds without a failure would hardly come by luck."""
+    """Return True if an accepted bug that is still there would hardly pass this many rounds."""
     failures, repeats = counts_in(entry.frequency) or _ASSUMED
     luck = 1.0
     for count in range(passes):  # by Laplace's rule of succession
@@ -100,13 +106,13 @@ def is_evidence(entry: Accepted, passes: int) -> bool:
 
 
 def needs_more_rounds(result: AcceptedResult) -> bool:
-    """Return True if an entry seems to be fixed, and a few more passes would show that."""
+    """Return True if an accepted failure seems fixed, and a few more passes would prove that."""
     has_passed = set(result.passed_in) == set(result.cells)
     return result.state == "not checked" and has_passed and is_evidence(result, PASSES_MAX)
 
 
 def _has_passed(entry: Accepted, name: str, verdict: Verdict) -> bool:
-    """Return True if a round with this cell or history would have shown the harm, and has not."""
+    """Return True if a round has played the named cell properly, without the accepted harm."""
     played = verdict.played
     is_proved = played.unreached is None and not played.is_void and not verdict.errors
     is_clean = _harms(verdict).isdisjoint((entry.harm, *_MASKING))

@@ -29,14 +29,16 @@ _OF_CALM: Final = (
 
 
 class Error(NamedTuple):
-    verdict: Verdict  # the final one
+    """An error for which an entry may be proposed."""
+
+    verdict: Verdict  # the final verdict on its cell
     played: Played  # the round that had the error
     finding: DrillFinding
     frequency: str = ""
 
 
 def with_advice(calm: DrillResult) -> DrillResult:
-    """Say of a calm run that has failed what to do in place of accepting that."""
+    """Add advice to the result of a failed calm run, which `[[accept]]` cannot cover."""
     if calm.result != "failed" or any(each.is_of_setup for each in calm.findings):
         return calm
     rules = dict.fromkeys(each.rule for each in wording.errors_in(calm))
@@ -46,7 +48,7 @@ def with_advice(calm: DrillResult) -> DrillResult:
 
 
 def confirmed_error(verdict: Verdict, finding: DrillFinding) -> Error:
-    """Return an error with the count of the repeats that had its harm, if there were any."""
+    """Wrap a finding as an Error whose frequency says how many repeats of its cell had its harm."""
     if not verdict.failures or all(each.rule != finding.rule for each in verdict.errors):
         return Error(verdict, verdict.played, finding)
     repeats = verdict.other_rounds[: verdict.failures - 1]
@@ -65,11 +67,12 @@ def unconfirmed_errors(verdict: Verdict) -> Iterator[Error]:
 
 
 def entries_to_accept(known: Sequence[Accepted], errors: Sequence[Error]) -> list[Accepted]:
-    """Return the fewest entries that accept these errors, together with the `known` ones."""
+    """Return the entries that must be added to the `known` ones to accept all these errors."""
     entries: list[Accepted] = []
     in_order = sorted(errors, key=lambda e: (not e.frequency, len(e.played.cell.troubles)))
     for verdict, played, finding, frequency in in_order:
-        # The verdict on a history is filed under its first cell, which did not have the error.
+        # The verdict on a history carries the round of its first cell. Since the error came in a
+        # later round, the first cell cannot show whether an entry covers it.
         is_of_other_cell = verdict.history and played is verdict.played
         so_far = [*known, *entries]
         if is_of_other_cell or not entries_covering(so_far, played, finding):
@@ -84,6 +87,11 @@ def remarks_on(
     entries: Sequence[Accepted],
     doubts: Sequence[Accepted],
 ) -> Iterator[str]:
+    """Yield the sentences that a report prints beside the `entries` that it proposes for a bug.
+
+    They say which errors cannot be accepted, why an existing entry does not fit, and which further
+    harms the entries in `doubts` are for, which this run has seen but not confirmed.
+    """
     for each in [each for each in errors if each.finding.rule not in HARMS][:1]:
         yield _WITHOUT_RESULTS.format(each.played.cell)
     for entry in entries:
@@ -94,10 +102,13 @@ def remarks_on(
 
 
 def merged(entries: Iterable[Accepted]) -> list[Accepted]:
-    """Return one entry for each bug. A named one needs only its first cell."""
+    """Merge the proposed entries into one for each bug, with the topics of them all.
+
+    An entry that names its bug holds in any cell, so it lists only the first.
+    """
     found: dict[tuple[str, ...], Accepted] = {}
     for each in entries:
-        first = found.setdefault(key := (each.harm, each.service, each.cause, each.symptom), each)
+        first = found.setdefault(key := (each.harm, each.service, each.id), each)
         cells = first.cells if is_named(each) else _union(first.cells, each.cells)
         found[key] = replace(first, cells=cells, where=_union(first.where, each.where))
     return list(found.values())

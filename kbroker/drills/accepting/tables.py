@@ -1,6 +1,7 @@
-"""The failures that a team accepts or keeps: reads their tables, and writes the lines to paste.
+"""Reads the `[[accept]]` and `[[keep]]` tables of an options file, and writes new ones to paste.
 
-Both are arrays of tables in TOML, since only a table's header is valid at the end of any file.
+Both are TOML arrays of tables, because a table can be appended to any file, whereas an appended
+key would become part of whichever table comes last.
 """
 
 from __future__ import annotations
@@ -8,6 +9,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Mapping
+from dataclasses import replace
 from typing import TYPE_CHECKING, Final, TypeVar
 
 from kbroker.common.text import suggestion
@@ -18,6 +20,8 @@ from kbroker.drills.troubles.cells import why_illegal
 from kbroker.drills.troubles.names import parse_cell, why_misspelled, why_unknown_service
 from kbroker.drills.wording import OWN_HARMS
 from kbroker.harness.control.errors import InvalidArgument, unknown
+
+from .ids import check_id
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Sequence
@@ -32,6 +36,7 @@ _ACCEPT_KEYS: Final = (
     "reason",
     "harm",
     "service",
+    "id",
     "cause",
     "symptom",
     "where",
@@ -45,7 +50,7 @@ _FREQUENCY: Final = re.compile(r"([1-9][0-9]{0,5}) of ([1-9][0-9]{0,5})")
 def read_accepted(
     tables: object, links: Collection[str], services: Collection[str] = ()
 ) -> list[Accepted]:
-    """Check and convert the tables named accept. Raises InvalidArgument."""
+    """Convert the `[[accept]]` tables to entries. Raises InvalidArgument if one is not valid."""
 
     def read(table: Mapping[str, object]) -> Accepted:
         reason, harm = _text(table, "reason"), _text(table, "harm")
@@ -58,11 +63,13 @@ def read_accepted(
             raise InvalidArgument("The key service needs [services]. Leave it out.")
         if service and service not in services:
             raise unknown("service", service, services)
-        names = {key: _text(table, key) for key in ("cause", "symptom") if key in table}
+        names = {key: _text(table, key) for key in ("id", "cause", "symptom") if key in table}
         if names and harm not in OWN_HARMS:
             raise InvalidArgument(f"{harm} is a cause itself. Leave out the key {min(names)}.")
         if len(names) > 1:
-            raise InvalidArgument("Give cause and symptom an entry each.")
+            raise InvalidArgument(f"Give {' and '.join(names)} an entry each.")
+        if "id" in names:
+            check_id(names["id"])
         frequency = _text(table, "frequency") if "frequency" in table else ""
         if frequency and counts_in(frequency) is None:
             raise InvalidArgument('frequency must count failed repeats, as in "2 of 3".')
@@ -70,6 +77,7 @@ def read_accepted(
             reason=reason,
             harm=harm,
             service=service,
+            id=names.get("id", ""),
             cause=names.get("cause", ""),
             symptom=names.get("symptom", ""),
             where=_texts(table, "where") if "where" in table else [],
@@ -81,21 +89,22 @@ def read_accepted(
 
 
 def counts_in(frequency: str) -> tuple[int, int] | None:
-    """Return the failures and the repeats of an entry's frequency, or None if it has none."""
+    """Parse a frequency such as "2 of 3" into (2, 3). Return None if it is empty or invalid."""
     found = _FREQUENCY.fullmatch(frequency)
     return (int(found[1]), int(found[2])) if found and int(found[1]) <= int(found[2]) else None
 
 
 def read_kept(tables: object, links: Collection[str], services: Collection[str] = ()) -> list[str]:
-    """Check the tables named keep, and return their cells. Raises InvalidArgument."""
+    """Return the cells of the `[[keep]]` tables. Raises InvalidArgument if one is not valid."""
     found = _read_each("keep", tables, _KEEP_KEYS, lambda table: _cells(table, links, services))
     return list(dict.fromkeys(name for each in found for name in each))
 
 
 def accept_text(entries: Iterable[Accepted]) -> str:
     """Return the tables for these entries, to be appended to an options file."""
+    shown = (replace(each, cause="", symptom="") if each.id else each for each in entries)
     return "".join(
-        _table_text("accept", {key: getattr(each, key) for key in _ACCEPT_KEYS}) for each in entries
+        _table_text("accept", {key: getattr(each, key) for key in _ACCEPT_KEYS}) for each in shown
     )
 
 
@@ -105,7 +114,8 @@ def keep_text(name: str) -> str:
 
 
 def _table_text(name: str, values: Mapping[str, object]) -> str:
-    # JSON's strings and arrays are also TOML's. The file may lack its last line feed.
+    # JSON's strings and arrays are valid TOML. The text begins with a line feed, in case the
+    # user's file does not end with one.
     lines = (f"{k} = {json.dumps(v, ensure_ascii=False)}\n" for k, v in values.items() if v)
     return f"\n[[{name}]]\n{''.join(lines)}"
 
@@ -132,7 +142,7 @@ def _text(table: Mapping[str, object], key: str) -> str:
     value = table[key]
     if not isinstance(value, str) or not value.strip():
         raise InvalidArgument(f"{key} must be a text that is not empty.")
-    return " ".join(value.split())  # a long one may be wrapped
+    return " ".join(value.split())  # the user may have wrapped a long text
 
 
 def _texts(table: Mapping[str, object], key: str) -> list[str]:
@@ -155,7 +165,7 @@ def _cells(
 
 
 def _cell(name: str, links: Collection[str], services: Collection[str]) -> str:
-    """Return a cell's name as reports spell it."""
+    """Return a cell's name as reports spell it. Raises InvalidArgument if it names no cell."""
     if reason := why_unknown_service(name, services):
         raise InvalidArgument(reason)
     if drill := drill_named(name):

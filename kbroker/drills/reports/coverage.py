@@ -68,9 +68,9 @@ def essential_text(trouble: EssentialResult) -> str:
 
 
 def accepted_title(entry: AcceptedResult) -> str:
-    """Return the harm of an accepted failure, and its cause, symptom or else cells."""
+    """Return the harm of an accepted failure, and its id, cause, symptom or else cells."""
     where = f" in {names_text(entry.where)}" if entry.where else ""
-    name = entry.cause or entry.symptom
+    name = entry.id or entry.cause or entry.symptom
     cause = f": {name}" if name else f", after {names_text(entry.cells)}"
     return of_service(entry.service, one_line(f"{entry.harm}{where}{cause}"))
 

@@ -211,13 +211,14 @@ def _finding(finding: DrillFinding, drills: Sequence[str] = ()) -> Element:
     cause = ("Likely mistake" if finding.rule in wording.OWN_RULES else "Cause", finding.cause)
     if finding.library_bug:
         cause = ("Known bug", finding.library_bug)
+    name = ("Id" if cause[1] else "Symptom", finding.id)
     fix = ("Fix", finding.fix)
     if finding.headline:
         title = element("h3", badge, " ", rule, " ", one_line(finding.headline), class_="headline")
-        facts = _facts(cause, fix, ("In all", harm), results, seen)
+        facts = _facts(cause, name, fix, ("In all", harm), results, seen)
     else:
         title = element("h3", badge, " ", rule, " ", harm)
-        facts = _facts(results, cause, fix, seen)
+        facts = _facts(results, cause, name, fix, seen)
     return element(
         "div", title, _story(finding.story), _rest(finding.story), facts, class_="finding"
     )

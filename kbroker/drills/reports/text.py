@@ -240,7 +240,7 @@ def _finding_lines(finding: DrillFinding, is_brief: bool = False) -> list[str]:
         others = results if finding.count > 1 else []  # the title has the first
         return [*story, *_advice_lines(finding), title, *_indented(others)]
     if finding.level == "note" and finding.rule in wording.OWN_RULES:  # it is no mistake
-        return [title, *_indented([one_line(finding.cause)])]
+        return [title, *_indented([_with_id(finding.cause, finding)])]
     return [title, *_indented([*results, *_advice_lines(finding)])]
 
 
@@ -256,13 +256,19 @@ def _story_lines(story: Sequence[StoryLine]) -> list[str]:
 def _advice_lines(finding: DrillFinding) -> list[str]:
     lines = []
     if finding.library_bug:
-        lines.append(one_line(finding.library_bug))
+        lines.append(_with_id(finding.library_bug, finding))
     elif finding.cause:
         label = "Likely mistake: " if finding.rule in wording.OWN_RULES else ""
-        lines.append(label + one_line(finding.cause))
+        lines.append(label + _with_id(finding.cause, finding))
+    elif finding.id:
+        lines.append(f"Symptom: {one_line(finding.id)}")
     if finding.fix:
         lines.append(f"Fix: {one_line(finding.fix)}")
     return lines
+
+
+def _with_id(sentence: str, finding: DrillFinding) -> str:
+    return one_line(sentence) + (f" [{one_line(finding.id)}]" if sentence and finding.id else "")
 
 
 def _circumstances(drill: DrillResult, is_brief: bool = False) -> list[str]:

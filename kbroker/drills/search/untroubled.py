@@ -178,7 +178,9 @@ def _failed(played: Played, finding: DrillFinding) -> Verdict:
         message=f"The service {_VERBS[finding.rule]} records without any trouble, once it has run "
         f"for a while. {finding.message}",
         cause=cause,
+        id="",
         causes=[cause],
+        diagnoses=[],
         fix="look at what it does periodically, such as a seek, a new consumer or a flush. If it "
         "is meant to write results again, declare their topic as compacted in the seed",
     )

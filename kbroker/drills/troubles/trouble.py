@@ -286,8 +286,8 @@ class Hints(NamedTuple):
     """What a report can conclude from a trouble."""
 
     questions: tuple[Question, ...] = ("availability", "loss", "duplicates", "order")
-    why_stuck: tuple[str, str] | None = None  # the cause and the fix, if it stops a service
-    why_never_reads: tuple[str, str] | None = None  # the same, if no record reached it
+    why_stuck: tuple[str, str, str] | None = None  # a mistake's id, cause and fix, if it stops
+    why_never_reads: tuple[str, str, str] | None = None  # the same, if no record reached it
 
 
 class Pairing(NamedTuple):

@@ -8,7 +8,7 @@ from kbroker.drills.judge.rounds import _accepted
 from kbroker.drills.outcomes.bugs import with_bugs
 from kbroker.drills.outcomes.drills import calm_result, drill_result
 from kbroker.drills.plan.planning import Planned
-from kbroker.drills.results import DrillReport
+from kbroker.drills.results import Diagnosis, DrillReport
 from kbroker.drills.verdicts import FinalVerdicts, Verdict
 from tests.kbroker.drills.samples import (
     baseline_of,
@@ -19,7 +19,15 @@ from tests.kbroker.drills.samples import (
 )
 
 LOST = own_finding("lost", "1 result is missing", causes=[""], sources=["out"])
-EARLY = replace(LOST, cause="Early.", causes=["Early."])
+EARLY_ID = "commit-before-work:result"
+EARLY_CAUSE = "The offset of a record is committed before its result is stored."
+EARLY = replace(
+    LOST,
+    id=EARLY_ID,
+    cause="Early.",
+    causes=[EARLY_CAUSE],
+    diagnoses=[Diagnosis(EARLY_ID, EARLY_CAUSE)],
+)
 
 
 def report_on(verdicts, essential=(), rounds=1, **asked):

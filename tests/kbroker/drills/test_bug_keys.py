@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from kbroker.drills.accepting.former import former_text
 from kbroker.drills.bug_keys import bug_of, symptom_of
 from kbroker.drills.findings import own_finding
 from kbroker.drills.judge.compare.differences import Differences
@@ -62,7 +63,7 @@ def test_failures_that_show_something_else_are_different_bugs():
 
 @pytest.mark.parametrize("fields", [{"has_group": False}, {"exit": "exited with status 1"}])
 def test_a_service_without_a_group_or_between_two_starts_has_not_left_its_group(fields):
-    assert "left its group" not in symptom_of(*judged("db.1+reset", LEFT | fields))
+    assert symptom_of(*judged("db.1+reset", LEFT | fields)) != "left-group"
 
 
 def test_a_named_cause_is_one_bug_whatever_its_level_and_its_fix():
@@ -72,23 +73,71 @@ def test_a_named_cause_is_one_bug_whatever_its_level_and_its_fix():
 
 
 @pytest.mark.parametrize(
-    ("name", "fields", "words"),
+    ("name", "fields", "symptom", "words"),
     [
-        ("db.1+reset", LEFT, "The service has left its group, but its process lives on."),
-        ("db.1+reset", STALLED, "The service stands still after a fault at db."),
-        ("write+reset", STALLED, "The service stands still after a trouble of its producer."),
-        ("commit+eviction", STALLED, "The service stands still after a trouble of its consumer."),
-        ("write+move", STALLED, "The service stands still after a trouble of the cluster."),
-        ("db.1+reset", {"end": "unrecovered"}, "The service keeps setting records aside."),
-        ("db.1+reset", exiting("KeyError: 'id'"), "The service keeps exiting with KeyError."),
+        (
+            "db.1+reset",
+            LEFT,
+            "left-group",
+            "The service has left its group, but its process lives on.",
+        ),
+        (
+            "db.1+reset",
+            STALLED,
+            "stands-still:fault-at-db",
+            "The service stands still after a fault at db.",
+        ),
+        (
+            "write+reset",
+            STALLED,
+            "stands-still:producer",
+            "The service stands still after a trouble of its producer.",
+        ),
+        (
+            "commit+eviction",
+            STALLED,
+            "stands-still:consumer",
+            "The service stands still after a trouble of its consumer.",
+        ),
+        (
+            "write+move",
+            STALLED,
+            "stands-still:cluster",
+            "The service stands still after a trouble of the cluster.",
+        ),
+        (
+            "db.1+reset",
+            {"end": "unrecovered"},
+            "keeps-setting-aside",
+            "The service keeps setting records aside.",
+        ),
+        (
+            "db.1+reset",
+            exiting("KeyError: 'id'"),
+            "keeps-exiting:KeyError",
+            "The service keeps exiting with KeyError.",
+        ),
         (
             "db.1+reset",
             exiting("panic: bad password hunter"),
+            "keeps-exiting:panic-9ed7",
             "The service keeps exiting with panic (message 9ed7).",
         ),
-        ("db.1+reset+sigkill", {}, "The harm comes after a fault at db and sigkill."),
-        ("db.1+reset", MISSED, "The harm comes on the way to a fault at db."),
+        (
+            "db.1+reset+sigkill",
+            {},
+            "harm-after:fault-at-db+sigkill",
+            "The harm comes after a fault at db and sigkill.",
+        ),
+        (
+            "db.1+reset",
+            MISSED,
+            "harm-before:fault-at-db",
+            "The harm comes on the way to a fault at db.",
+        ),
     ],
 )
-def test_a_symptom_that_users_may_have_accepted_keeps_its_words(name, fields, words):
-    assert symptom_of(*judged(name, fields)) == words
+def test_a_symptom_that_users_may_have_accepted_keeps_its_id_and_words(
+    name, fields, symptom, words
+):
+    assert (symptom_of(*judged(name, fields)), former_text(symptom)) == (symptom, words)

@@ -1,4 +1,7 @@
-"""Keeps the checker, which sees only requests, from advising against the drill's own diagnosis."""
+"""Corrects the checker's advice where the drill's own diagnosis knows better.
+
+The checker sees only Kafka requests, whereas the drill also sees results, calls and exits.
+"""
 
 from __future__ import annotations
 
@@ -8,6 +11,8 @@ from typing import TYPE_CHECKING, Final
 from kbroker.drills.judge.attribute.missing import UNFINISHED
 from kbroker.drills.judge.grade.facts import Fact
 
+from .diagnosis.mistakes import MISSING_TOPIC
+
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
@@ -15,7 +20,7 @@ if TYPE_CHECKING:
     from kbroker.drills.judge.grade.cases import Case
     from kbroker.drills.results import DrillFinding
 
-# The checker's rules that describe one of the drill's own harms once more.
+# Rules of the checker, each with the finding of the drill that reports the same harm.
 _HARMS: Final = {
     "restart-loop": "stuck",
     "stalled-member": "stuck",
@@ -30,8 +35,8 @@ def without_contradictions(
     """Return the findings on one service, with the checker's advice corrected or left out.
 
     If a library's bug or a missing topic has caused a harm, the checker's finding on the same harm
-    gets the same fix. A service that has exited has noticed its failed write, so the checker's
-    warning to look for that is left out if the diagnosis has named a cause.
+    gets the same fix. The checker's warning about an abandoned write is left out if the service has
+    exited and the diagnosis has named a cause, because the service has then noticed the failure.
     """
     has_cause = any(case.subject in UNFINISHED and each.cause for case, each in explained)
     has_noticed = has_cause and service.exit is not None
@@ -43,10 +48,10 @@ def without_contradictions(
     known = {
         each.rule: each
         for each in findings
-        if each.library_bug or any(topic in each.cause for topic in service.missing_topics)
+        if each.library_bug or each.id.partition(":")[0] == MISSING_TOPIC
     }
     return [
-        replace(each, fix=harm.fix, library_bug=harm.library_bug)
+        replace(each, fix=harm.fix, library_bug=harm.library_bug, id=harm.library_bug and harm.id)
         if (harm := known.get(_HARMS.get(each.rule, "")))
         else each
         for each in findings

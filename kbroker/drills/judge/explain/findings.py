@@ -1,4 +1,4 @@
-"""Writes the finding for each kind of case: its message, its story and the likely mistake."""
+"""Writes the finding for each harm: a message, one record's story, and the likely mistake."""
 
 from __future__ import annotations
 
@@ -6,12 +6,15 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.common.text import count_text
+from kbroker.drills.accepting.former import former_text
+from kbroker.drills.bug_keys import with_id
 from kbroker.drills.events.played import Waited
 from kbroker.drills.findings import own_finding
 from kbroker.drills.judge.compare.expected import replaced_by
 from kbroker.drills.judge.compare.outputs import ARCHIVED, is_too_high
 from kbroker.drills.judge.grade.cases import Kind
 from kbroker.drills.judge.grade.facts import Fact
+from kbroker.drills.results import Diagnosis
 from kbroker.drills.wording import COMMAND_FAILED
 
 from .diagnosis.losses import why_lost
@@ -33,26 +36,37 @@ if TYPE_CHECKING:
     from kbroker.drills.results import DrillFinding
     from kbroker.harness.check.findings import Level
 
-RESULTS_MAX: Final = 100  # that a finding lists
-_ALLOWED_REPEAT: Final = Mistake("At-least-once delivery repeats records after such troubles.", "")
-_SET_ASIDE: Final = Mistake("The service gives up on a record during such troubles.", "")
+RESULTS_MAX: Final = 100  # how many results a finding lists
+_ALLOWED_REPEAT: Final = Mistake(
+    "allowed-repeat", "At-least-once delivery repeats records after such troubles.", ""
+)
+_SET_ASIDE: Final = Mistake(
+    "gives-up", "The service gives up on a record during such troubles.", ""
+)
 
 
 def explain(part: Part, case: Case, level: Level) -> DrillFinding:
-    """Return the finding on a graded case. A note gets no diagnosis, since nothing is to fix."""
+    """Write the finding for a harm whose level is known.
+
+    An allowed repeat, which is only a note, gets no diagnosis, since there is nothing to fix.
+    """
     if isinstance(case.subject, Waited):
-        return replace(_held_back(part.played, case, case.subject, level), level=level)
+        found = _held_back(part.played, case, case.subject, level)
+        return with_id(part.played, replace(found, level=level))
     if case.subject is Kind.REPEATED:
         found = _repeated(part, case, level)
     elif isinstance(case.subject, Kind):
         found = _WRITERS[case.subject](part, case.outputs)
     else:
         found = case.subject
-    return replace(found, level=level, service=part.service.name)
+    return with_id(part.played, replace(found, level=level, service=part.service.name))
 
 
 def results_failed(failures: Mapping[str, str]) -> DrillFinding:
-    """Return the error on the first failed command for results. `failures` is by their sources."""
+    """Return the error for the first --results command that has failed.
+
+    `failures` maps the source of each such command, such as "orders:results", to how it failed.
+    """
     source, failure = next(iter(failures.items()))
     return own_finding(
         COMMAND_FAILED,
@@ -120,7 +134,7 @@ def _scattered(_: Part, outputs: Sequence[Output]) -> DrillFinding:
 
 
 def stuck(part: Part, missing: Sequence[Output]) -> DrillFinding:
-    """Return the finding on a service that does not go on, and still owes the `missing` results."""
+    """Return the finding for a service without progress. `missing` results are overdue."""
     played, service, evidence = part.played, part.service, part.evidence(missing)
     remarks = [NO_RESULT] if missing else []  # the message says for how long
     if not played.is_consumed and service.behind and not evidence.trail.locations:
@@ -174,7 +188,10 @@ def _uncommitted(part: Part, _: Sequence[Output]) -> DrillFinding:
 
 
 def _held_back(played: Played, case: Case, waited: Waited, level: Level) -> DrillFinding:
-    """Return a finding on the whole system. It names a service only if its trouble was needed."""
+    """Return the finding for work that waited because another input topic had no new records.
+
+    It blames the service that the trouble has hit only if the same work later ran without waiting.
+    """
     what = count_text(len(waited.results), "result") if waited.results else "the commit"
     message = (
         f"While {waited.topic} had no new records, the service held back {what} of its other input "
@@ -204,9 +221,9 @@ _WRITERS: Final[Mapping[Kind, Callable[[Part, Sequence[Output]], DrillFinding]]]
 
 
 def _lag_of(evidence: Evidence) -> tuple[str, dict[str, Any]]:
-    """Return a sentence and a finding's fields for a partition that is behind, if any is.
+    """Describe a partition whose committed offset lags, as a sentence and as fields of a finding.
 
-    The partition of the story's record is preferred.
+    Both are empty if no partition lags. The partition of the story's record is preferred.
     """
     behind, of_story = evidence.service.behind, {each.where for each in evidence.trail.locations}
     for group, (topic, partition), offset in sorted(behind, key=lambda e: e[1] not in of_story):
@@ -216,7 +233,11 @@ def _lag_of(evidence: Evidence) -> tuple[str, dict[str, Any]]:
 
 
 def story_fields(evidence: Evidence, what: str, remarks: Sequence[str]) -> dict[str, Any]:
-    """Return the fields of a finding that tell the story of one input, or none without any step."""
+    """Return the headline and the story of one input record, as fields of a finding.
+
+    `what` completes the headline, as in "was lost", and `remarks` end the story. There are no
+    fields if nothing was seen to happen to the record.
+    """
     trail, subject = evidence.trail, evidence.trail.subject
     if not (trail.steps or any(each.steps for each in trail.hops)):
         return {}
@@ -237,7 +258,8 @@ def story_fields(evidence: Evidence, what: str, remarks: Sequence[str]) -> dict[
 def finding_of(
     rule: str, message: str, mistake: Mistake, results: Sequence[object], **fields: Any
 ) -> DrillFinding:
-    """Return a finding with a mistake, which lists the first RESULTS_MAX of its results."""
+    """Build a finding from a message and a diagnosed mistake. It lists the first results."""
+    former = former_text(mistake.first_id)
     return own_finding(
         rule,
         message,
@@ -245,14 +267,15 @@ def finding_of(
         count=max(len(results), 1),
         cause=mistake.cause,
         fix=mistake.fix,
-        causes=[mistake.name],
+        causes=[former],
+        diagnoses=[Diagnosis(mistake.id, former)],
         library_bug=mistake.cause if mistake.is_of_library else "",
         **fields,
     )
 
 
 def _of(outputs: Sequence[Output]) -> dict[str, Any]:
-    """Return the field of a finding that says in which places its results are."""
+    """Return a finding's field `sources`: the topics or commands from which its results come."""
     return {"sources": sorted({each.source or "--results" for each in outputs})}
 
 

@@ -1,10 +1,11 @@
-"""Writes the finding on an invariant that does not hold."""
+"""Writes the finding for a round after which the user's --invariant command has failed."""
 
 from __future__ import annotations
 
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
+from kbroker.drills.bug_keys import with_id
 from kbroker.drills.results import StoryLine
 from kbroker.drills.wording import INVARIANT
 
@@ -22,7 +23,10 @@ TOLD_MAX: Final = 5  # lines of the command's output in a story
 
 
 def violation_finding(violation: Violation, suspect: Suspect | None = None) -> DrillFinding:
-    """Return the finding. With a suspect, it has the story of one record."""
+    """Return the finding for a failed invariant.
+
+    If `suspect` names a record that has likely broken it, the finding tells that record's story.
+    """
     fields, mistake = {"headline": "The invariant does not hold."}, UNKNOWN
     if suspect is not None and suspect.sign == "took another way":
         how = f"after it has had another outcome than usual in {suspect.service}"
@@ -32,11 +36,13 @@ def violation_finding(violation: Violation, suspect: Suspect | None = None) -> D
         fields["service"], mistake = suspect.service, _mistake_of(suspect)
     message = f"The invariant does not hold. Its command {violation.failure}"
     found = finding_of("wrong", message, mistake, violation.lines, sources=[INVARIANT], **fields)
+    if suspect is not None:
+        found = with_id(suspect.evidence.played, found)
     return with_output(found, violation)
 
 
 def with_output(finding: DrillFinding, violation: Violation) -> DrillFinding:
-    """Return a finding whose story ends with what the invariant's command has printed."""
+    """Append the first lines that the --invariant command has printed to a finding's story."""
     texts = [f"the invariant printed: {each}" for each in violation.lines[:TOLD_MAX]]
     lines = (StoryLine(time=None, text=each) for each in texts or ["the invariant failed"])
     return replace(finding, story=[*finding.story, *lines])
@@ -48,6 +54,7 @@ def _mistake_of(suspect: Suspect) -> Mistake:
     if suspect.sign == "has no result":
         return why_lost(suspect.evidence)
     return Mistake(
+        f"unusual-outcome:{suspect.evidence.topic}",
         f"The service has no result for an unusual outcome in {suspect.evidence.topic}.",
         "undo its part of the work for such a record",
     )

@@ -121,6 +121,7 @@ TRANSACTIONS: Final = unusual_input(
     prepare=_end_with_transaction,
     hints=Hints(
         why_stuck=(
+            "waits-for-marker",
             "The service does not go on after input that ends with a transaction's marker, which "
             "takes an offset but is never delivered.",
             "compare the consumer's position with the end offset, and allow for gaps in offsets",

@@ -115,6 +115,7 @@ SILENT_NODE: Final = replace(
     in_production="a broker or its machine hangs",
     hints=Hints(
         why_stuck=(
+            "waits-for-silent-node",
             "The service keeps waiting for a silent node, although another node has taken over.",
             "give each request a timeout, and let the client refresh its metadata more often",
         )
@@ -209,6 +210,7 @@ FIRST_NODE_SILENT: Final = replace(
     "accepts connections, but never responds.",
     hints=Hints(
         why_never_reads=(
+            "waits-for-silent-bootstrap",
             "At its start, the service waits for a silent bootstrap server, and tries no other.",
             "start with another address first if a start fails, or give it one address of a load "
             "balancer that checks the brokers",

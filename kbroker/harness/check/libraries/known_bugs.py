@@ -41,6 +41,7 @@ _SILENT_BOOTSTRAP: Final = "cannot start while its first bootstrap server is sil
 
 _BUGS: Final = (
     KnownBug(
+        id="librdkafka-hangs-after-coordinator-restart",
         product=_LIBRDKAFKA,
         versions=("2.12", "2.16"),
         symptom="can hang in a transaction after its group coordinator restarts",
@@ -54,6 +55,7 @@ _BUGS: Final = (
         program="quix-streams",
     ),
     KnownBug(
+        id="librdkafka-hangs-after-idle-connection",
         product=_LIBRDKAFKA,
         versions=("2.16",),
         symptom="holds up a transaction after the broker has closed its idle connection",
@@ -64,6 +66,7 @@ _BUGS: Final = (
         sign=_HANGS_IN_TRANSACTION,
     ),
     KnownBug(
+        id="librdkafka-hangs-without-coordinator",
         product=_LIBRDKAFKA,
         versions=("2.16",),
         symptom="hangs in `send_offsets_to_transaction` if the group briefly has no coordinator",
@@ -74,6 +77,7 @@ _BUGS: Final = (
         sign=_HANGS_IN_TRANSACTION,
     ),
     KnownBug(
+        id="librdkafka-stalls-after-offset-fetch",
         product=_LIBRDKAFKA,
         versions=("2.16",),
         symptom="stops fetching if OffsetFetch gets `NOT_COORDINATOR` or an unknown error",
@@ -85,6 +89,7 @@ _BUGS: Final = (
         sign=Sign(fact="stops_at_offset_fetch"),
     ),
     KnownBug(
+        id="librdkafka-skips-old-formats",
         product=_LIBRDKAFKA,
         versions=("2.12.1",),
         symptom="skips records in the formats from before Kafka 0.11",
@@ -96,6 +101,7 @@ _BUGS: Final = (
         program="confluent-kafka",
     ),
     KnownBug(
+        id="kafkajs-writes-to-silent-node",
         product=_KAFKAJS,
         versions=("2.2.4",),
         symptom="keeps writing to a node that has fallen silent",
@@ -106,6 +112,7 @@ _BUGS: Final = (
         sign=Sign(side="writer", fact="never_written", is_conclusive=False),
     ),
     KnownBug(
+        id="kafkajs-waits-for-silent-bootstrap",
         product=_KAFKAJS,
         versions=("2.2.4",),
         symptom=_SILENT_BOOTSTRAP,
@@ -116,6 +123,7 @@ _BUGS: Final = (
         program="kafkajs",
     ),
     KnownBug(
+        id="franz-go-reuses-sequence",
         product=_FRANZ_GO,
         versions=("1.20.7",),
         symptom="loses a record after a write that was cancelled",
@@ -127,6 +135,7 @@ _BUGS: Final = (
         sign=Sign(side="writer", fact="taken_for_retry"),
     ),
     KnownBug(
+        id="kafka-go-panics-at-empty-batches",
         product=_KAFKA_GO,
         versions=("0.4.51",),
         symptom="panics at two batches in a row that compaction has emptied",
@@ -138,6 +147,7 @@ _BUGS: Final = (
         test="bug",
     ),
     KnownBug(
+        id="kafka-go-rewinds-at-empty-batch",
         product=_KAFKA_GO,
         versions=("0.4.51",),
         symptom="goes back to offset 1 if a fetch has only one batch, and that is empty",
@@ -149,6 +159,7 @@ _BUGS: Final = (
         test="bug",
     ),
     KnownBug(
+        id="faststream-loses-odd-headers",
         product=_FASTSTREAM,
         versions=("0.7.8",),
         symptom="loses a record with a header that is null or not UTF-8",
@@ -162,6 +173,7 @@ _BUGS: Final = (
         test="fix",
     ),
     KnownBug(
+        id="aiokafka-commits-failed-write",
         product=_AIOKAFKA,
         versions=("0.15.0",),
         symptom="commits a transaction in which a write has failed",
@@ -175,6 +187,7 @@ _BUGS: Final = (
         test="fix",
     ),
     KnownBug(
+        id="aiokafka-ignores-offsets",
         product=_AIOKAFKA,
         versions=("0.13", "0.14", "0.15.0"),
         symptom="can ignore committed offsets if OffsetFetch is refused",
@@ -186,6 +199,7 @@ _BUGS: Final = (
         program="aiokafka",
     ),
     KnownBug(
+        id="aiokafka-fails-at-mixed-formats",
         product=_AIOKAFKA,
         versions=("0.15.0",),
         symptom="raises `SystemError` if one fetch has records in both an old format and today's",
@@ -195,6 +209,7 @@ _BUGS: Final = (
         sign=Sign(prints=r"\bSystemError\b"),
     ),
     KnownBug(
+        id="aiokafka-stalls-at-empty-marker",
         product=_AIOKAFKA,
         versions=("0.15.0",),
         symptom=f"{_EMPTY_MARKER}, with `read_committed`",
@@ -203,6 +218,7 @@ _BUGS: Final = (
         sign=Sign(prints="Control batch did not contain any records"),
     ),
     KnownBug(
+        id="aiokafka-does-not-fence-owner",
         product=_AIOKAFKA,
         versions=("0.15.0",),
         symptom="repeats records when an instance with another transactional id joins",
@@ -216,6 +232,7 @@ _BUGS: Final = (
         test="fix",
     ),
     KnownBug(
+        id="platformatic-waits-for-silent-bootstrap",
         product=_PLATFORMATIC,
         versions=("2.2.3", "2.15.0"),
         symptom="can fail to start while its first bootstrap server is silent",
@@ -225,6 +242,7 @@ _BUGS: Final = (
         sign=_NEVER_JOINS,
     ),
     KnownBug(
+        id="platformatic-fenced-at-restart",
         product=_PLATFORMATIC,
         versions=("2.15.0",),
         symptom="cannot restart a transactional producer",
@@ -237,6 +255,7 @@ _BUGS: Final = (
         test="fix",
     ),
     KnownBug(
+        id="platformatic-hangs-without-coordinator",
         product=_PLATFORMATIC,
         versions=("2.15.0",),
         symptom="hangs in a transaction if the group's coordinator moves or restarts",
@@ -257,6 +276,7 @@ _BUGS: Final = (
         program="platformatic",
     ),
     KnownBug(
+        id="quix-repeats-after-eviction",
         product=_QUIX,
         versions=("3.28.1",),
         symptom="can repeat records after an eviction, despite `exactly-once`",
@@ -267,6 +287,7 @@ _BUGS: Final = (
         program="quix-streams",
     ),
     KnownBug(
+        id="kafka-python-commits-aborted-transaction",
         product=_KAFKA_PYTHON,
         versions=("3.0.13",),
         symptom="loses records after a write gets `INVALID_PRODUCER_EPOCH`",
@@ -281,6 +302,7 @@ _BUGS: Final = (
         ),
     ),
     KnownBug(
+        id="kafka-python-hangs-after-failed-write",
         product=_KAFKA_PYTHON,
         versions=("3.0.13",),
         symptom="hangs in `commit_transaction` if a write has failed for good",
@@ -290,6 +312,7 @@ _BUGS: Final = (
         sign=Sign(side="writer", fact="failed_in_transaction", is_conclusive=False),
     ),
     KnownBug(
+        id="kafka-python-hangs-without-coordinator",
         product=_KAFKA_PYTHON,
         versions=("3.0.13",),
         symptom="hangs if its transaction coordinator is unreachable or throttles it",
@@ -299,6 +322,7 @@ _BUGS: Final = (
         sign=_HANGS_IN_TRANSACTION,
     ),
     KnownBug(
+        id="kafka-python-repeats-after-rejoin",
         product=_KAFKA_PYTHON,
         versions=("3.0.13",),
         symptom="repeats records if it is removed from its group while it rejoins",
@@ -318,6 +342,7 @@ _BUGS: Final = (
         harms=_STUCK,
     ),
     KnownBug(
+        id="kafka-python-stalls-at-empty-marker",
         product=_KAFKA_PYTHON,
         versions=("3.0.13",),
         symptom=f"{_EMPTY_MARKER}, with `read_committed`",
@@ -431,6 +456,7 @@ _CREATES_TOPIC: Final = (
 )
 _OF_RECREATED_INPUT: Final = (
     KnownBug(
+        id="librdkafka-no-commits-in-recreated-topic",
         product=_LIBRDKAFKA,
         versions=("2.12",),
         symptom="makes no automatic commits in a recreated topic up to its last one in the old",
@@ -441,6 +467,7 @@ _OF_RECREATED_INPUT: Final = (
         program="confluent-kafka",
     ),
     KnownBug(
+        id="kafka-streams-no-commits-in-recreated-topic",
         product=_STREAMS,
         versions=("4.4.0",),
         symptom="commits nothing in a recreated topic, with exactly-once",
@@ -458,6 +485,7 @@ _OF_RECREATED_INPUT: Final = (
         cells=_RECREATED,
     ),
     KnownBug(
+        id="kafkajs-overlooks-partitions",
         product=_KAFKAJS,
         versions=("2.2.4",),
         symptom="creates a missing topic with one partition, and overlooks those that are added",
@@ -467,6 +495,7 @@ _OF_RECREATED_INPUT: Final = (
         sign=_NEVER_DELIVERED,
     ),
     KnownBug(
+        id="kafka-python-overlooks-partitions",
         product=_KAFKA_PYTHON,
         versions=("3.0.13",),
         symptom=_CREATES_TOPIC,
@@ -477,6 +506,7 @@ _OF_RECREATED_INPUT: Final = (
         sign=_NEVER_DELIVERED,
     ),
     KnownBug(
+        id="aiokafka-overlooks-partitions",
         product=_AIOKAFKA,
         versions=("0.15.0",),
         symptom=_CREATES_TOPIC,
@@ -490,6 +520,7 @@ _OF_RECREATED_INPUT: Final = (
 
 _FROM_SOURCE: Final = (
     KnownBug(
+        id="java-stalls-after-metadata-error",
         product=_JAVA,
         versions=("4.4.0",),
         symptom="gets no partitions for five minutes after an error in its first metadata",
@@ -501,6 +532,7 @@ _FROM_SOURCE: Final = (
         ),
     ),
     KnownBug(
+        id="java-stalls-at-damaged-batch",
         product=_JAVA,
         versions=("4.4.0",),
         symptom="fails at each `poll` after a batch with a wrong checksum, until it seeks",
@@ -511,6 +543,7 @@ _FROM_SOURCE: Final = (
         sign=Sign(prints="Record is corrupt|please seek past the record"),
     ),
     KnownBug(
+        id="spring-keeps-failed-producer",
         product=_SPRING,
         versions=("4.2.0",),
         symptom="keeps a producer that has failed for good at InitProducerId",
@@ -520,6 +553,7 @@ _FROM_SOURCE: Final = (
         sign=Sign(error=("InitProducerId", "UNKNOWN_SERVER_ERROR"), fact="never_written"),
     ),
     KnownBug(
+        id="kafkajs-skips-after-unclean-election",
         product=_KAFKAJS,
         versions=("2.2.4",),
         symptom="skips records after an unclean leader election",

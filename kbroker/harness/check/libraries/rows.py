@@ -135,6 +135,7 @@ class Sign:
 class KnownBug:
     """A finding in a published library. Its texts are Markdown."""
 
+    id: str = ""  # which reports print and `[[accept]]` takes; each bug with a `sign` has one
     product: Product
     versions: tuple[str, ...]  # in which it was seen; 2.16 stands for each 2.16.x
     symptom: str  # a clause whose subject is the product

@@ -1,10 +1,14 @@
 """An accepted failure covers its own harm and cause, and hides no other."""
 
+import tomllib
+import zlib
 from dataclasses import replace
 
 import pytest
 
-from kbroker.drills.accepting.matching import entries_covering
+from kbroker.drills.accepting.former import SENTENCES, former_text
+from kbroker.drills.accepting.matching import entries_covering, entries_for
+from kbroker.drills.accepting.tables import REASON, accept_text, read_accepted
 from kbroker.drills.events.played import Played
 from kbroker.drills.findings import own_finding
 from kbroker.drills.judge.attribute.habits import habits_of
@@ -14,7 +18,9 @@ from kbroker.drills.judge.explain import findings
 from kbroker.drills.judge.explain.diagnosis.mistakes import Mistake
 from kbroker.drills.judge.explain.diagnosis.stalls import why_stuck
 from kbroker.drills.judge.rounds import _accepted
-from kbroker.drills.results import Accepted
+from kbroker.drills.results import Accepted, Diagnosis
+from kbroker.harness.control.errors import InvalidArgument
+from tests.kbroker.drills.failures import EARLY_CAUSE, EARLY_ID
 from tests.kbroker.drills.samples import (
     STALLED,
     cell,
@@ -29,32 +35,55 @@ from tests.kbroker.drills.samples import (
 )
 
 UNNAMED = Accepted(reason="r", harm="lost", where=["out"], cells=["db.2+reset"])
-NAMED = replace(UNNAMED, cause="Early.")
+EARLY, IGNORED = EARLY_ID, "failed-call-committed:db"
+NAMED = replace(UNNAMED, id=EARLY)
+BY_CAUSE = replace(UNNAMED, cause=EARLY_CAUSE)
 AT_DB = replace(UNNAMED, symptom="The harm comes after a fault at db.")
 
 
-def found(*causes, rule="lost", sources=("out",), **fields):
-    return own_finding(rule, "", causes=list(causes), sources=list(sources), **fields)
+BY_SYMPTOM = replace(UNNAMED, id="harm-after:fault-at-db")
+LIBRARY = "librdkafka-skips-old-formats"
+
+
+def found(*ids, rule="lost", sources=("out",), **fields):
+    diagnoses = [Diagnosis(each, former_text(each)) for each in ids]
+    return own_finding(rule, "", diagnoses=diagnoses, sources=list(sources), **fields)
+
+
+def corrected(new_id, former_id):
+    return replace(found(), diagnoses=[Diagnosis(new_id, former_text(former_id))])
 
 
 @pytest.mark.parametrize(
     ("entry", "name", "finding", "is_covered"),
     [
-        (NAMED, "commit+sigkill", found("Early."), True),
-        (NAMED, "commit+sigkill", found("Early.", level="warning"), True),
-        (NAMED, "db.2+reset", found("Ignored."), False),
+        (NAMED, "commit+sigkill", found(EARLY), True),
+        (NAMED, "commit+sigkill", found(EARLY, level="warning"), True),
+        (NAMED, "db.2+reset", found(IGNORED), False),
         (NAMED, "db.2+reset", found(""), False),
-        (NAMED, "db.2+reset", found("Early.", ""), False),
-        (NAMED, "db.2+reset", found("Early.", rule="repeated"), False),
-        (NAMED, "db.2+reset", found("Early.", sources=["out", "audit"]), False),
-        (replace(NAMED, where=[]), "db.2+reset", found("Early.", sources=["audit"]), True),
+        (NAMED, "db.2+reset", found(EARLY, ""), False),
+        (NAMED, "db.2+reset", found(EARLY, rule="repeated"), False),
+        (NAMED, "db.2+reset", found(EARLY, sources=["out", "audit"]), False),
+        (replace(NAMED, where=[]), "db.2+reset", found(EARLY, sources=["audit"]), True),
+        (NAMED, "db.2+reset", corrected(LIBRARY, EARLY), True),
+        (BY_CAUSE, "commit+sigkill", found(EARLY), True),
+        (BY_CAUSE, "db.2+reset", found("commit-before-work:output"), False),
+        (BY_CAUSE, "db.2+reset", corrected(LIBRARY, EARLY), True),
+        (replace(UNNAMED, id=IGNORED), "db.2+reset", found("failed-call-committed:cache"), False),
+        (replace(UNNAMED, id=LIBRARY), "db.2+reset", corrected(LIBRARY, EARLY), True),
+        (replace(UNNAMED, id=LIBRARY), "db.2+reset", found(EARLY), False),
+        (replace(UNNAMED, id=LIBRARY), "db.2+reset", found(""), False),
+        (BY_SYMPTOM, "db.1+down+sigkill", found(""), True),
+        (BY_SYMPTOM, "db.2+reset", corrected(LIBRARY, ""), True),
+        (BY_SYMPTOM, "cache.1+reset", found(""), False),
+        (BY_SYMPTOM, "db.2+reset", found(EARLY), False),
         (UNNAMED, "db.2+reset", found(""), True),
         (UNNAMED, "db.2+reset+sigkill", found(""), True),
         (replace(UNNAMED, cells=["write+reset"]), "write+reset+sigkill", found(""), True),
         (AT_DB, "db.1+down+sigkill", found(""), True),
         (AT_DB, "cache.1+reset", found(""), False),
-        (AT_DB, "db.2+reset", found("Early."), False),
-        (UNNAMED, "db.2+reset", found("Early."), False),
+        (AT_DB, "db.2+reset", found(EARLY), False),
+        (UNNAMED, "db.2+reset", found(EARLY), False),
         (UNNAMED, "db.1+reset", found(""), False),
         (UNNAMED, "db.2+down", found(""), False),
         (replace(UNNAMED, cells=["db.2+reset+sigkill"]), "db.2+reset", found(""), False),
@@ -85,7 +114,7 @@ def test_an_entry_without_a_cause_or_a_symptom_covers_its_own_cell_whichever_tha
 
 def test_several_entries_together_cover_the_causes_and_places_of_a_finding():
     entries = [NAMED, replace(NAMED, where=["audit"]), replace(UNNAMED, where=[])]
-    finding = found("Early.", "", sources=["audit", "out"])
+    finding = found(EARLY, "", sources=["audit", "out"])
     assert entries_covering(entries, played("db.2+reset"), finding) == [1, 2, 3]
 
 
@@ -113,14 +142,62 @@ def judged(missing, *entries, **fields):
 
 
 def test_a_result_that_another_mistake_has_lost_in_the_same_round_still_fails(monkeypatch):
-    causes = {"out": "Early.", "audit": "Ignored."}
-    monkeypatch.setattr(findings, "why_lost", lambda evidence: Mistake(causes[evidence.topic], ""))
+    mistakes = {"out": Mistake(EARLY, "Early.", ""), "audit": Mistake(IGNORED, "Ignored.", "")}
+    monkeypatch.setattr(findings, "why_lost", lambda evidence: mistakes[evidence.topic])
     missing = [*records("1", "2"), record("3", topic="audit")]
     (whole,) = judged(missing).findings
-    assert (whole.cause, whole.causes, whole.count) == ("Early.", ["Early.", "Ignored."], 3)
+    assert (whole.id, whole.causes, whole.count) == (EARLY, [EARLY_CAUSE, former_text(IGNORED)], 3)
     new, old = judged(missing, replace(NAMED, where=[])).findings
     assert (new.level, new.cause, new.results) == ("error", "Ignored.", ["audit: k = 3"])
     assert (old.accepted_by, old.count) == ([1], 2)
+
+
+@pytest.mark.parametrize("entry", [NAMED, BY_CAUSE])
+def test_an_entry_still_accepts_a_mistake_whose_sentence_has_been_reworded(monkeypatch, entry):
+    monkeypatch.setattr(findings, "why_lost", lambda _: Mistake(EARLY, "New words.", ""))
+    (finding,) = judged(records("1"), entry).findings
+    assert (finding.cause, finding.accepted_by) == ("New words.", [1])
+
+
+def test_the_sentences_that_releases_have_printed_in_entries_never_change():
+    assert zlib.crc32(repr(sorted(SENTENCES.items())).encode()) == 0x5A16A1A
+
+
+def test_a_finding_without_a_known_mistake_has_the_id_of_its_symptom():
+    assert [each.id for each in judged(records("1")).findings] == [BY_SYMPTOM.id]
+
+
+@pytest.mark.parametrize(
+    "finding",
+    [
+        found(EARLY, IGNORED, ""),
+        corrected(LIBRARY, ""),
+        corrected("", EARLY),
+        corrected(IGNORED, EARLY),
+    ],
+)
+def test_the_printed_entries_have_only_ids_and_accept_their_finding(finding):
+    round_ = played("db.2+reset")
+    text = accept_text(entries_for([], round_, finding)).replace(REASON, "r")
+    entries = read_accepted(tomllib.loads(text)["accept"], ["db"])
+    assert all(each.id and not (each.cause or each.symptom) for each in entries)
+    assert entries_covering(entries, round_, finding)
+
+
+@pytest.mark.parametrize(
+    ("wrong", "right"),
+    [
+        ("comit-before-work:output", "commit-before-work:output"),
+        ("commit-before-work:results", "commit-before-work:result"),
+        ("failed-call-commited:db", "failed-call-committed:db"),
+        ("failed-call-committed", "failed-call-committed:NAME"),
+        ("left-group:db", "left-group"),
+        ("librdkafka-skips-old-format", LIBRARY),
+    ],
+)
+def test_an_unknown_id_is_refused_with_a_suggestion(wrong, right):
+    with pytest.raises(InvalidArgument, match=rf"Unknown id '{wrong}'\. Did you mean {right}\?"):
+        read_accepted([{"reason": "r", "harm": "lost", "id": wrong, "cells": ["write+reset"]}], [])
 
 
 def test_another_error_of_the_same_round_still_fails():

@@ -16,11 +16,11 @@ from kbroker.drills.reports.text import details, line
 from kbroker.drills.results import Accepted, DrillReport, EssentialResult
 from kbroker.drills.search.reproducing import unconfirmed
 from kbroker.drills.verdicts import FinalVerdicts, Verdict
-from tests.kbroker.drills.failures import EARLY, LOST, failure, report_on
+from tests.kbroker.drills.failures import EARLY, EARLY_CAUSE, EARLY_ID, LOST, failure, report_on
 from tests.kbroker.drills.reports.outcomes import cases, page_of, styled, words
 from tests.kbroker.drills.samples import cell, checked, options, played
 
-ENTRY = Accepted(reason="SHOP-12", harm="lost", cause="Early.", cells=["db.2+reset"])
+ENTRY = Accepted(reason="SHOP-12", harm="lost", id=EARLY_ID, cells=["db.2+reset"])
 
 
 def pasted(report):
@@ -38,10 +38,10 @@ def test_the_printed_lines_accept_every_failure_of_the_run(fail_on):
         failure("write+sigkill", replace(EARLY, sources=["audit"]), same_as="commit+sigkill"),
     ]
     entries = read_accepted(pasted(report_on(verdicts, fail_on=fail_on))["accept"], ["db"])
-    assert [(e.harm, e.cause, e.where, e.cells) for e in entries[:3]] == [
-        ("lost", "", ["out"], ["db.2+reset"]),
+    assert [(e.harm, e.id, e.where, e.cells) for e in entries[:3]] == [
+        ("lost", "harm-after:fault-at-db", ["out"], ["db.2+reset"]),
         ("commit-past-end", "", ["in"], ["db.2+reset"]),
-        ("lost", "Early.", ["out", "audit"], ["commit+sigkill"]),
+        ("lost", EARLY_ID, ["out", "audit"], ["commit+sigkill"]),
     ]
     again = report_on(verdicts, accepted=entries, fail_on=fail_on)
     assert not again.has_failed
@@ -96,15 +96,15 @@ def test_a_failure_of_the_calm_run_says_what_to_do_in_place_of_accepting_it(rule
 @pytest.mark.parametrize(
     ("finding", "changes", "clause"),
     [
-        (EARLY, {"cause": "Early"}, "its cause lacks the full stop"),
-        (EARLY, {"cause": "early.", "cells": ["write+reset"]}, "its cause has other words than"),
         (EARLY, {"where": ["audit"], "cells": ["write+reset"]}, "its where lacks out"),
+        (EARLY, {"id": "", "cause": EARLY_CAUSE, "where": ["audit"]}, "its where lacks out"),
         (EARLY, {"harm": "repeated"}, "its harm is repeated, and this one is lost"),
-        (EARLY, {"cause": ""}, "it has this harm and cell, but not this cause"),
-        (LOST, {"cause": "The harm comes after a fault at db."}, "its cause must be its symptom"),
-        (LOST, {"cause": "", "cells": ["db.1+reset"]}, "without a cause or a symptom, it covers"),
-        (EARLY, {"cause": "Ignored.", "cells": ["write+reset"]}, ""),
-        (EARLY, {"harm": "repeated", "cause": "Again."}, ""),
+        (EARLY, {"id": ""}, f"it has this harm and cell, but this failure has the id {EARLY_ID}"),
+        (EARLY, {"id": "", "cause": "Early"}, "it has this harm and cell, but this failure has"),
+        (LOST, {}, "it has this harm and cell, but this failure has the id harm-after:fault-at-db"),
+        (LOST, {"id": "", "cells": ["db.1+reset"]}, "without an id, it covers only db.1+reset"),
+        (EARLY, {"id": "acks-0", "cells": ["write+reset"]}, ""),
+        (EARLY, {"harm": "repeated", "id": "counted-again"}, ""),
     ],
 )
 def test_a_failure_names_an_entry_that_nearly_accepts_it(finding, changes, clause):
@@ -146,7 +146,7 @@ def test_only_a_failure_that_does_not_run_every_time_offers_to_be_kept():
 def test_a_failure_is_gone_only_if_its_own_cell_could_have_shown_it(verdict, state):
     report = report_on([verdict], rounds=5, accepted=[ENTRY])
     assert json.loads(json_text(report))["accepted"][0]["state"] == state
-    case = cases(report)["lost: Early."]
+    case = cases(report)[f"lost: {EARLY_ID}"]
     assert (case.find("skipped") is None) == (state == "no longer fails")
     for text in (
         details(report),
@@ -174,7 +174,7 @@ def test_a_history_is_not_cleared_by_its_last_cell_alone():
 
 def test_histories_that_end_in_the_same_cell_each_have_their_own_state():
     names = ["db.1+down", "write+down"]
-    entries = [replace(ENTRY, cause="", cells=[f"{each},db.2+reset"]) for each in names]
+    entries = [replace(ENTRY, id="", cells=[f"{each},db.2+reset"]) for each in names]
     first, second = (played("db.2+reset", earlier=[cell(each)]) for each in names)
     report = report_on([Verdict(first, [LOST]), Verdict(second)], rounds=5, accepted=entries)
     assert [each.state for each in report.accepted] == ["still fails", "no longer fails"]
@@ -225,7 +225,7 @@ def test_the_lines_for_a_system_accept_a_bug_only_in_the_service_that_has_it():
     ],
 )
 def test_a_cell_without_a_service_or_an_aim_stands_for_any(named, is_covered):
-    name, entry = "pay:commit@billing+eviction", replace(ENTRY, cause="", cells=[named])
+    name, entry = "pay:commit@billing+eviction", replace(ENTRY, id="", cells=[named])
     assert report_on([failure(name, LOST)], accepted=[entry]).has_failed is not is_covered
     (result,) = report_on([Verdict(played(name))], rounds=5, accepted=[entry]).accepted
     assert result.state == ("no longer fails" if is_covered else "not checked")

@@ -270,6 +270,13 @@ def test_a_known_bug_of_a_library_is_not_called_a_mistake(form):
     assert ("This is a bug of KafkaJS." in text, "Likely mistake" in text) == (True, False)
 
 
+@pytest.mark.parametrize("form", [brief, details, html_text, junit_text])
+@pytest.mark.parametrize("fields", [{}, {"cause": ""}, {"library_bug": "This is a bug."}])
+def test_a_report_has_the_id_of_a_mistake_a_symptom_or_a_known_bug(form, fields):
+    found = replace(finding("stuck"), id="left-group", **fields)
+    assert "left-group" in form(report(drill("a", found)))
+
+
 def test_failures_without_a_named_mistake_each_give_their_story_alone():
     lost = replace(finding("lost", headline="o17 was lost.", story=STORY), cause="", fix="")
     printed = details(report(drill("a", lost), drill("b", lost)))

@@ -1,4 +1,4 @@
-"""Recognizes a known bug of a library, if the library, the trouble and the symptom all fit."""
+"""Recognizes a known bug of a client library, if the library, the trouble and the signs all fit."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ Diagnosis: TypeAlias = "Callable[Concatenate[Evidence, P], Mistake]"
 
 
 def unless_of_library(harm: str) -> Callable[[Diagnosis[P]], Diagnosis[P]]:
-    """Make the diagnosis of a harm name a library's known bug in place of a mistake."""
+    """Decorate a diagnosis, so that it returns a library's known bug if one explains the harm."""
 
     def decorate(why: Diagnosis[P]) -> Diagnosis[P]:
         @wraps(why)
@@ -43,6 +43,7 @@ def unless_of_library(harm: str) -> Callable[[Diagnosis[P]], Diagnosis[P]]:
 
 
 def _met(evidence: Evidence, bug: KnownBug) -> Mistake | None:
+    """Return a known bug as a Mistake if the round shows it, and otherwise None."""
     sign, played = bug.sign, evidence.played
     if sign is None or played.unreached is not None:
         return None
@@ -59,7 +60,7 @@ def _met(evidence: Evidence, bug: KnownBug) -> Mistake | None:
     subject = bug.subject.replace("The ", "the ")
     text = f"This {verb} a known bug of {subject}, which {bug.symptom}."
     text += "" if bug.fix else " No fix is known."
-    return Mistake(text.replace("`", ""), bug.fix.replace("`", ""), is_of_library=True)
+    return Mistake(bug.id, text.replace("`", ""), bug.fix.replace("`", ""), is_of_library=True)
 
 
 def _uses(evidence: Evidence, product: Product, sign: Sign) -> bool:
@@ -70,14 +71,17 @@ def _uses(evidence: Evidence, product: Product, sign: Sign) -> bool:
 
 
 def _versions_of(evidence: Evidence, product: Product) -> list[str]:
-    """Return the versions of a product that the service's requests have named."""
+    """Return the versions of a library that the service's software names or client ids reveal."""
     names = evidence.habits.software | evidence.service.summary.software
     found = (re.search(product.version, each) for each in names if product.version)
     return sorted({each[1] for each in found if each})
 
 
 def _is_like(cell: Cell, known: Cell, sign: Sign) -> bool:
-    """Return True if a round had the troubles of a bug's cell, and no others that could harm it."""
+    """Return True if a round had the troubles that provoke a known bug, and no others.
+
+    A load does not count. Further troubles are allowed if the bug is recognized by what it prints.
+    """
     own, needed = (
         {each.plain for each in which.troubles if each.target is not Target.LOAD}
         for which in (cell, known)
@@ -98,22 +102,22 @@ def _shows(evidence: Evidence, sign: Sign) -> bool:
 
 
 def _is_up(evidence: Evidence) -> bool:
-    """Return True if the service has kept running, and is in its group."""
+    """Return True if the service has not exited, and its consumer group still has a member."""
     return evidence.service.has_members and not evidence.trail.changes(ProcessChange.EXIT)
 
 
 def _is_waiting(evidence: Evidence) -> bool:
-    """Return True if an input has not come, although the service is up."""
+    """Return True if an input record was never delivered, although the service is running."""
     return _is_up(evidence) and bool(evidence.trail.locations) and not evidence.trail.deliveries
 
 
 def _has_stopped_at_offset_fetch(evidence: Evidence) -> bool:
-    # A fetch for its former assignment may still have brought the input, which it then drops.
+    # The input may have been delivered all the same, by a fetch for the former assignment.
     return evidence.has_failed_offset_fetch and _is_up(evidence) and not evidence.service.is_polling
 
 
 def _is_untouched(evidence: Evidence) -> bool:
-    """Return True if nothing shows that the service's code has seen an input, or was disturbed."""
+    """Return True if an input record has led to no call or write, and no process has stopped."""
     trail = evidence.trail
     is_disturbed = trail.changes(*ENDS, ProcessChange.SIGTERM)
     return evidence.is_of_one_input and not any((trail.own_calls(), trail.of(Wrote), is_disturbed))
@@ -128,7 +132,7 @@ def _is_never_written(evidence: Evidence) -> bool:
 
 
 def _pending_write(evidence: Evidence) -> Wrote | None:
-    """Return the last write of an input, if the service has since sat in that transaction."""
+    """Return an input record's last write, if the service still hangs in that transaction."""
     trail = evidence.trail
     for last in trail.of(Wrote)[-1:]:
         has_ended = trail.of(Aborted, last.time_s) or trail.changes(*ENDS, after_s=last.time_s)
@@ -148,7 +152,10 @@ def _is_committed_despite_failure(evidence: Evidence) -> bool:
 
 
 def _is_committed_twice(evidence: Evidence) -> bool:
-    """Return True if two transactions have an input's result, though the offsets are sent well."""
+    """Return True if two transactions have each committed a result for one input record.
+
+    It is False if the service's own handling of offsets or groups explains that.
+    """
     return (
         evidence.habits.has_transactional_offsets
         and len(evidence.stored) > 1

@@ -23,11 +23,13 @@ from .mistakes import (
     ENDS,
     UNKNOWN,
     Mistake,
+    bad_record_name,
     failed_offset_fetch,
     fix_for,
     fix_of_no_commits,
     missing_topic,
     new_group,
+    result_kind,
 )
 from .shares import why_lost_in_share_group
 
@@ -38,6 +40,7 @@ if TYPE_CHECKING:
 
 _OUT_OF_RANGE: Final = ("Fetch", "OFFSET_OUT_OF_RANGE")
 _SKIPPED_AS_DONE: Final = Mistake(
+    "skipped-as-done",
     "A record that comes again is skipped as done, although its first attempt had no result.",
     "mark a record as done only together with its result: in the same database transaction, or "
     "after its output is acknowledged",
@@ -57,11 +60,12 @@ def why_lost(evidence: Evidence) -> Mistake:
         trail.is_in_share_group or _is_released_by_successor(trail, got_s)
     ):
         skips = Mistake(
+            f"bad-record-skips-others:{bad_record_name(evidence)}",
             f"After {evidence.bad_value}, the service skips other records too, and commits their "
             "offsets.",
             fix_for(evidence, "bad_record"),
         )
-        # A signal can take records with it, whatever lies beside them.
+        # After a signal, the stop may have lost the record, and not the bad record beside it.
         mistake = mistake.in_place_of(skips) if is_stopped else skips
     advice = ". Also finish no record that has neither a result nor a copy in that topic"
     if not is_stopped and (found := missing_topic(evidence, advice)):
@@ -73,6 +77,7 @@ def _why_lost(evidence: Evidence) -> Mistake:
     trail = evidence.trail
     if trail.of(Skipped) and _OUT_OF_RANGE in evidence.service.errors:
         return Mistake(
+            "latest-after-out-of-range",
             "After OFFSET_OUT_OF_RANGE, the service resumes at the end (auto.offset.reset=latest), "
             "and skips records that are still there.",
             fix_for(evidence, "earliest"),
@@ -104,6 +109,7 @@ def _why_lost(evidence: Evidence) -> Mistake:
         return _released_early(evidence, got_s)
     if trail.changes(ProcessChange.SIGTERM, after_s=got_s, before_s=released_s) and trail.locations:
         return Mistake(
+            "commit-unfinished-at-stop",
             "When it stops, the service commits offsets of records that it has polled but not "
             "finished.",
             fix_for(evidence, "orderly_stop"),
@@ -115,7 +121,7 @@ def _why_lost(evidence: Evidence) -> Mistake:
         dead_letters = trail.of(Wrote, got_s, released_s)
         if dead_letters and all(each.failure and each.offset is None for each in dead_letters):
             return _failed_for_good(evidence, dead_letters[-1])
-        # A rebalance or a second trouble may as well have taken an input that had no call.
+        # If the record had no call of its own, a rebalance or a second trouble may have lost it.
         had_call = trail.has_blind_calls or trail.own_calls(got_s)
         has_rebalanced = trail.of(Joined, trail.deliveries[0].time_s, released_s)
         if not had_call and (has_rebalanced or evidence.played.cell.parts):
@@ -127,6 +133,7 @@ def _why_lost(evidence: Evidence) -> Mistake:
         return _released_early(evidence, got_s)
     if _is_given_up(trail, got_s):
         return Mistake(
+            "commit-unfinished-at-rebalance",
             "In a rebalance, the service gives up records that it has polled, but their offsets "
             "are committed.",
             fix_for(evidence, "commit_after_work"),
@@ -135,7 +142,7 @@ def _why_lost(evidence: Evidence) -> Mistake:
 
 
 def _is_released_by_successor(trail: Trail, got_s: float) -> bool:
-    """Return True if an instance was started anew between an input's last delivery and release."""
+    """Return True if the service was restarted between a record's last delivery and its commit."""
     if trail.release is None:
         return False
     ended = set()
@@ -150,22 +157,25 @@ def _is_released_by_successor(trail: Trail, got_s: float) -> bool:
 
 
 def _is_given_up(trail: Trail, got_s: float) -> bool:
-    """Return True if the group has rebalanced while an input waited for its first call."""
+    """Return True if the group has rebalanced after a record's delivery, and no call followed."""
     return bool(trail.of(Joined, got_s, trail.released_s)) and not trail.own_calls(got_s)
 
 
 def _why_skipped(evidence: Evidence) -> Mistake:
+    """Name the mistake by which the consumer has resumed beyond records that it never handled."""
     if evidence.service.has_new_group:
-        return new_group("so it skips the records that were waiting")
+        return new_group("skips", "so it skips the records that were waiting")
     if evidence.has_ignored_offsets:
-        return failed_offset_fetch("at the end, and skips the unfinished records")
+        return failed_offset_fetch("end", "at the end, and skips the unfinished records")
     if evidence.never_commits:
         return Mistake(
+            "latest-without-commits",
             "Kafka gets no commits from the service, which starts at the end of its partitions. So "
             "it skips the records that it had in hand, and those that came while it was down.",
             f"{fix_for(evidence, 'earliest')}, and {fix_of_no_commits(evidence)}",
         )
     return Mistake(
+        "latest-without-offset",
         "In a partition without a committed offset, the service resumes at the end "
         "(auto.offset.reset=latest), and skips the unfinished records.",
         f"{fix_for(evidence, 'earliest')}, or commit the position when a partition is assigned",
@@ -173,7 +183,10 @@ def _why_skipped(evidence: Evidence) -> Mistake:
 
 
 def _why_unwritten(evidence: Evidence, last: Wrote, got_s: float) -> Mistake:
-    """Explain the loss of a result that was sent. `last` is its last write."""
+    """Name the mistake behind a result that was sent to Kafka but is missing there.
+
+    `last` is the result's last write, and `got_s` is when its input record was delivered.
+    """
     trail, is_fed = evidence.trail, evidence.is_acknowledged
     if trail.release is None:
         return UNKNOWN
@@ -183,12 +196,14 @@ def _why_unwritten(evidence: Evidence, last: Wrote, got_s: float) -> Mistake:
     if last.is_void and trail.locations:
         if isinstance(trail.release, Committed) and not trail.release.is_transactional:
             return Mistake(
+                "commit-outside-transaction",
                 "The offset is committed outside the transaction that has the record's output.",
                 fix_for(evidence, "send_offsets"),
             )
         if not trail.of(Aborted, last.time_s):
             return UNKNOWN
         return Mistake(
+            "continues-after-abort",
             "After an aborted transaction, the service goes on without handling its records again.",
             f"after an abort, {fix_for(evidence, 'rewind')}, or exit and be restarted",
         )
@@ -202,6 +217,7 @@ def _why_unwritten(evidence: Evidence, last: Wrote, got_s: float) -> Mistake:
         return _released_after_failure(evidence)
     if _may_have_kept(evidence, got_s):
         unsent = Mistake(
+            "done-before-write",
             "A record counts as done before its output is acknowledged, so a write that has "
             "failed is not made again.",
             f"{'respond' if is_fed else 'commit'}, or remove a row from an outbox, only once the "
@@ -210,16 +226,23 @@ def _why_unwritten(evidence: Evidence, last: Wrote, got_s: float) -> Mistake:
         if len(evidence.writes) == 1:
             return unsent
         cause = "A record counts as done before its output is acknowledged, and each try fails."
-        return Mistake(cause, unsent.fix).in_place_of(unsent)
+        return unsent._replace(cause=cause)
     if trail.changes(*ENDS, ProcessChange.SIGTERM, after_s=got_s):
         return _released_early(evidence, got_s)
     released = "its input is acknowledged" if is_fed else "its offset is committed"
     fix = _at_failed_write(evidence, may_retry=len(evidence.writes) == 1)
-    return Mistake(f"A failed write is skipped, and {released}.", fix)
+    return Mistake(
+        f"failed-write-skipped:{'response' if is_fed else 'commit'}",
+        f"A failed write is skipped, and {released}.",
+        fix,
+    )
 
 
 def _at_failed_write(evidence: Evidence, *, may_retry: bool = False) -> str:
-    """Say how to react. A service that has waited for a write may still ignore its error."""
+    """Return the advice on what the service should do when a write fails.
+
+    It includes waiting for the write only if the service was seen not to wait.
+    """
     stop = "respond with an error" if evidence.is_acknowledged else "stop without a commit"
     fix = f"when a write has failed for good, {stop}"
     if may_retry:
@@ -231,13 +254,16 @@ def _failed_for_good(evidence: Evidence, write: Wrote) -> Mistake:
     if evidence.has_noticed(write):
         return _released_after_failure(evidence)
     return Mistake(
-        "A write has failed for good, but the record counts as done.", _at_failed_write(evidence)
+        "failed-write-done",
+        "A write has failed for good, but the record counts as done.",
+        _at_failed_write(evidence),
     )
 
 
 def _released_after_failure(evidence: Evidence) -> Mistake:
     release = "respond with an error" if evidence.is_acknowledged else "commit nothing more"
     return Mistake(
+        "failed-write-done-at-exit",
         "A write has failed for good, but the record counts as done before the service exits.",
         f"after a failed write, {release}, also while the service closes",
     )
@@ -245,6 +271,7 @@ def _released_after_failure(evidence: Evidence) -> Mistake:
 
 def _unacknowledged(evidence: Evidence) -> Mistake:
     return Mistake(
+        "acks-0",
         "The service writes with acks=0, so it never learns that its output has not arrived.",
         f"{fix_for(evidence, 'acks')}, and retry or stop when a write fails",
     )
@@ -252,6 +279,7 @@ def _unacknowledged(evidence: Evidence) -> Mistake:
 
 def _unreplicated(evidence: Evidence) -> Mistake:
     return Mistake(
+        "acks-1",
         "The service writes with acks=1, so it relies on a leader whose successor may lack the "
         "record.",
         fix_for(evidence, "acks"),
@@ -259,18 +287,20 @@ def _unreplicated(evidence: Evidence) -> Mistake:
 
 
 def _may_have_kept(evidence: Evidence, got_s: float) -> bool:
-    """Return True if the service may have stored an input to finish it later, as in an outbox."""
+    """Return True if the service may have stored a record to finish it later, as in an outbox."""
     trail = evidence.trail
     calls = trail.own_calls(got_s, trail.released_s)
     return trail.has_blind_calls or any(not each.has_failed for each in calls)
 
 
 def _released_early(evidence: Evidence, got_s: float) -> Mistake:
+    """Name the mistake of committing or acknowledging a record before its work is done."""
     if _may_have_kept(evidence, got_s):
         return UNKNOWN
     done = "its result is stored" if evidence.topic is None else "its output is acknowledged"
     if evidence.is_acknowledged:
         return Mistake(
+            f"response-before-work:{result_kind(evidence)}",
             f"The service acknowledges an input before {done}.",
             f"respond only once {done}, and with an error otherwise",
         )
@@ -281,17 +311,23 @@ def _released_early(evidence: Evidence, got_s: float) -> Mistake:
         fix = f"{fix}; the output must be acknowledged, so any flush belongs before the commit"
     elif evidence.habits.is_parallel:
         return Mistake(
+            "commit-past-parallel-work",
             f"Records are handled in parallel, and the offset of one is committed before {done}.",
             "commit only below the oldest unfinished record of each partition",
         )
-    return Mistake(f"The offset of a record is committed before {done}.", fix)
+    return Mistake(
+        f"commit-before-work:{result_kind(evidence)}",
+        f"The offset of a record is committed before {done}.",
+        fix,
+    )
 
 
 def _has_gone_on(evidence: Evidence) -> bool:
-    """Return True if the service has sent its result, and then released the input without waiting.
+    """Return True if the service has committed an input without waiting for its output's write.
 
-    A result that is sent after the release, or never, does not show whether the service waits. But
-    if the checker saw other commits overtake their writes, it was probably queued in the producer.
+    A write that is sent after the commit, or never, does not show whether the service waits. But if
+    the checker saw other commits overtake their writes, this one was probably queued in the
+    producer.
     """
     if LIBRARIES[evidence.habits.reader].commits_during_waits and not evidence.is_acknowledged:
         return False
@@ -308,7 +344,8 @@ def _has_gone_on(evidence: Evidence) -> bool:
 
 def _failure_ignored(evidence: Evidence, failed: Sequence[Called]) -> Mistake:
     call, trail = failed[-1], evidence.trail
-    # Calls without the input's id may be its retries, and an outage hides all calls but the first.
+    # The service may have retried unseen: in a call without the record's id, or during an outage,
+    # in which only the first call is recorded.
     is_single = len(failed) == 1 and trail.is_own(call) and not call.effect.is_down
     return _after_failed_call(evidence, call.link.name, is_single=is_single)
 
@@ -316,11 +353,13 @@ def _failure_ignored(evidence: Evidence, failed: Sequence[Called]) -> Mistake:
 def _after_failed_call(evidence: Evidence, link: str, *, is_single: bool) -> Mistake:
     if evidence.is_acknowledged:
         return Mistake(
+            f"failed-call-acknowledged:{link}",
             f"The service acknowledges an input although a call to {link} has failed.",
             f"{'retry the call, or' if is_single else 'when you give up on a call,'} respond with "
             "an error",
         )
     return Mistake(
+        f"failed-call-committed:{link}",
         f"After a failed call to {link}, the service commits the offset of a record whose "
         "work is not done.",
         fix_for(evidence, "retry_work" if is_single else "keep_failed"),

@@ -1,4 +1,4 @@
-"""Defines a mistake, and those mistakes that can cause several kinds of harm."""
+"""Defines `Mistake`, and builds the mistakes that can cause more than one kind of harm."""
 
 from __future__ import annotations
 
@@ -21,28 +21,50 @@ _OF_WRITERS: Final[tuple[Change, ...]] = ("acks", "flush", "delivery", "idempote
 
 
 class Mistake(NamedTuple):
+    """The likely cause of a harm, and how to fix it.
+
+    Users' files name a mistake by its `id`, so the id must never change, but the words may. Add a
+    new id to `accepting/ids.py` and to the table in `docs/mistakes/services.md`.
+    """
+
+    id: str  # such as "failed-call-committed:db"; after the colon comes what varies
     cause: str  # a sentence
     fix: str  # a clause, as in the checker's findings
-    # Users' files name an accepted failure by its cause, so a reworded cause keeps its former words
-    # here. It is empty for a cause that describes only a symptom, which many mistakes share.
-    known_as: str | None = None
-    is_of_library: bool = False  # the cause is its known bug, and no mistake of the service
+    known_as: str | None = None  # the id that `in_place_of` has recorded
+    is_of_library: bool = False  # the cause is a library's known bug, and no mistake of the service
 
     @property
-    def name(self) -> str:
-        """The words by which users' files accept it."""
-        return self.cause if self.known_as is None else self.known_as
+    def first_id(self) -> str:
+        """The id that this failure had before the diagnosis became more precise."""
+        return self.id if self.known_as is None else self.known_as
 
     def in_place_of(self, former: Mistake) -> Mistake:
-        """Return this mistake under the name by which users may have accepted a vaguer one."""
-        return self._replace(known_as=former.name)
+        """Return this mistake as the correction of what an earlier release diagnosed here.
+
+        An entry of `[[accept]]` that names the `former` mistake then still covers the failure.
+        """
+        return self._replace(known_as=former.first_id)
 
 
-UNKNOWN: Final = Mistake("", "")
+# In place of an id, if the words only describe what many mistakes lead to. The finding then gets
+# the id of its symptom, from `bug_keys.py`.
+SYMPTOM: Final = ""
+UNKNOWN: Final = Mistake(SYMPTOM, "", "")
+MISSING_TOPIC: Final = "missing-topic"
+
+
+def result_kind(evidence: Evidence) -> str:
+    """Return the part of an id that tells a stored result from an output record in Kafka."""
+    return "result" if evidence.topic is None else "output"
+
+
+def bad_record_name(evidence: Evidence) -> str:
+    """Return the name of the trouble that has put a bad record amid the input."""
+    return next(each.name for each in evidence.played.cell.troubles if each.bad_record)
 
 
 def fix_for(evidence: Evidence, change: Change) -> str:
-    """Return the advice to make a change, in the terms of the service's own library."""
+    """Return the advice to make a change, using the settings and calls of the service's library."""
     habits = evidence.habits
     library = habits.writer if change in _OF_WRITERS else habits.reader
     return spelled(change, habits.framework, library or habits.writer)
@@ -55,15 +77,17 @@ def fix_of_no_commits(evidence: Evidence) -> str:
     return f"{fix_for(evidence, 'group')} and commit after the work"
 
 
-def new_group(result: str) -> Mistake:
+def new_group(effect: str, result: str) -> Mistake:
     return Mistake(
+        f"new-group-id:{effect}",
         f"Each start of the service uses a new group id, which has no committed offsets, {result}.",
         "give all instances and starts the same group id, without a random part or a host name",
     )
 
 
-def failed_offset_fetch(where: str) -> Mistake:
+def failed_offset_fetch(position: str, where: str) -> Mistake:
     return Mistake(
+        f"offsets-ignored:{position}",
         f"After OffsetFetch has failed, the service goes on as if its group had no offset. It "
         f"resumes {where}.",
         "retry that request or exit; if the client library makes it, try another version of that",
@@ -71,12 +95,16 @@ def failed_offset_fetch(where: str) -> Mistake:
 
 
 def missing_topic(evidence: Evidence, advice: str = "") -> Mistake | None:
-    """Name the topic that the service has asked for in vain since a record has failed."""
+    """Return a mistake if, after a failed record, the service asks for a topic that is missing.
+
+    That is usually a dead-letter topic. `advice` is appended to the fix.
+    """
     trail, topics = evidence.trail, evidence.service.missing_topics
     has_failed = evidence.bad_value or trail.has_met_trouble or trail.failed_calls(-EVER, EVER)
     if not (topics and has_failed):
         return None
     return Mistake(
+        f"{MISSING_TOPIC}:{topics[0]}",
         f"After a record has failed, the service asks for the topic {topics[0]}, which does not "
         "exist.",
         f"create that topic; for a drill, pass --topic {topics[0]}{advice}",
@@ -84,5 +112,6 @@ def missing_topic(evidence: Evidence, advice: str = "") -> Mistake | None:
 
 
 def of_checker(evidence: Evidence, rules: Sequence[str]) -> Mistake | None:
+    """Return the first of these rules that the checker has found broken, as a Mistake, or None."""
     found = (each for rule in rules for each in evidence.service.findings if each.rule == rule)
-    return next((Mistake(each.cause, each.fix, known_as=each.rule) for each in found), None)
+    return next((Mistake(each.rule, each.cause, each.fix) for each in found), None)

@@ -16,10 +16,12 @@ if TYPE_CHECKING:
 
 _EXPLAIN_ORDER: Final = ("retry-overtaken", "key-in-two-partitions")
 KEYLESS: Final = Mistake(
+    "no-key",
     "The service writes its records without a key, so the producer spreads them over partitions.",
     "give each record the key whose order matters, such as that of its input",
 )
 REKEYED: Final = Mistake(
+    "partition-not-by-key",
     "The partition of a result does not follow from the key of its input.",
     "give each record the key of its input, and let the producer choose the partition by it; or "
     "leave out --ordered, or that topic with --ignore",
@@ -27,7 +29,7 @@ REKEYED: Final = Mistake(
 
 
 def why_reordered(evidence: Evidence) -> Mistake:
-    """Explain why the input of the evidence was overtaken."""
+    """Name the mistake by which a later record of the same key has had its result first."""
     trail, writes = evidence.trail, evidence.writes
     if found := of_checker(evidence, _EXPLAIN_ORDER):
         return found
@@ -35,9 +37,10 @@ def why_reordered(evidence: Evidence) -> Mistake:
         fix = "send a key's next record only after the last was acknowledged"
         if not evidence.is_idempotent:
             fix = f"leave retries to an idempotent producer, or {fix}"
-        return Mistake("A failed write is sent again after later ones.", fix)
+        return Mistake("write-retried-late", "A failed write is sent again after later ones.", fix)
     if (topic := _retry_topic(trail)) is not None:
         return Mistake(
+            f"retry-topic:{topic}",
             f"A record is put into {topic} for a retry, and later ones of its key pass it.",
             "retry in place, or hold back a key while one of its records waits",
         )
@@ -45,6 +48,7 @@ def why_reordered(evidence: Evidence) -> Mistake:
         return UNORDERED
     if evidence.habits.is_parallel:
         return Mistake(
+            "key-in-parallel",
             "Records of one key are handled in parallel, even without any trouble.",
             "handle the records of a key one after another",
         )
@@ -52,9 +56,10 @@ def why_reordered(evidence: Evidence) -> Mistake:
 
 
 def _retry_topic(trail: Trail) -> str | None:
-    """Return a topic that the service reads, if it has put the input there after a failure.
+    """Return the retry topic into which the service has put an input record, if there is one.
 
-    Without a failure right before, that topic may be the next stage of a pipeline.
+    That is a topic which the service also reads. The write must directly follow a failure, since
+    the topic may otherwise be the next stage of a pipeline.
     """
     attempts = [e for e in trail.steps if isinstance(e, Called | Wrote) and trail.is_own(e)]
     for before, step in pairwise(attempts):

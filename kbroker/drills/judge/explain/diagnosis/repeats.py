@@ -28,13 +28,14 @@ from .mistakes import (
     fix_of_no_commits,
     new_group,
     of_checker,
+    result_kind,
 )
 from .shares import why_redelivered_in_share_group
 
 if TYPE_CHECKING:
     from kbroker.drills.judge.attribute.evidence import Evidence
 
-# The checker's rules whose own cause and fix explain each harm, the most specific first.
+# The checker's rules that explain why a record is fetched again, the most specific first.
 _EXPLAIN_REDELIVERY: Final = (
     *("commit-one-short", "commit-goes-back", "offsets-outside-transaction"),
     *("input-outside-transaction", "foreign-commit"),
@@ -51,18 +52,19 @@ _IDEMPOTENT: Final = (
 
 
 def why_wrong(evidence: Evidence, *, is_too_high: bool) -> Mistake:
+    """Name the mistake behind a wrong result. Only a total that is too high can be explained."""
     trail = evidence.trail
     if is_too_high and evidence.service.has_new_group:
-        return new_group("so every restart and every instance counts the whole topic")
+        return new_group("counts", "so every restart and every instance counts the whole topic")
     if is_too_high and (trail.upstream_repeat or (evidence.repeated_in and not trail.subject.name)):
         return _handles_upstream_repeat(evidence, "counts")
     has_come_again = (
         trail.until_redelivery() if trail.subject.name else evidence.service.summary.rewinds
     )
     if not (is_too_high and has_come_again):
-        return Mistake("", "if that field may differ, name the others with --identify")
+        return UNKNOWN._replace(fix="if that field may differ, name the others with --identify")
     fix = "store state and offset in one transaction, and skip records up to that offset"
-    if evidence.habits.has_share_group:  # it delivers in no order, and in no transaction
+    if evidence.habits.has_share_group:  # a share group has no order and no transactions
         fix = "store the id of each record together with the state, and skip a known one"
     elif evidence.topic is not None and _has_aborted(evidence):
         fix = "after an aborted transaction, restore the state to that of the last committed one"
@@ -70,11 +72,14 @@ def why_wrong(evidence: Evidence, *, is_too_high: bool) -> Mistake:
         fix = "store the id of each input together with the state, and skip a known one"
     elif evidence.topic is not None:
         fix = _transactional(evidence)
-    return Mistake("A record that comes again is counted again.", fix)
+    return Mistake("counted-again", "A record that comes again is counted again.", fix)
 
 
 def _has_aborted(evidence: Evidence) -> bool:
-    """Return True if a transaction has failed. Only errors show that for a total without ids."""
+    """Return True if a transaction of the service has failed.
+
+    If the result cannot be traced to a write, any error of a transactional request counts.
+    """
     has_error = any(api in _OF_TRANSACTIONS for api, _ in evidence.service.errors)
     is_untraced = evidence.habits.has_transactional_offsets and not evidence.writes
     return any(each.is_void for each in evidence.writes) or (is_untraced and has_error)
@@ -84,15 +89,17 @@ def _has_aborted(evidence: Evidence) -> bool:
 def why_repeated(evidence: Evidence) -> Mistake:
     played, trail = evidence.played, evidence.trail
     if evidence.service.has_new_group:
-        return new_group("so every restart and every instance handles the whole topic")
+        return new_group("handles", "so every restart and every instance handles the whole topic")
     if evidence.service.shares_no_group:
         return Mistake(
+            "no-shared-group",
             "The service takes all partitions with assign(), or has no group id, so every instance "
             "handles every record.",
             "subscribe with a group id, which divides the partitions, or never run two instances",
         )
     if trail.subject.is_aborted or (trail.subject.has_aborted_twin and len(trail.deliveries) == 1):
         return Mistake(
+            "aborted-records-delivered",
             "The client delivers records of aborted transactions, although it is told not to.",
             "upgrade the client, or use one that supports transactions",
         )
@@ -100,15 +107,16 @@ def why_repeated(evidence: Evidence) -> Mistake:
         return _handles_upstream_repeat(evidence, "handles")
     if evidence.never_commits and evidence.rereads_all:
         return Mistake(
+            "rereads-without-commits",
             "Kafka gets no commits from the service, which reads its partitions from the beginning "
             "at each start.",
             f"turn on its framework's recovery, or {fix_of_no_commits(evidence)}",
         )
     if evidence.has_started_over:
-        return failed_offset_fetch("at the beginning")
+        return failed_offset_fetch("beginning", "at the beginning")
     if not trail.subject.is_exact:
         return _why_come_again(evidence)
-    # A retry of an earlier round does not explain an attempt of this one.
+    # A retry in an earlier round does not explain a repeat that was made in this round.
     attempts = evidence.stored if evidence.topic is not None else trail.own_calls()
     since_s = played.began_s if any(each.time_s > played.began_s for each in attempts) else -EVER
     found = _why_made_again(evidence, since_s) or _why_late(evidence) or _why_come_again(evidence)
@@ -125,11 +133,14 @@ def _why_come_again(evidence: Evidence) -> Mistake:
 
 
 def _handles_upstream_repeat(evidence: Evidence, verb: str) -> Mistake:
-    """Blame a service for a repeat that an earlier one was allowed to make."""
+    """Blame a service for not skipping a duplicate that an upstream service was allowed to send."""
     repeat = evidence.trail.upstream_repeat
     topic = evidence.repeated_in[0] if repeat is None else repeat.topic
-    what = f"A call of {repeat.service}" if repeat and topic is None else f"A record in {topic}"
+    kind, what = f"record:{topic}", f"A record in {topic}"
+    if repeat and topic is None:
+        kind, what = f"call:{repeat.service}", f"A call of {repeat.service}"
     return Mistake(
+        f"{verb}-repeated-{kind}",
         f"{what} may come twice, and the service {verb} both.",
         "skip a record whose own id, such as that of the order, already has a result, and store "
         "both in one step. The id of a message will not do if its sender makes a new one",
@@ -137,7 +148,10 @@ def _handles_upstream_repeat(evidence: Evidence, verb: str) -> Mistake:
 
 
 def _why_made_again(evidence: Evidence, since_s: float) -> Mistake | None:
-    """Explain a repeat by a retry: a second attempt for which the input did not come again."""
+    """Return a mistake if the service has retried a write or a call that had taken effect.
+
+    A retry is a second attempt, after `since_s`, without a second delivery of the input record.
+    """
     trail = evidence.trail
 
     def is_retry(first_s: float, second_s: float) -> bool:
@@ -150,6 +164,7 @@ def _why_made_again(evidence: Evidence, since_s: float) -> Mistake | None:
         if evidence.is_idempotent:
             fix = "do not send a record again yourself, since the broker takes that for a new one"
         return of_checker(evidence, ["stored-twice"]) or Mistake(
+            "write-sent-again",
             "The service sends a record again whose first write was stored after all.",
             f"{fix}, or let readers drop repeats",
         )
@@ -157,6 +172,7 @@ def _why_made_again(evidence: Evidence, since_s: float) -> Mistake | None:
         again = next((e for e in trail.own_calls(lost.time_s) if e.link == lost.link), None)
         if evidence.topic is None and again and is_retry(lost.time_s, again.time_s):
             return Mistake(
+                f"call-made-again:{lost.link}",
                 f"A call to {lost.link} is made again, although the first has taken effect. The "
                 "handler is not idempotent.",
                 _UNIQUE,  # a stored offset would not stop a retry
@@ -165,7 +181,7 @@ def _why_made_again(evidence: Evidence, since_s: float) -> Mistake | None:
 
 
 def _why_late(evidence: Evidence) -> Mistake | None:
-    """Explain a repeat by a slow call that took effect after the service had given up on it."""
+    """Return a mistake if a slow call or write took effect after the service had given up on it."""
     trail = evidence.trail
     attempts = [(each.sent_s, each.time_s) for each in evidence.writes if each.offset is not None]
     for held in (each for each in trail.of(Held) if each.is_trouble and trail.is_own(each)):
@@ -182,11 +198,12 @@ def _why_late(evidence: Evidence) -> Mistake | None:
         given_up_s = min((each for each in again if held.time_s < each < until_s), default=None)
         if given_up_s is None or trail.changes(*_SIGNALS, after_s=held.time_s, before_s=given_up_s):
             continue
-        if not trail.of(Joined, held.time_s, given_up_s):  # or another member may have the record
+        if not trail.of(Joined, held.time_s, given_up_s):  # a rebalance would explain the repeat
             fix = _UNIQUE
             if evidence.topic is not None:
                 fix = "wait for the producer's own verdict on a write, or let readers drop repeats"
             return Mistake(
+                "slow-call-made-again",
                 "The service stops waiting for a slow call and does the work again, but the first "
                 "call takes effect too.",
                 fix,
@@ -195,14 +212,15 @@ def _why_late(evidence: Evidence) -> Mistake | None:
 
 
 def _why_redelivered(evidence: Evidence) -> Mistake:
+    """Name the mistake behind a result that is repeated because its input was fetched again."""
     trail, stopping = evidence.trail, evidence.service.stopping
     first_s, last_s = trail.deliveries[0].time_s, trail.deliveries[-1].time_s
     fix = _IDEMPOTENT if evidence.topic is None else _transactional(evidence)
     if not trail.has_reason_to_rewind(first_s, last_s):
-        return UNKNOWN  # its library went back by itself, so odd commits are a result, not a cause
+        return UNKNOWN  # the library rewound by itself, so the service's commits are not the cause
     if found := of_checker(evidence, _EXPLAIN_REDELIVERY):
         return found
-    if evidence.never_commits or trail.released_s < last_s:  # then no missing commit is to blame
+    if evidence.never_commits or trail.released_s < last_s:  # no commit was overdue
         return UNKNOWN
     # Without a restart, a rebalance has let two owners commit the record in two transactions.
     is_unfenced = evidence.habits.has_transactional_offsets and len(evidence.stored) > 1
@@ -210,18 +228,22 @@ def _why_redelivered(evidence: Evidence) -> Mistake:
     is_unfenced &= not trail.changes(*ENDS, ProcessChange.SIGTERM, after_s=first_s, before_s=last_s)
     if is_unfenced or trail.changes(ProcessChange.SIGSTOP, after_s=first_s, before_s=last_s):
         return Mistake(
+            "former-owner-not-fenced",
             "A partition's former owner and its new one both handle a record, and nothing fences "
             "the first.",
             fix,
         )
     again = "The handler is not idempotent." if evidence.topic is None else "It is written again."
     uncommitted = Mistake(
-        f"A record comes again because its offset was not committed. {again}", fix
+        f"redelivery:{result_kind(evidence)}",
+        f"A record comes again because its offset was not committed. {again}",
+        fix,
     )
     stops = trail.changes(ProcessChange.SIGTERM, after_s=first_s, before_s=last_s)
     has_tried = any(trail.of(Committed, each.time_s, last_s) for each in stops[:1])
     if stops and stopping in ("unhandled", "unclosed"):
         abrupt = Mistake(
+            "no-commit-at-stop",
             "At SIGTERM, the service ends without a last commit and without closing its consumer. "
             "So each deployment repeats records.",
             f"{fix_for(evidence, 'orderly_stop')}. For the repeats after a crash, {fix}",
@@ -234,6 +256,7 @@ def _why_redelivered(evidence: Evidence) -> Mistake:
 
 
 def _transactional(evidence: Evidence) -> str:
+    """Return the next step that the service must take to reach exactly-once with transactions."""
     if evidence.habits.has_transactional_offsets:
         return fix_for(evidence, "fence_owner")
     return fix_for(evidence, "send_offsets" if evidence.habits.has_transactions else "exactly_once")

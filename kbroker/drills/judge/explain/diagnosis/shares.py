@@ -13,15 +13,18 @@ if TYPE_CHECKING:
     from kbroker.drills.judge.attribute.evidence import Evidence
 
 DELIVERIES_USED_UP: Final = Mistake(
+    "deliveries-used-up",
     "Each release of a record, and each restart with it in hand, uses up one of its deliveries.",
     "wait and retry the work before you release a record, or give the group a dead-letter queue "
     "with errors.deadletterqueue.copy.record.enable",
 )
 REJECTS: Final = Mistake(
+    "failed-work-rejected",
     "The service rejects a record whose work has failed, so Kafka never delivers it again.",
     "retry the work, or write the record to a dead-letter topic before you reject it",
 )
 UNORDERED: Final = Mistake(
+    "share-group-unordered",
     "A share group delivers records in no order.",
     "read with a consumer group if the order of a key matters",
 )
@@ -31,6 +34,7 @@ _AFTER_WORK: Final = (
 
 
 def why_lost_in_share_group(evidence: Evidence) -> Mistake:
+    """Name the mistake behind a record that the service has acknowledged without a result."""
     trail, release, got_s = evidence.trail, evidence.trail.release, evidence.trail.delivered_s
     if not isinstance(release, Settled) or got_s is None:
         return UNKNOWN
@@ -39,20 +43,26 @@ def why_lost_in_share_group(evidence: Evidence) -> Mistake:
     released_s = trail.released_s
     calls = trail.own_calls(got_s, released_s)
     if trail.has_blind_calls or any(not each.has_failed for each in calls):
-        return UNKNOWN  # it may have stored the record to finish it later
+        return UNKNOWN  # a call may have stored the record for later work, as in an outbox
     writes = [each for each in evidence.writes if each.sent_s > got_s]
     if calls or any(each.failure and each.time_s < released_s for each in writes):
         return Mistake(
+            "failed-work-accepted",
             "The service accepts a record although its work has failed.",
             f"{_AFTER_WORK}; in implicit mode, a poll or a commit accepts all records in hand",
         )
     is_cut_short = trail.changes(*ENDS, ProcessChange.SIGTERM, after_s=got_s)
     has_failed_late = trail.failed_calls(released_s, EVER) or any(e.failure for e in writes)
     if not (is_cut_short or has_failed_late) or (trail.deliveries[1:] and not has_failed_late):
-        return UNKNOWN  # one that came again may have been skipped as done
+        return UNKNOWN  # a redelivered record may have been skipped as a duplicate
     if evidence.topic is None:
-        return Mistake("The service accepts a record before its result is stored.", _AFTER_WORK)
+        return Mistake(
+            "accept-before-work:result",
+            "The service accepts a record before its result is stored.",
+            _AFTER_WORK,
+        )
     return Mistake(
+        "accept-before-work:output",
         "The service accepts a record before its output is acknowledged.",
         f"{_AFTER_WORK}; the output must be acknowledged first",
     )
@@ -60,6 +70,7 @@ def why_lost_in_share_group(evidence: Evidence) -> Mistake:
 
 def why_redelivered_in_share_group(fix: str) -> Mistake:
     return Mistake(
+        "share-group-redelivery",
         "A share group delivers a record again until it is accepted. The handler is not "
         "idempotent.",
         fix,

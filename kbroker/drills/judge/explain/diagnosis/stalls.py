@@ -1,4 +1,4 @@
-"""Names the mistake behind a service that does not go on, or no longer commits."""
+"""Names the mistake behind a service that makes no progress, or no longer commits."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final
 from kbroker.drills.troubles.events import Committed, ProcessChange
 
 from .libraries import unless_of_library
-from .mistakes import UNKNOWN, Mistake, fix_for, missing_topic, of_checker
+from .mistakes import SYMPTOM, UNKNOWN, Mistake, bad_record_name, fix_for, missing_topic, of_checker
 
 if TYPE_CHECKING:
     from kbroker.drills.events.played import Waited
@@ -20,10 +20,13 @@ def why_held_back(waited: Waited) -> Mistake:
     fix = "handle and commit the records of each topic without waiting for a record of another"
     if waited.is_avoidable:
         return Mistake(
+            "waits-for-quiet-topic-at-start",
             "After a start or a rebalance, one input topic waits for another that has nothing new.",
             fix,
         )
-    return Mistake("One input topic waits for another that has nothing new.", fix)
+    return Mistake(
+        "waits-for-quiet-topic", "One input topic waits for another that has nothing new.", fix
+    )
 
 
 @unless_of_library("uncommitted")
@@ -32,12 +35,12 @@ def why_uncommitted(evidence: Evidence) -> Mistake:
         return why_stuck(evidence)
     commits = evidence.trail.of(Committed)
     if commits[1:] and all(each.failure for each in commits):
-        return Mistake("After the trouble, the service's commits keep failing.", "", known_as="")
+        return Mistake(SYMPTOM, "After the trouble, the service's commits keep failing.", "")
     return Mistake(
+        SYMPTOM,
         "After the trouble, the service handles its records but no longer commits them. Its lag "
         "grows, and the next start repeats all that work.",
         "",
-        known_as="",
     )
 
 
@@ -52,23 +55,26 @@ def _why_stuck(evidence: Evidence) -> Mistake:
     if found := of_checker(evidence, _EXPLAIN_STUCK):
         return found
     if evidence.bad_value is not None:
-        does = "exits at every start" if played.end == "exits" else "does not get past it"
+        has_exited = played.end == "exits"
+        does = "exits at every start" if has_exited else "does not get past it"
         cannot = Mistake(
+            f"bad-record-{'exits' if has_exited else 'blocks'}:{bad_record_name(evidence)}",
             f"The service cannot handle {evidence.bad_value}, and {does}.",
             fix_for(evidence, "bad_record"),
         )
-        # Another trouble may have stopped it before it came to that record.
+        # Another trouble may have stopped the service before it came to the bad record.
         is_unread = played.cell.has_action and trail.locations and not trail.deliveries
-        return UNKNOWN.in_place_of(cannot) if is_unread and played.end != "exits" else cannot
+        return UNKNOWN.in_place_of(cannot) if is_unread and not has_exited else cannot
     hints = [each.hints for each in played.cell.troubles]
     of_start = (each.why_never_reads for each in hints if each.why_never_reads)
     if not trail.deliveries and (known := next(of_start, None)) is not None:
         waits = Mistake(*known)
         return UNKNOWN.in_place_of(waits) if trail.has_joined_since_start else waits
-    if played.end in ("exits", "unrecovered"):  # the story shows all that is known
+    if played.end in ("exits", "unrecovered"):  # the trail shows no cause for these
         return UNKNOWN
     if played.end == "evictions":
         crowded = Mistake(
+            "slow-batch",
             "With many records at once, a batch takes longer than the group waits for a poll or a "
             "heartbeat.",
             f"handle fewer records for each poll, or {fix_for(evidence, 'poll_time')}",
@@ -76,39 +82,43 @@ def _why_stuck(evidence: Evidence) -> Mistake:
         if played.cell.backlog_copies:
             return crowded
         cause = "Each time, a batch takes longer than the group waits for a poll or a heartbeat."
-        return Mistake(cause, crowded.fix).in_place_of(crowded)
+        return crowded._replace(cause=cause)
     known = next((each.why_stuck for each in hints if each.why_stuck), None)
     if known is not None and trail.deliveries:
         return Mistake(*known)
-    # Most clients fail locally after the first refusal, so only the record that comes again shows.
+    # Most fenced producers send nothing after the first refusal, so the only sign of another try
+    # is that the record is fetched again.
     tries_again = evidence.service.is_polling and trail.until_redelivery() is not None
     if evidence.service.summary.refusals > 1 or (evidence.service.summary.refusals and tries_again):
         return Mistake(
+            "fenced-producer-kept",
             "The service keeps using a producer that was fenced.",
             "make a new producer after a fatal error, or exit and be restarted",
         )
-    if trail.changes(ProcessChange.EXIT)[1:]:  # it keeps exiting, but too slowly to end the round
+    if trail.changes(ProcessChange.EXIT)[1:]:  # it keeps exiting, although slowly
         return UNKNOWN
     if evidence.habits.has_group and not evidence.service.has_members:
         return Mistake(
+            SYMPTOM,
             "The consumer has stopped, but the process lives on, so nothing restarts it.",
             fix_for(evidence, "exit_with_consumer"),
-            known_as="",
         )
     if evidence.has_failed_offset_fetch and not (evidence.service.is_polling or trail.deliveries):
         return Mistake(
+            "no-fetch-after-offset-fetch",
             "After OffsetFetch has failed, the consumer keeps its partitions but never fetches "
             "them. The process lives on, so nothing restarts it.",
             "exit or subscribe again when a poll returns that error, even if it is not fatal",
         )
     if not (evidence.service.is_polling or evidence.habits.is_fed):
         return Mistake(
+            SYMPTOM,
             "The service has stopped fetching, but the process lives on, so nothing restarts it.",
             "give each wait a timeout, and exit the process if the consumer cannot go on",
-            known_as="",
         )
     if trail.is_passed_over and trail.has_met_trouble and evidence.service.is_polling:
         return Mistake(
+            "partition-left-out",
             "After a record has failed, the service fetches only the other partitions. That of the "
             "record was paused and not resumed, or its worker hangs.",
             "if you pause a partition after a failure, resume it by a timer; give each wait a "

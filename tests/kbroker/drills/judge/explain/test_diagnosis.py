@@ -4,6 +4,8 @@ from pathlib import Path
 
 import pytest
 
+from kbroker.drills.accepting.former import former_text
+from kbroker.drills.accepting.ids import OWN_IDS, check_id
 from kbroker.drills.events.summary import RoundSummary
 from kbroker.drills.judge.explain import diagnosis
 from kbroker.drills.judge.explain.diagnosis.losses import why_lost
@@ -183,7 +185,10 @@ too_high, not_higher = (partial(why_wrong, is_too_high=each) for each in (True, 
     ],
 )
 def test_a_mistake_is_named_if_the_trace_shows_it(why, words, facts, text):
-    assert text in " ".join(mistake(why, words, facts)[:2])
+    found = mistake(why, words, facts)
+    assert text in f"{found.cause} {found.fix}"
+    if found.id:
+        check_id(found.id)
 
 
 @pytest.mark.parametrize(
@@ -255,7 +260,7 @@ def test_no_mistake_is_named_if_the_trace_does_not_show_one(why, words, facts):
 
 def test_a_loss_with_acks_1_is_still_accepted_by_an_entry_without_a_cause():
     found = mistake(why_lost, "fetch leader-ack commit", TOPIC | at("idle+rolling-restart"))
-    assert ("acks=1" in found.cause, found.name) == (True, "")
+    assert ("acks=1" in found.cause, found.first_id) == (True, "")
 
 
 PYTHON = TOPIC | {"reader": "kafka-python", "writer": "kafka-python"}
@@ -342,7 +347,7 @@ def test_a_cause_that_the_trace_corrects_keeps_the_name_that_users_have_accepted
     found = mistake(why, words, facts)
     assert said in found.cause
     assert former not in found.cause
-    assert former in found.known_as
+    assert former in former_text(found.first_id)
 
 
 def test_a_missing_topic_is_not_blamed_if_no_record_has_failed():
@@ -366,13 +371,13 @@ def test_spring_kafka_is_not_told_to_set_its_own_default():
 @pytest.mark.parametrize("facts", [{}, PASSED_OVER])
 def test_a_service_that_fetches_nothing_is_not_said_to_have_paused(facts):
     assert "paus" not in " ".join(
-        mistake(why_stuck, "fetch reset", facts | {"is_polling": False})[:2]
+        mistake(why_stuck, "fetch reset", facts | {"is_polling": False})[1:3]
     )
 
 
 def test_the_diagnosis_names_only_rules_that_exist():
     source = "".join(each.read_text() for each in Path(diagnosis.__file__).parent.glob("*.py"))
-    named = set(re.findall(r'"([a-z]+(?:-[a-z]+)+)"', source))
+    named = set(re.findall(r'"([a-z]+(?:-[a-z]+)+)"', source)) - {e.rstrip(":*") for e in OWN_IDS}
     assert len(named) > 10
     assert named <= {each.NAME for each in RULES}
 

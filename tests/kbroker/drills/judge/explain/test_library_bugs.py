@@ -131,7 +131,14 @@ def test_an_entry_from_before_the_bug_was_known_still_accepts_it():
     entry = Accepted(reason="known", harm="stuck", cells=["idle+empty-markers"])
     (stuck,) = (each for each in findings_at_panic(accepted=[entry]) if each.rule == "stuck")
     assert stuck.accepted_by == [1]
-    assert "silent bootstrap server" in mistake(why_stuck, "term start", KAFKAJS).known_as
+    assert mistake(why_stuck, "term start", KAFKAJS).known_as == "waits-for-silent-bootstrap"
+
+
+def test_each_bug_that_a_report_can_name_has_an_id_of_its_own():
+    assert {each.id for each in findings_at_panic()} == {"kafka-go-panics-at-empty-batches"}
+    assert all(bool(each.id) == bool(each.sign) for each in KNOWN_BUGS)
+    ids = [each.id for each in KNOWN_BUGS if each.id]
+    assert len(ids) == len(set(ids))
 
 
 def test_each_row_names_only_what_exists():
