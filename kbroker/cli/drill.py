@@ -23,6 +23,7 @@ import trio
 from kbroker.broker.server.collector import collecting_seldom
 from kbroker.common.inputs import UserError, parse_topic
 from kbroker.drills import example
+from kbroker.drills.clock import MachineClock
 from kbroker.drills.interruption import Interruption
 from kbroker.drills.logs import silencer
 from kbroker.drills.options import DECLARED, Options
@@ -161,7 +162,7 @@ def run(arguments: argparse.Namespace) -> int:
         options = replace(options, is_command_in_file=is_command_in_file, on_long_work=screen.tell)
         drilling = partial(run_drills, options, show, on_progress=bar.count)
         with collecting_seldom():
-            outcome = trio.run(_until_signal, drilling)
+            outcome = trio.run(_until_signal, drilling, clock=MachineClock())
     passwords = Passwords(options)
     try:
         for name, path in files.items():

@@ -85,6 +85,7 @@ def drill(
     from kbroker.local.temporary import make_temporary_directory
 
     from .accepting.tables import read_accepted, read_kept
+    from .clock import MachineClock
     from .options.declaring import option_words
     from .options.reading import names_in, read_options
     from .options.values import read_templates
@@ -143,7 +144,7 @@ def drill(
         )
         silence = stack.enter_context(silencer())
         try:
-            report = trio.run(run_drills, options, lambda _: silence())
+            report = trio.run(run_drills, options, lambda _: silence(), clock=MachineClock())
         except InvalidArgument:
             raise
         except UserError as error:

@@ -53,6 +53,8 @@ async def run_drills(
 ) -> DrillReport:
     """Run the drills, and pass each result to `on_result` as it comes. Raises UserError.
 
+    The event loop must run on a `MachineClock`.
+
     After an `interruption`, the report has what was known by then. Results, sentences and errors
     are without passwords, but the report's commands still have them: see `Passwords`.
     """

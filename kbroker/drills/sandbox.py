@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from kbroker.broker.node.errors import BrokerStopped
-from kbroker.common.clock import monotonic_s
 from kbroker.common.inputs import UserError, address_text
 from kbroker.harness.check.events import SERVICE_LISTENER
 from kbroker.harness.control.hosting import HubPort, open_hub, plant, single_broker
@@ -54,7 +53,7 @@ class Sandbox:
     hub: Hub
     monitor: Monitor
     environment: dict[str, str]  # the whole environment of the application
-    began_s: float  # of monotonic_s()
+    began_s: float
     # By the names of services: the listener of each, and its whole environment.
     listeners: Mapping[str, str] = field(default_factory=dict)
     environments: Mapping[str, dict[str, str]] = field(default_factory=dict)
@@ -123,7 +122,7 @@ async def open_sandbox(
                 hub=hub,
                 monitor=monitor,
                 environment=command_environment(os.environ, bootstrap, variables),
-                began_s=monotonic_s(),
+                began_s=trio.current_time(),
                 listeners=listeners,
                 environments={
                     service: command_environment(os.environ, own, variables)

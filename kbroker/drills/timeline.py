@@ -39,7 +39,7 @@ _KIND_OF_API: Final[dict[str, Kind]] = {
 
 
 class Noted(NamedTuple):
-    time_s: float  # of time.monotonic(), which all processes of a machine share
+    time_s: float
     kind: Kind
     actor: str
     text: str

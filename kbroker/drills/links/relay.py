@@ -8,7 +8,6 @@ Without a fault, each side gets all that the other has sent, and then its half-c
 
 from __future__ import annotations
 
-import time
 from contextlib import asynccontextmanager, closing
 from dataclasses import dataclass, field
 from itertools import pairwise
@@ -16,6 +15,7 @@ from typing import TYPE_CHECKING, Final, TypeAlias
 
 import trio
 
+from kbroker.drills.clock import unix_time_s
 from kbroker.drills.troubles.events import LinkEffect
 from kbroker.drills.troubles.trouble import OUTAGE_S
 from kbroker.harness.control.link import plain_nursery
@@ -198,7 +198,7 @@ class Relay:
             connection.scope.cancel()
             return
         if effect.status is not None:
-            await service.send(http_messages.refusal(chunk, effect, time.time()))
+            await service.send(http_messages.refusal(chunk, effect, unix_time_s()))
         if not effect.is_silent:
             await service.send_eof()
             await server.send_eof()
@@ -243,7 +243,7 @@ async def _respond(connection: _Connection, chunk: bytes) -> bool:
     if effect.loses_response:
         is_orderly = effect.closes or effect.status is not None
         if effect.status is not None:
-            await service.send(http_messages.refusal(connection.request, effect, time.time()))
+            await service.send(http_messages.refusal(connection.request, effect, unix_time_s()))
         elif effect.cuts_response:
             beginning, is_orderly = http_messages.cut_short(chunk)
             await service.send(beginning)

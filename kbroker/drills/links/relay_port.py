@@ -84,12 +84,13 @@ def _bound_again(port: int) -> list[trio.socket.SocketType]:
     A process that another job is starting has a copy of the old socket until its `exec`. The wait
     for that blocks, since no other task may run before the outage has begun.
     """
-    deadline = time.monotonic() + REBIND_S
+    paused_s = 0.0
     while True:
         try:
             return _bound(port)
         except OSError as error:
-            if time.monotonic() > deadline:
+            if paused_s > REBIND_S:
                 cause = failure_text(error, HOST, port)
                 raise UserError(f"The relay of a link has lost its address {cause}.") from error
         time.sleep(_REBIND_PAUSE_S)
+        paused_s += _REBIND_PAUSE_S

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from typing import TYPE_CHECKING, Final, TypeAlias
 
 import trio
@@ -78,7 +77,7 @@ async def _write(live: LiveSystem, cell: Cell, first: Page, copies: Sequence[lis
         turn = (each._replace(first=NO_POSITION) for copy in of_turn for each in copy)
         # A copy alternates between its topics, which would make each record a write of its own.
         inputs += sorted(turn, key=lambda each: topics.index(each.topic))
-    began_s, trouble = time.monotonic(), cell.of(Target.LOAD)
+    began_s, trouble = trio.current_time(), cell.of(Target.LOAD)
     assert trouble is not None, "a backlog is a load"
     parts = (inputs[start : start + WRITE_MAX] for start in range(0, len(inputs), WRITE_MAX))
     with live.writer.batching(cell.load.batch_bytes):

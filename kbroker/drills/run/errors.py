@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
@@ -10,6 +9,7 @@ import trio
 
 from kbroker.client.connection import CLIENT_ID
 from kbroker.client.errors import ClientError
+from kbroker.drills.clock import unix_time_s
 from kbroker.harness.control.errors import ControlError
 from kbroker.harness.control.operations import perform
 
@@ -29,7 +29,7 @@ _ROUTINE: Final = (("JoinGroup", "MEMBER_ID_REQUIRED"), ("Heartbeat", "REBALANCE
 async def errors_since(
     hub: Hub, since_s: float, listener: str | None = None
 ) -> list[tuple[str, str]]:
-    """Return each API and error once, oldest first. `since_s` is a time of time.monotonic()."""
+    """Return each pair of an API and its error since `since_s` once, oldest first."""
     since = _unix_time(since_s)
     failed = (each for each in await _failed_requests(hub, listener) if each["time"] >= since)
     pairs = ((each["api"], error) for each in failed for error in each["errors"])
@@ -74,4 +74,4 @@ async def _failed_requests(hub: Hub, listener: str | None) -> list[Fields]:
 
 
 def _unix_time(time_s: float) -> float:
-    return time.time() - (time.monotonic() - time_s)
+    return unix_time_s() - (trio.current_time() - time_s)

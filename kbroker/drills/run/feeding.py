@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections import deque
 from contextlib import contextmanager
 from functools import partial
@@ -127,9 +126,9 @@ class CommandFeeder:
         key = (record.key or b"").replace(b"\0", b"").decode(errors="surrogateescape")
         environment = {**self._environment, KEY_VARIABLE: key, TOPIC_VARIABLE: topic}
         which = (page.copy.number, position)
-        self._log.add(Fed(time.monotonic(), which))
+        self._log.add(Fed(trio.current_time(), which))
         ran = await run_shell(self._command, environment, FEED_S, record.value or b"")
-        self._log.add(Acknowledged(time.monotonic(), which, ran.failure))
+        self._log.add(Acknowledged(trio.current_time(), which, ran.failure))
         self.failure = ran.failure
         if ran.failure is None:
             self.acknowledged += 1

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import signal
-import time
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
+
+import trio
 
 from kbroker.client.errors import ClientError
 from kbroker.common.inputs import UserError
@@ -19,8 +20,6 @@ from .supervisor import Supervisor
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
-
-    import trio
 
     from kbroker.drills.events.log import EventLog
     from kbroker.drills.events.played import Stopping
@@ -74,7 +73,7 @@ class Instances:
     def note(
         self, number: int, change: ProcessChange | str, text: str = "", failure: str | None = None
     ) -> None:
-        now_s = time.monotonic()
+        now_s = trio.current_time()
         self._log.add(ProcessChanged(now_s, number, change, text))
         actor = f"{self._service} instance {number}".strip()
         noted = Noted(now_s, "process", actor, text or str(change), failure)
@@ -149,7 +148,7 @@ class Instances:
             await leftovers.evict(hub, lambda _: True, groups)
         await leftovers.abort_all(hub, producers)
         await self._sandbox.catch_up()
-        self._log.add(AllInstancesEnded(time.monotonic()))
+        self._log.add(AllInstancesEnded(trio.current_time()))
 
     async def _on_exit(self, number: int, how: Exit) -> None:
         self.note(number, ProcessChange.EXIT, how.text, "an exit" if how.status else None)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Final
@@ -194,7 +193,7 @@ class Interceptor:
         lasting.outage.end()
         if isinstance(lasting.callee, Link):
             self.relays[lasting.callee].end_outage()
-            self.log.add(Restored(time.monotonic(), lasting.callee))
+            self.log.add(Restored(trio.current_time(), lasting.callee))
         # An outage goes on refusing the batches that would overtake one that it has refused.
         if lasting.callee is not Site.WRITE:
             self._lasting = None
@@ -225,7 +224,7 @@ class Interceptor:
             if lasting is not None and lasting.callee == link and lasting.record_id in (None, *ids):
                 call = replace(call, trouble=lasting.trouble)
         finally:  # an outage resets the connection of the call at which it begins
-            self.log.add(Called(time.monotonic(), link, ids, call.link_effect, call.trouble))
+            self.log.add(Called(trio.current_time(), link, ids, call.link_effect, call.trouble))
         return call.link_effect
 
     async def on_request(self, request: Facts) -> FaultRule | None:
@@ -243,7 +242,7 @@ class Interceptor:
         condition = call.trouble.fault.condition if call.trouble and call.trouble.fault else None
         if call.trouble is not None and (condition or call.effect != Effect()):
             text = "was reset" if call.is_dropped else call.trouble.story_clause
-            self.log.add(RequestFailed(time.monotonic(), site, text))
+            self.log.add(RequestFailed(trio.current_time(), site, text))
         if rule := self._rule_of_filters(request) or self._rule_of_conditions(request):
             return rule
         if self._lasting is not None and self._lasting.callee in (site, SITE_OF_API[request.api]):
@@ -254,19 +253,19 @@ class Interceptor:
         return self._rule(call.trouble, request, call.effect, place)
 
     async def _hold_if_wanted(self, call: Call) -> None:
-        self.log.add(CallArrived(time.monotonic(), call.callee, call.request))
+        self.log.add(CallArrived(trio.current_time(), call.callee, call.request))
         if any(trap.catch(call) for trap in self._traps):
             await call.released.wait()
 
     def _rule_of_filters(self, request: Facts) -> FaultRule | None:
         for trouble, effect_for in self._filters.items():
-            if rule := self._rule(trouble, request, effect_for(request, time.monotonic())):
+            if rule := self._rule(trouble, request, effect_for(request, trio.current_time())):
                 return rule
         return None
 
     def _rule_of_conditions(self, request: Facts) -> FaultRule | None:
         for trouble, each in self._ongoing.items():
-            effect = each.effect_on(request, time.monotonic())
+            effect = each.effect_on(request, trio.current_time())
             if rule := self._rule(trouble, request, effect, each.place):
                 return rule
         return None
@@ -285,7 +284,7 @@ class Interceptor:
                 return None
             lasting.others.add(other)
             return self._rule(trouble, request, fault.other_partitions(request), other)
-        if not lasting.outage.refuses(Place(*place or ()).part_of(request), time.monotonic()):
+        if not lasting.outage.refuses(Place(*place or ()).part_of(request), trio.current_time()):
             return None
         return self._rule(trouble, request, (fault.later_effect or fault.effect)(request), place)
 
@@ -298,6 +297,6 @@ class Interceptor:
     ) -> FaultRule | None:
         if effect == Effect():
             return None
-        self.log.add(FaultInjected(time.monotonic(), trouble))
+        self.log.add(FaultInjected(trio.current_time(), trouble))
         topic, partition = place or (None, None)
         return FaultRule(REQUEST, Filter(request.api, topic=topic, partition=partition), effect)

@@ -38,13 +38,13 @@ class Tally:
 @dataclass(slots=True, kw_only=True)
 class LiveRound:
     number: int  # within its start; 0 is the time in which the services start
-    began_s: float  # of time.monotonic()
+    began_s: float
     limits: Limits
     tallies: Mapping[str, Tally]  # by service
     target: str  # the service that is hit, or the one that takes the input if all are
     hits_all: bool = True
     aim: str = ""  # as in `CallMoment`, if it is that of a group
-    cut_s: float = float("inf")  # of trio.current_time(): a backlog is not followed beyond it
+    cut_s: float = float("inf")  # the time at which the round stops waiting for its backlog
     has_withheld: bool = False  # some input was never written, so its results cannot be lost
     is_streaming: bool = False  # input keeps coming, so the service never pauses
 

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-import time
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Final
+
+import trio
 
 from kbroker.drills.events.log import EventLog
 from kbroker.drills.events.readings import Readings
@@ -29,8 +30,6 @@ from .watch import Watch
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
-
-    import trio
 
     from kbroker.drills.events.reading import Reading
     from kbroker.drills.judge.compare.baseline import Baseline
@@ -211,7 +210,7 @@ class LiveSystem:
         is_at_group = cell.moment.callee in (*OF_GROUPS, Site.DUE_COMMIT)
         self.round = LiveRound(
             number=last.number + 1,
-            began_s=time.monotonic() if last.number else last.began_s,
+            began_s=trio.current_time() if last.number else last.began_s,
             limits=limits,
             tallies=tallies,
             target=cell.service or self.entry.name,
@@ -271,7 +270,7 @@ class LiveSystem:
             count = service.call_count
             await self.progress.allow(
                 lambda _: service.call_count > count,
-                start.time_s + START_MARGIN * profile.pace.start_s - time.monotonic(),
+                start.time_s + START_MARGIN * profile.pace.start_s - trio.current_time(),
             )
 
     async def wait_listening(self, service: LiveService) -> None:

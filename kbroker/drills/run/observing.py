@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-import time
 from dataclasses import asdict, replace
 from typing import TYPE_CHECKING, Final
+
+import trio
 
 from kbroker.drills.events.played import Played, ServiceRound
 from kbroker.drills.plan.waiting import is_consumed, timeout_of
@@ -66,7 +67,7 @@ def _with_position(
         behind=reading.behind(),
         has_group=live.profile_of(service).has_group,
         has_members=bool(reading.members),
-        is_polling=time.monotonic() - service.log.polled_s < POLLING_S,
+        is_polling=trio.current_time() - service.log.polled_s < POLLING_S,
     )
 
 
@@ -135,13 +136,13 @@ async def end_round(live: LiveSystem, played: Played) -> Played:
             for at, kind, actor, text, failure in noted
         ],
         moments_left_out=monitor.timeline.count - len(noted),
-        seconds=time.monotonic() - began_s,
+        seconds=trio.current_time() - began_s,
     )
     return replace(
         with_processes(live, played),
         started_s=live.sandbox.began_s,
         began_s=began_s,
-        ended_s=time.monotonic(),
+        ended_s=trio.current_time(),
         transcript=transcript,
     )
 

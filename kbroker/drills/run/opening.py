@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import replace
 from functools import partial
@@ -119,7 +118,7 @@ async def _open_links(
     log = interceptor.log
 
     def note_response(link: Link, ids: Collection[int]) -> None:
-        log.add(Answered(time.monotonic(), link, ids))
+        log.add(Answered(trio.current_time(), link, ids))
 
     for name, target in service.links.items():
         link = Link(name)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections import Counter
 from contextlib import suppress
 from itertools import pairwise
@@ -296,7 +295,7 @@ class Progress:
                 groups = await leftovers.evict_once(sandbox.hub)
             for group in groups:
                 text = "a member is gone without leaving, and its session is cut short"
-                sandbox.monitor.timeline.add(Noted(time.monotonic(), "group", group, text))
+                sandbox.monitor.timeline.add(Noted(trio.current_time(), "group", group, text))
 
     async def _expire_abandoned_locks(self) -> None:
         """Release the records that stay locked although the service keeps asking for others.
@@ -313,7 +312,7 @@ class Progress:
         with suppress(ClientError, ControlError):  # then the next attempt or the timeout does it
             for group in await share_groups.expire_locks(sandbox.hub, groups):
                 text = "records stay locked that nobody acknowledges, and their locks are cut short"
-                sandbox.monitor.timeline.add(Noted(time.monotonic(), "group", group, text))
+                sandbox.monitor.timeline.add(Noted(trio.current_time(), "group", group, text))
 
     async def _pause(self, least_s: float = 0.0) -> None:
         """Wait for the next event, or until enough time has passed to matter."""

@@ -7,9 +7,10 @@ itself instead: if it waits after the trouble, it gets the same input again with
 
 from __future__ import annotations
 
-import time
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
+
+import trio
 
 from kbroker.drills.events.played import Waited
 from kbroker.drills.plan.waiting import given_up, has_paused, round_end
@@ -74,7 +75,7 @@ class QuietTurns:
             await live.progress.allow(self._has_paused, live.round.limits.lost_s)
         if not is_control:
             await self._make_troubles(page)
-        began_s = time.monotonic()
+        began_s = trio.current_time()
         live.log.add(Remarked(began_s, f"{topic} got no records, while the other topics went on"))
         await self._write(page, others)
         waited = await self._wait(page, topic, others, is_patient=not is_control)

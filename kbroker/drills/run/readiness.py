@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-import time
 from typing import TYPE_CHECKING, Final
+
+import trio
 
 from kbroker.drills.plan.waiting import EXITS_MAX
 from kbroker.drills.troubles.events import Joined
@@ -29,7 +30,7 @@ async def wait_ready_for_more(live: LiveSystem) -> None:
         reading = service.reading
         if live.profile_of(service).may_skip or reading.has_asked_latest:
             return False  # it could resume behind the input
-        is_polling = time.monotonic() - service.log.polled_s < state.quiet_s
+        is_polling = trio.current_time() - service.log.polled_s < state.quiet_s
         is_idle = state.is_fetched and is_polling and state.quiet_s >= UNSETTLED_S
         # Input could free a service that hangs before it joins, and so hide that bug.
         return is_idle and (

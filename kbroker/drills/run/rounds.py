@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Final
@@ -54,7 +53,7 @@ async def play(live: LiveSystem, cell: Cell, cut_s: float = float("inf")) -> Pla
     live.round.summary.look_for(cell.troubles)
     for each in cell.troubles:
         if each.broker_settings:  # it has no action that would put it into the story
-            live.log.add(Remarked(time.monotonic(), each.story_clause))
+            live.log.add(Remarked(trio.current_time(), each.story_clause))
     played = new_round(live, cell)
     play_input = _play_quiet if cell.load.is_quiet else _play_copy
     played = await play_input(live, played) if live.has_read else _never_read(live, played)
@@ -298,7 +297,7 @@ async def _with_another_copy(live: LiveSystem, last: Played) -> Played:
         unreached=ended.unreached if ended.is_void else None,
         is_void=ended.is_void,
         violation=ended.violation,
-        ended_s=time.monotonic(),
+        ended_s=trio.current_time(),
     )
 
 

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import os
 import re
-import time
 from collections import deque
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -17,6 +16,7 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
+from kbroker.drills.clock import unix_time_s
 from kbroker.system.usage import Observer
 from kbroker.system.usage.interface import OF_THE_SYSTEM
 
@@ -56,7 +56,7 @@ class Sampler:
         self._directories = directories
         self.usage = usage
         self._brokers, self._given = brokers, given
-        self._began_ns, self._cpu_s = time.time_ns(), _cpu_s()
+        self._began_ns, self._cpu_s = int(unix_time_s() * 1e9), _cpu_s()
         self._observer = Observer()
         self._peers: set[int] = set()
 

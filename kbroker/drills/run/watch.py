@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections import deque
 from dataclasses import replace
 from fnmatch import fnmatchcase
@@ -192,7 +191,7 @@ class Watch:
             where = record.topic, record.partition
             self._readings.note_seeded_end(where, record.offset + 1)
             if (on_location := waiting.popleft()) is not None:
-                on_location(Location(where, record.offset, time.monotonic()))
+                on_location(Location(where, record.offset, trio.current_time()))
             if not waiting:
                 del self._seeded[content]
         elif not any(fnmatchcase(record.topic, each) for each in self._ignored):

@@ -6,7 +6,6 @@ start of the service, which shows whether later rounds can share a start too.
 
 from __future__ import annotations
 
-import time
 from collections import Counter
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final, NamedTuple
@@ -63,7 +62,7 @@ class Calm(NamedTuple):
 
 async def calm_run(options: Options, template: Template) -> Calm:
     """Learn how a service works without trouble. Raises UserError."""
-    began_s = time.monotonic()
+    began_s = trio.current_time()
     system = System(options=options, template=template, turns=Turns(options.on_long_work))
     usage = Usage() if is_open(options) else None
     worklog = Worklog()
@@ -80,7 +79,7 @@ async def calm_run(options: Options, template: Template) -> Calm:
         count, sentence = choose(options, usage, this_machine())
         options.on_long_work(sentence)
         calm = calm._replace(system=replace(calm.system, options=replace(options, jobs=count)))
-    played = calm.verdict.played.with_unchecked(remarks).with_seconds(time.monotonic() - began_s)
+    played = calm.verdict.played.with_unchecked(remarks).with_seconds(trio.current_time() - began_s)
     findings = [with_placeholders_left(options, each) for each in calm.verdict.findings]
     return calm._replace(verdict=replace(calm.verdict, played=played, findings=findings))
 

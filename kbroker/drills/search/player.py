@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import math
-import time
 from contextlib import asynccontextmanager
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
+
+import trio
 
 from kbroker.drills.judge.attribute.blame import Blame
 from kbroker.drills.judge.inputs import Start
@@ -46,7 +47,7 @@ class Rounds:
         self._detailed = detailed
         self._played: list[Played] = []
         self._lacking: set[int] = set()  # the rounds that ended without all their results
-        self._stopped_s: float | None = None  # after it, no result was waited for
+        self._stopped_s = math.inf  # after it, no result was waited for
         self.can_go_on = True
         self.verdicts: list[Verdict] = []  # after the stop
         self.has_late_results = False  # likewise
@@ -75,7 +76,7 @@ class Rounds:
 
     async def conclude(self) -> None:
         self._played = await conclude(self._live, self._played)
-        self._stopped_s = time.monotonic()
+        self._stopped_s = trio.current_time()
 
     def has_wrong_results(self) -> bool:
         return any(
@@ -99,7 +100,7 @@ class Rounds:
             steps={each.name: each.log.kept() for each in live.services},
             outside=live.outside.kept(),
             read_topics=live.readings.read_topics,
-            observed_s=self._stopped_s or time.monotonic(),
+            observed_s=min(self._stopped_s, trio.current_time()),
         )
 
     def _slimmed(self, verdict: Verdict) -> Verdict:

@@ -14,7 +14,6 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
-from kbroker.common.clock import monotonic_s
 from kbroker.drills.findings import own_finding
 from kbroker.drills.sandbox import open_sandbox
 from kbroker.harness.control.link import plain_nursery
@@ -78,7 +77,7 @@ class Suite:
                     nursery.start_soon(cancel_after, limit_s, nursery.cancel_scope)
                     status = await run_command(options.command, environment, output)
                     nursery.cancel_scope.cancel()
-                seconds = monotonic_s() - sandbox.began_s
+                seconds = trio.current_time() - sandbox.began_s
                 accounts = [await drilling.account(), *await last_accounts(directory.path)]
         finally:
             directory.remove()

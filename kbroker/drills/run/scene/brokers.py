@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from contextlib import asynccontextmanager, suppress
 from functools import partial
 from typing import TYPE_CHECKING, Final
@@ -14,6 +13,7 @@ from kbroker.client.group_offsets import commit_offsets
 from kbroker.client.groups import committed_offsets
 from kbroker.client.records import END, offsets_for
 from kbroker.client.transactional_producer import fence_producer
+from kbroker.drills.clock import unix_time_s
 from kbroker.drills.judge.compare.outputs import is_of_lines
 from kbroker.drills.plan.waiting import AUTO_COMMIT_S, GAPS, is_consumed
 from kbroker.drills.run import leftovers
@@ -49,7 +49,7 @@ _IN_SHARE_GROUPS: Final = {
 class RoundBrokers:
     def __init__(self, live: LiveSystem) -> None:
         self._live, self._hub = live, live.sandbox.hub
-        self._began = self._changed = time.time()  # the journal of requests uses this clock
+        self._began = self._changed = unix_time_s()  # the journal of requests uses this clock
 
     @property
     def nodes(self) -> list[int]:
@@ -80,11 +80,11 @@ class RoundBrokers:
         await self._live.sandbox.catch_up()  # a node that is killed takes its events with it
         self.note_change()
         result = await perform(self._hub, operation, arguments)
-        self._live.log.add(Performed(time.monotonic(), operation))
+        self._live.log.add(Performed(trio.current_time(), operation))
         return result
 
     def note_change(self) -> None:
-        self._changed = time.time()
+        self._changed = unix_time_s()
 
     async def start_all(self) -> None:
         async with plain_nursery() as nursery:
@@ -104,7 +104,7 @@ class RoundBrokers:
     async def fence(self, transactional_id: str) -> None:
         async with self._hub.client() as cluster:
             await fence_producer(cluster, transactional_id)
-        self._live.log.add(Performed(time.monotonic(), "fence"))
+        self._live.log.add(Performed(trio.current_time(), "fence"))
 
     async def advance_commits(
         self, groups: Sequence[str], partitions: Sequence[TopicPartition], offsets: int
@@ -116,7 +116,7 @@ class RoundBrokers:
                 old = await committed_offsets(cluster, group)
                 if new := {at: old[at] + offsets for at in partitions if at in old}:
                     await commit_offsets(cluster, group, new)
-                    self._live.log.add(Performed(time.monotonic(), "advance"))
+                    self._live.log.add(Performed(trio.current_time(), "advance"))
 
     async def wait_for_leaders(self) -> bool:
         if has_majority := await self._hub.lost_majority() is None:
@@ -176,7 +176,7 @@ class RoundBrokers:
                 live.progress.renew()
                 return False
             await trio.sleep(max(LOOK_S_MIN, waited_s / 20))
-        live.log.add(ChangeMet(time.monotonic()))
+        live.log.add(ChangeMet(trio.current_time()))
         live.progress.renew()
         return True
 
@@ -200,7 +200,7 @@ class RoundBrokers:
         self._live.watch.note_truncation(ends)
         for service in self._live.services:
             for where, end in ends.items():
-                service.log.add(Truncated(time.monotonic(), where, end))
+                service.log.add(Truncated(trio.current_time(), where, end))
 
 
 async def has_request(

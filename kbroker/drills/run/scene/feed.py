@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from contextlib import asynccontextmanager, contextmanager
 from itertools import groupby
 from math import ceil
@@ -215,7 +214,7 @@ class RoundFeed:
         self.meanwhile = []
 
     async def _send(self, inputs: Sequence[Input]) -> None:
-        began_s = time.monotonic()
+        began_s = trio.current_time()
         if not await self.load.send(self._page, inputs):
             return
         for trouble, first in self._unwritten:

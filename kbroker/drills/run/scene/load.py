@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import random
-import time
 from typing import TYPE_CHECKING, Final
 
 import trio
@@ -44,7 +43,7 @@ class RoundLoad:
 
     async def send(self, page: Page, inputs: Sequence[Input]) -> bool:
         """Write inputs at once, as `LiveSystem.feed` does."""
-        began_s, padded_bytes = time.monotonic(), self._padded_bytes
+        began_s, padded_bytes = trio.current_time(), self._padded_bytes
         is_sent = await self._live.feed(page, [self._padded(each) for each in inputs])
         if is_sent and (self.gap_s or self._padded_bytes > padded_bytes):
             self._note(began_s)
@@ -63,7 +62,7 @@ class RoundLoad:
         if self._is_kept_back:
             self._is_kept_back = False
             await self.flood()
-        began_s, rest = time.monotonic(), await self.trickle(page, inputs)
+        began_s, rest = trio.current_time(), await self.trickle(page, inputs)
         rest = rest if self._is_noted else [self._padded(each) for each in rest]
         is_sent = await self._live.feed(page, rest, insists=True)
         if is_sent and (self.gap_s or self._padded_bytes):

@@ -6,7 +6,6 @@ service that calls nothing while it works needs a timed moment.
 
 from __future__ import annotations
 
-import time
 from typing import TYPE_CHECKING, Final
 
 import trio
@@ -114,7 +113,9 @@ class MomentFinder:
     async def _evict(self) -> None:
         brokers = RoundBrokers(self._live)
         log = self._live.log
-        await brokers.evict(brokers.groups, lambda text: log.add(Remarked(time.monotonic(), text)))
+        await brokers.evict(
+            brokers.groups, lambda text: log.add(Remarked(trio.current_time(), text))
+        )
 
     async def _by_time(self, share: float, *, needs_fetch: bool) -> Call | None:
         """Return after a share of the work, or at the commit that would finish it."""

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from typing import TYPE_CHECKING, Final
 
 import trio
@@ -197,4 +196,4 @@ class RoundProcesses:
                 f"the second instance did not join in {self._join_s:.0f} s. {_OWN_THINGS}"
             )
         instances.supervisor.set_restarted(SECOND, True)
-        self._live.log.add(SecondInstanceJoined(time.monotonic()))
+        self._live.log.add(SecondInstanceJoined(trio.current_time()))

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from contextlib import ExitStack, contextmanager
 from functools import partial
 from typing import TYPE_CHECKING
@@ -108,7 +107,7 @@ class RoundScene:
         if call and (timing is Timing.HANG or (cell.has_action and timing is not Timing.OUTAGE)):
             offered = (call.request and call.request.offered) or {}
             trouble = cell.faulty if timing is Timing.HANG else None
-            live.log.add(Held(time.monotonic(), call.callee, call.ids, offered, trouble))
+            live.log.add(Held(trio.current_time(), call.callee, call.ids, offered, trouble))
         if self.moment.callee is not Site.BUSY:  # there, `streamed` begins the filters
             # Filters begin before a link's outage, to also hit the dead letters that it causes.
             self._traps.enter_context(self.filtering())
@@ -166,11 +165,11 @@ class RoundScene:
     def close_idle_links(self) -> None:
         for link, relay in self.live.interceptor.relays.items():
             if relay.close_idle():
-                self.live.log.add(IdleConnectionsClosed(time.monotonic()))
+                self.live.log.add(IdleConnectionsClosed(trio.current_time()))
                 self.remark(f"{link} closed its idle connections")
 
     def remark(self, text: str) -> None:
-        self.live.log.add(Remarked(time.monotonic(), text))
+        self.live.log.add(Remarked(trio.current_time(), text))
         self._add_to_timeline(text)
 
     async def sleep(self, seconds: float, *, since_moment: bool = False) -> None:
@@ -202,7 +201,7 @@ class RoundScene:
         await trio.sleep(TIMER_S + (pace.work_s + pace.commit_lag_s if self.cell.kills else 0.0))
 
     def _add_to_timeline(self, text: str) -> None:
-        noted = Noted(time.monotonic(), "trouble", "kbroker", text)
+        noted = Noted(trio.current_time(), "trouble", "kbroker", text)
         self.live.sandbox.monitor.timeline.add(noted)
 
 

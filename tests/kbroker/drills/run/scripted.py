@@ -1,6 +1,5 @@
 """A service that a test scripts, without brokers or processes."""
 
-import time
 from dataclasses import replace
 
 import trio
@@ -20,6 +19,7 @@ from tests.kbroker.drills.samples import given, record
 from .live_systems import Processes, live_system_of
 
 ORDERS = 10
+FETCH_S = 1e-6  # so that on a virtual clock, a fetch is later than the trouble before it
 
 
 def judged(live, played):
@@ -74,13 +74,13 @@ class Scripted:
         reading.ends[FIRST] = reading.seeded_ends[FIRST] = len(self.orders)
 
     async def _look(self):
-        await trio.lowlevel.checkpoint()
+        await trio.sleep(FETCH_S)
         self.on_look()
         if self.works():
             for each in self.orders[self.done :]:
                 self.live.ledger.add(record(each, topic=self.topic()))
             if offsets := range(self.done, len(self.orders)):
-                self.live.log.add(Fetched(time.monotonic(), FIRST, offsets))
+                self.live.log.add(Fetched(trio.current_time(), FIRST, offsets))
             self.done = self.live.reading.positions[FIRST] = len(self.orders)
         one = group({FIRST: self.done}, owned=[FIRST])
         members = [replace(each, member_id=self.member_id) for each in one.members]

@@ -1,6 +1,5 @@
 """Scripted brokers that store the input and really delete it, and a correct service that lags."""
 
-import time
 from collections import defaultdict
 from dataclasses import dataclass, field, replace
 
@@ -17,6 +16,7 @@ from kbroker.system.processes import SIGCONT, SIGKILL, SIGSTOP
 from tests.kbroker.drills.readers import FIRST, group
 from tests.kbroker.drills.samples import given, record
 
+from .scripted import FETCH_S
 from .worlds import RESULT, Processes, World
 
 RECORD_S = 0.01
@@ -190,7 +190,7 @@ class StoredWorld(World):
         raise WaitTimeout("The group lags.")
 
     async def _look(self):
-        await trio.lowlevel.checkpoint()
+        await trio.sleep(FETCH_S)
         self._expire_transactions()
         reading, now_s = self.live.reading, trio.current_time()
         works = {*self.processes.running} - self.processes.frozen and not self._is_held
@@ -216,5 +216,7 @@ class StoredWorld(World):
             for each in (readable[at] for at in offsets if readable[at].key != BAD_KEY):
                 self.live.ledger.add(record(each.value.decode()))
             partition.position = offsets[-1] + 1
-            self.live.log.add(Fetched(time.monotonic(), where, range(offsets[0], offsets[-1] + 1)))
+            self.live.log.add(
+                Fetched(trio.current_time(), where, range(offsets[0], offsets[-1] + 1))
+            )
         self.live.reading.positions[where] = partition.position

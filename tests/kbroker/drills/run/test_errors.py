@@ -1,6 +1,8 @@
 import time
 from contextlib import nullcontext
 
+import trio
+
 from kbroker.client.connection import CLIENT_ID
 from kbroker.drills.run.errors import errors_since, missing_topics
 from tests.kbroker.drills.run.sandboxes import empty_sandbox
@@ -18,7 +20,7 @@ async def test_only_the_services_unusual_errors_of_the_round_are_named_and_each_
     ]:
         entry = {"time": time.time() - ago_s, "node": 1, "api": api, "client_id": client_id}
         hub.journal.add(entry | {"errors": [error], "targets": [(None, None, None, None)]})
-    assert await errors_since(hub, time.monotonic() - 600) == [
+    assert await errors_since(hub, trio.current_time() - 600) == [
         ("OffsetFetch", "NOT_COORDINATOR"),
         ("Fetch", "OFFSET_OUT_OF_RANGE"),
     ]
@@ -35,5 +37,5 @@ async def test_a_topic_is_missing_if_it_does_not_exist_and_the_service_has_not_w
         entry = {"time": time.time() - ago_s, "node": 1, "api": "Metadata", "client_id": "app"}
         targets = [(None, each, None, None) for each in topics]
         hub.journal.add(entry | {"errors": [error], "targets": targets})
-    now_s = time.monotonic()
+    now_s = trio.current_time()
     assert await missing_topics(hub, [("Metadata", error)], now_s - 600, now_s - 800) == ["dlq"]

@@ -1,6 +1,5 @@
 """Whole rounds of a scripted service, on a virtual clock."""
 
-import time
 from dataclasses import replace
 from itertools import count
 
@@ -85,7 +84,7 @@ async def test_a_member_that_goes_on_fetching_amid_a_rebalance_gets_the_rest_of_
             [replace(e, state="CompletingRebalance") if has_restarted else e for e in groups]
         )
         if is_polling:
-            live.log.polled_s = time.monotonic()
+            live.log.polled_s = trio.current_time()
 
     live.reading.set_groups = never_sync_after_the_restart
     assert rules(await verdict_on(system, "idle+sigkill")) == found
@@ -105,9 +104,9 @@ async def test_a_service_that_fetches_outside_its_group_gets_more_input_only_if_
     def stay_outside_after_the_restart(groups):
         is_outside = system.written_while_down and len(system.orders) < ORDERS
         set_groups([replace(each, members=[]) if is_outside else each for each in groups])
-        live.log.polled_s = time.monotonic()
+        live.log.polled_s = trio.current_time()
         if is_outside and joins:
-            live.log.add(Joined(time.monotonic(), joins.pop()))
+            live.log.add(Joined(trio.current_time(), joins.pop()))
 
     live.reading.set_groups = stay_outside_after_the_restart
     if has_asked_latest:

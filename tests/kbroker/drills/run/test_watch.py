@@ -1,7 +1,5 @@
 """Looks at a real broker in this process, without a service."""
 
-import time
-
 import pytest
 import trio
 
@@ -29,12 +27,12 @@ async def test_results_are_the_committed_records_that_are_not_of_the_seed():
 
 async def test_a_seeded_record_has_its_offset_only_since_the_last_truncation():
     async with watching() as seen:
-        locations, earlier = [], Truncated(time.monotonic() - 1, ("in", 0), 0)
+        locations, earlier = [], Truncated(trio.current_time() - 1, ("in", 0), 0)
         seen.watch.expect_seeded("in", [GivenRecord(None, b"a", [], None, 0)], [locations.append])
         await perform(seen.hub, "produce", {"topic": "in", "records": ["a"]})
         assert await seen.watch.look()
         (location,) = locations
-        assert location.holds_at(time.monotonic(), [earlier])
+        assert location.holds_at(trio.current_time(), [earlier])
         assert not location.holds_at(earlier.time_s - 1, [earlier])
 
 

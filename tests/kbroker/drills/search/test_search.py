@@ -1,6 +1,5 @@
 """The search on a virtual clock, with a real ledger and scripted rounds of a second each."""
 
-import time
 from dataclasses import replace
 from itertools import pairwise
 
@@ -236,7 +235,8 @@ async def test_the_time_of_another_calm_round_does_not_count_as_a_wait_for_resul
         return judge_start(options, reference, start)
 
     async def control_run(service):
-        controls_s.append(time.monotonic())
+        controls_s.append(trio.current_time())
+        await trio.sleep(1)
 
     times_s, controls_s = [], []
     monkeypatch.setattr(player, "judge_start", judge)
