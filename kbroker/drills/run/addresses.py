@@ -55,7 +55,8 @@ class FirstStart:
         name, known = self.service.name, system.learned.takes_one_address
         if await self._connects() and name not in known:
             known.add(name)
-            system.options.on_long_work(ONE_ADDRESS.format(name or "The service"))
+            who = name if self.service.is_in_system else "The service"
+            system.options.on_long_work(ONE_ADDRESS.format(who))
 
     async def _connects(self) -> bool:
         reading, instances = self.service.reading, self.service.instances

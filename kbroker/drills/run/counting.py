@@ -48,7 +48,7 @@ class Counting:
         size = self._live.baseline.size
         if not page.is_judged:
             return ResultCount(min(len(page.outputs), self._copies * size), is_complete=False)
-        harm = self._live.differences_in(page)
+        differences = self._live.differences_in(page)
         # Other results are progress too, but an endless writer must be stuck in the end.
-        others = min(len(harm.wrong) + len(harm.additional), size)
-        return ResultCount(size - len(harm.missing) + others, not harm.missing)
+        others = min(len(differences.wrong) + len(differences.additional), size)
+        return ResultCount(size - len(differences.missing) + others, not differences.missing)

@@ -10,6 +10,7 @@ import trio
 
 from kbroker.client.errors import ClientError
 from kbroker.common.inputs import UserError
+from kbroker.drills.options.services import UNNAMED
 from kbroker.drills.timeline import Noted
 from kbroker.drills.troubles.events import AllInstancesEnded, ProcessChange, ProcessChanged
 from kbroker.harness.control.errors import ControlError
@@ -44,7 +45,7 @@ class Instances:
         signal_command: str | None,
         log: EventLog,
         nursery: trio.Nursery,
-        service: str = "",
+        service: str = UNNAMED,
     ) -> None:
         self.supervisor = Supervisor(launch, signal_command, nursery, self._on_exit)
         self.exit_count = 0  # of the exits that no round has caused
@@ -83,7 +84,7 @@ class Instances:
         try:
             await self.supervisor.start(number, is_restarted=is_restarted)
         except UserError as error:
-            if self._service:
+            if self._service != UNNAMED:
                 raise UserError(f"{self._service}: {error}") from error
             raise
         self.note(number, ProcessChange.START)

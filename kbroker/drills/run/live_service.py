@@ -8,6 +8,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 from kbroker.drills.events.reading import Reading
+from kbroker.drills.options.services import UNNAMED
 from kbroker.local.cluster.layout import HOST
 
 from .instances import FIRST, Instances
@@ -37,6 +38,7 @@ class LiveService:
         nursery: trio.Nursery,
     ) -> None:
         self.options, self.name = surroundings.service, surroundings.service.name
+        self.is_in_system = self.name != UNNAMED  # it is one of the user's [services]
         self.listener = sandbox.listeners.get(self.name)  # None: all requests are this service's
         self.interceptor, self.surroundings, self.reading = interceptor, surroundings, reading
         self.log = interceptor.log
@@ -79,12 +81,12 @@ class LiveService:
 
 def reading_of(system: System, name: str, partition_counts: Mapping[str, int]) -> Reading:
     """Return a new reading for a service, with as much of its input as is known."""
-    profile = system.profile_of(name)
+    profile, is_in_system = system.profile_of(name), name != UNNAMED
     # With --feed, kbroker does not know through which topics the input goes.
     topics = system.template.topics if system.options.feed is None else ()
-    inputs = profile.inputs if name else {each: partition_counts[each] for each in topics}
+    inputs = profile.inputs if is_in_system else {each: partition_counts[each] for each in topics}
     reading = Reading(inputs, may_skip=profile.may_skip, unread=profile.unread_topics)
-    if name:
+    if is_in_system:
         reading.enter_system(commits=profile.pace.commit_s is not None or not profile.pace.start_s)
         others = (each for other, each in system.profile.services.items() if other != name)
         for topic in {*topics, *(topic for each in others for topic in each.writes)}:

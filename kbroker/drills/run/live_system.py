@@ -92,7 +92,7 @@ class LiveSystem:
             tallies={each.name: Tally(RoundSummary(each.reading.topics)) for each in services},
             target=self.entry.name,
         )
-        self.ledger = Ledger(system.template.ids if system.is_continuing else None)
+        self.ledger = Ledger(system.template.ids if system.can_share_start else None)
         scripts = {
             lines_of(each.name): _script(each.surroundings, each.options.results)
             for each in services
@@ -138,7 +138,8 @@ class LiveSystem:
 
     @property
     def profile(self) -> Profile:
-        return self.system.profile.of("" if self.round.hits_all else self.round.target)
+        whole = self.system.profile
+        return whole if self.round.hits_all else whole.of(self.round.target)
 
     @property
     def reading(self) -> Reading:
@@ -328,11 +329,11 @@ class LiveSystem:
             self.round.of(service.name).feed(event)
             service.has_used_kafka |= isinstance(event, CallArrived) and event.request is not None
         # If only calls reach the target, the input of the others causes them.
-        if isinstance(event, Fetched) and self.target.name and not self.reading.topics:
+        if isinstance(event, Fetched) and self.target.is_in_system and not self.reading.topics:
             self.round.summary.note_input(event.time_s)
         if isinstance(event, Wrote):
             for each in self.services:
-                if each is not service and each.name:
+                if each is not service and each.is_in_system:
                     each.reading.offer(event.where[0])
         self.progress.feed(event)
         if self.system.baseline is not None:

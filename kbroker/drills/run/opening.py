@@ -61,7 +61,7 @@ async def start_system(
             sandbox = await stack.enter_async_context(open_sandbox(options, settings, seed=seed))
             free = stack.enter_context(FreePorts(0))
             ports = {e.name: {n: free.take() for n in (FIRST, SECOND)} for e in options.services}
-            firsts = {name: each[FIRST] for name, each in ports.items() if name}
+            firsts = {each.name: ports[each.name][FIRST] for each in options.named_services}
             parts = []
             for each in options.services:
                 interceptor = await _open_links(stack, system, each, firsts)

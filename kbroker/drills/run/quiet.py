@@ -56,15 +56,15 @@ class QuietTurns:
             await self._settle(page)
         waits: list[Waited] = []
         for topic in self._topics[self._cell.load.skipped_topics :]:
-            if (waited := await self._turn(topic, is_control=False)) is None:
+            if (waited := await self._turn(topic, has_troubles=True)) is None:
                 continue
-            is_avoidable = await self._turn(topic, is_control=True) is None
+            is_avoidable = await self._turn(topic, has_troubles=False) is None
             waits.append(waited._replace(is_avoidable=is_avoidable))
             if is_avoidable:
                 break
         return replace(self._played, waits=waits)
 
-    async def _turn(self, topic: str, *, is_control: bool) -> Waited | None:
+    async def _turn(self, topic: str, *, has_troubles: bool) -> Waited | None:
         """Write a copy with one topic left quiet. Return what the service held back meanwhile."""
         live, page = self._live, self._open_page()
         others = [each for each in self._topics if each != topic]
@@ -73,12 +73,12 @@ class QuietTurns:
         if is_table:
             await self._write(page, [topic])
             await live.progress.allow(self._has_paused, live.round.limits.lost_s)
-        if not is_control:
+        if has_troubles:
             await self._make_troubles(page)
         began_s = trio.current_time()
         live.log.add(Remarked(began_s, f"{topic} got no records, while the other topics went on"))
         await self._write(page, others)
-        waited = await self._wait(page, topic, others, is_patient=not is_control)
+        waited = await self._wait(page, topic, others, is_patient=has_troubles)
         if not is_table:
             await self._write(page, [topic])
         await self._settle(page)
@@ -155,7 +155,7 @@ class QuietTurns:
         await live.progress.allow(
             lambda _: not live.differences_in(page).missing, limits.lost_s, lines=True
         )
-        if (harm := live.differences_in(page)).missing or harm.additional:
+        if (differences := live.differences_in(page)).missing or differences.additional:
             raise Unreached(OTHER_RESULTS)  # its state may differ too, and so may later results
 
     def _has_paused(self, state: State) -> bool:

@@ -264,8 +264,9 @@ def _never_read(live: LiveSystem, played: Played) -> Played:
         return with_end(live, played, end)
     late = next((each for each in live.services if not each.reading.is_reading), live.target)
     last_exit = late.instances.last_exit
+    who = late.name if late.is_in_system else "the service"
     how = f"It {last_exit.text}" if last_exit else "Raise --patience"
-    return _void(played, f"{late.name or 'the service'} did not begin to read. {how}")
+    return _void(played, f"{who} did not begin to read. {how}")
 
 
 def _checked_for_links(live: LiveSystem, played: Played) -> Played:
@@ -285,8 +286,8 @@ def _has_passed_so_far(live: LiveSystem, last: Played) -> bool:
     """Return True if a round would be ok, and the results of another copy can be judged."""
     if not live.ledger.separates_copies or last.unreached or why_not_happened(last):
         return False
-    harm = _differences_by_round(live)[last.number]
-    return is_fit_to_go_on(last, harm) and not harm.missing
+    differences = _differences_by_round(live)[last.number]
+    return is_fit_to_go_on(last, differences) and not differences.missing
 
 
 async def _with_another_copy(live: LiveSystem, last: Played) -> Played:
@@ -311,7 +312,7 @@ async def _wait_for_results(live: LiveSystem, rounds: Sequence[Played]) -> Seque
     if progress.state.is_drained or progress.state.is_complete:
         return rounds
     # The missing results may still wait in a topic, such as one for retries.
-    left, harms = with_end(live, last, end), _differences_by_round(live)
+    left, differences = with_end(live, last, end), _differences_by_round(live)
 
     def unfinished(played: Played) -> Played:
         services = {
@@ -320,7 +321,7 @@ async def _wait_for_results(live: LiveSystem, rounds: Sequence[Played]) -> Seque
         }
         return replace(played, end=end, limit_s=left.limit_s, is_consumed=False, services=services)
 
-    return [unfinished(each) if harms[each.number].missing else each for each in rounds]
+    return [unfinished(each) if differences[each.number].missing else each for each in rounds]
 
 
 def _awaits_results(live: LiveSystem, last: Played) -> bool:

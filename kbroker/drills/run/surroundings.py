@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from urllib.parse import urlsplit
 
 from kbroker.common.inputs import address_text
-from kbroker.drills.options.services import ServiceOptions
+from kbroker.drills.options.services import UNNAMED, ServiceOptions
 from kbroker.drills.options.values import OWN_PLACEHOLDERS
 from kbroker.local.cluster.layout import HOST
 from kbroker.local.environment import BOOTSTRAP_VARIABLE
@@ -74,7 +74,9 @@ class Surroundings:
         """
         self.service = service or options.services[0]
         self._others = others or {}
-        self._outside = outside if self.service.name else None
+        # Neither an only service nor the scripts that all services share have a {service}.
+        self._own_name = {} if self.service.name == UNNAMED else {"service": self.service.name}
+        self._outside = outside if self._own_name else None
         self._options = options
         self._environment = environment
         self._relays = relays
@@ -175,7 +177,7 @@ class Surroundings:
         return f"cd {shlex.quote(os.path.abspath(self._with_job(directory)))} || exit\n{script}"
 
     def _with_job(self, text: str) -> str:
-        values = {"job": self._job} | ({"service": self.service.name} if self.service.name else {})
+        values = {"job": self._job} | self._own_name
         return _PLACEHOLDER.sub(lambda found: values.get(found[1], found[0]), text)
 
     def _fill(
@@ -200,8 +202,7 @@ class Surroundings:
         values |= {f"{name}.port": str(port) for name, port in self._others.items()}
         if self._ports:
             values["port"] = str(self._ports[number])
-        if self.service.name:
-            values["service"] = self.service.name
+        values |= self._own_name
         if REGISTRY_URL_VARIABLE in self._environment:
             values["registry"] = self._environment[REGISTRY_URL_VARIABLE]
         for name, (host, port) in links.items():

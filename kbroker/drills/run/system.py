@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from kbroker.drills.judge.inputs import Reference
 from kbroker.drills.judge.topology import Topology
+from kbroker.drills.options.services import UNNAMED
 from kbroker.drills.troubles.profile import Profile
 from kbroker.drills.turns import Turns
 
@@ -38,7 +39,7 @@ class System:
     profile: Profile = field(default_factory=Profile)
     baseline: Baseline | None = None
     topology: Topology = field(default_factory=Topology)
-    is_continuing: bool = False  # one start can play many rounds
+    can_share_start: bool = False  # one start can play many rounds
     slowdown: float = 1.0  # how many times longer work takes, because the CPU is busy
 
     @property
@@ -48,4 +49,4 @@ class System:
 
     def profile_of(self, service: str) -> Profile:
         """Return what is known of a service, which before the calm run is nothing."""
-        return self.profile.services.get(service, Profile()) if service else self.profile
+        return self.profile if service == UNNAMED else self.profile.services.get(service, Profile())

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
     from .budget import Budget
 
-JOBS_A_SHARE: Final = 4  # one of so many jobs takes long waits, and likewise starts a cluster
+JOBS_A_QUOTA: Final = 4  # one of so many jobs takes long waits, and likewise starts a cluster
 AHEAD_MAX: Final = 16  # cells that a job passes over to stay with its cluster
 
 
@@ -43,7 +43,7 @@ class Agenda:
         self._short = deque(each for each in cells if not self._is_long(each))
         self._long = deque(each for each in cells if self._is_long(each))
         self._postponed: set[Cell] = set()
-        self._share = max(self._jobs // JOBS_A_SHARE, 1)
+        self._quota = max(self._jobs // JOBS_A_QUOTA, 1)
         self._cluster_jobs: set[trio.lowlevel.Task] = set()
         self._waiting_jobs = 0
 
@@ -67,7 +67,7 @@ class Agenda:
 
     def take_long(self) -> Cell | None:
         """Take the next long wait for which there is time, if short cells can spare this job."""
-        has_room = self._jobs > 1 and not self._turns.is_serial and self._waiting_jobs < self._share
+        has_room = self._jobs > 1 and not self._turns.is_serial and self._waiting_jobs < self._quota
         is_needed = trio.lowlevel.current_task() in self._cluster_jobs
         if self._short and (self._short[0] in self._essential or is_needed or not has_room):
             return None
@@ -108,7 +108,7 @@ class Agenda:
         head, job = self._short[0], trio.lowlevel.current_task()
         if self._jobs - self._waiting_jobs == 1 or head in self._essential:
             return
-        if head.wants_cluster and len(self._cluster_jobs) < self._share:
+        if head.wants_cluster and len(self._cluster_jobs) < self._quota:
             self._cluster_jobs.add(job)
         has_cluster = job in self._cluster_jobs
         ahead = islice(self._short, AHEAD_MAX if has_cluster else None)

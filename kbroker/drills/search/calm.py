@@ -88,13 +88,13 @@ async def _attempt(system: System, usage: Usage | None) -> tuple[Calm, list[str]
     """Play both calm rounds. Return the outcome, and remarks on what cannot be checked."""
     calm, remarks = None, []
     if system.template.has_ids:
-        calm, reason = await _on_one_start(replace(system, is_continuing=True), usage)
+        calm, reason = await _on_one_start(replace(system, can_share_start=True), usage)
         if calm is None:
             remarks.append(f"Many rounds on one start, because {reason}. Each needs a new start.")
     return calm or await _on_two_starts(system, usage), remarks
 
 
-async def control_run(system: System) -> None:
+async def learn_varying_fields(system: System) -> None:
     """Play one more calm round, and mask what differs by now, such as the minute of a time."""
     baseline = system.reference.baseline
     limits = limits_of(system.profile.pace, system.options.patience_s, is_thorough=True)
@@ -144,7 +144,7 @@ def _observed(live: LiveSystem, rounds: Sequence[CalmRound]) -> CalmRun:
     system = live.system
     return CalmRun(
         rounds=rounds,
-        is_on_one_start=system.is_continuing,
+        is_on_one_start=system.can_share_start,
         profile=system.profile,
         topology=system.topology,
         ids=system.template.ids,
@@ -268,7 +268,7 @@ async def _finish(live: LiveSystem, page: Page, start_s: float, silence_s: float
         is_committed=progress.state.is_committed,
         is_writing=bool(page.outputs) and progress.state.quiet_s < played.limit_s / 2,
         have_left=[n for n, e in readings.by_service.items() if e.is_rebalancing and not e.members],
-        silent=[each.name for each in live.services if each.name and is_silent(live, each)],
+        silent=[e.name for e in live.services if e.is_in_system and is_silent(live, e)],
         unstarted=[each.name for each in live.services if not has_started(live, each)],
     )
 

@@ -18,7 +18,7 @@ from kbroker.drills.plan.ranking import is_long_wait
 from kbroker.drills.troubles.cells import why_illegal
 
 from .reducing import smallest
-from .reproducing import confirm, confirm_history, recurs, repeats_of, unconfirmed
+from .reproducing import recurs, reproduce, reproduce_history, rerun_count, unconfirmed
 from .suspicions import Ruling
 
 if TYPE_CHECKING:
@@ -32,7 +32,7 @@ if TYPE_CHECKING:
 
     from .budget import Budget
     from .player import Player
-    from .reproducing import Repeat, Repeated
+    from .reproducing import Rerun, Rerunner
     from .suspicions import Suspicions
     from .worklog import Worklog
 
@@ -60,45 +60,45 @@ class Confirmer:
         cell, known = suspect.played.cell, self._suspicions.known_errors(suspect)
         if len(known) == len(suspect.errors):
             self._suspicions.note_known(cell)
-            return Ruling(self.without_repeats(suspect))
+            return Ruling(self.without_reruns(suspect))
         # A known bug would fail every repeat, and so confirm whatever has come with it.
         old = {bug_of(suspect.played, each) for each, _ in known}
         new = _without(old, suspect)
         ruling = Ruling(unconfirmed(new))
         if limit_s := self.time_s(new):
             with trio.move_on_after(limit_s):
-                ruling = await self._confirm(new, partial(self._repeat_without, old))
+                ruling = await self._confirm(new, partial(self._rerun_without, old))
             self._worklog.end()
             self._suspicions.note_attempt(cell, ruling, self._budget.left_s)
         return ruling._replace(verdict=_with_known(known, ruling.verdict))
 
-    def without_repeats(self, suspect: Verdict) -> Verdict:
+    def without_reruns(self, suspect: Verdict) -> Verdict:
         """Return the verdict on a round in which only the errors of confirmed bugs stay errors."""
         known = self._suspicions.known_errors(suspect)
         old = {bug_of(suspect.played, each) for each, _ in known}
         return _with_known(known, unconfirmed(_without(old, suspect)))
 
-    async def _repeat_without(
+    async def _rerun_without(
         self, bugs: Collection[BugKey], *cells: Cell, is_thorough: bool
-    ) -> Repeated:
-        again = await self._player.repeat(*cells, is_thorough=is_thorough)
+    ) -> Rerun:
+        again = await self._player.rerun(*cells, is_thorough=is_thorough)
         return again._replace(verdict=_without(bugs, again.verdict))
 
-    async def _confirm(self, suspect: Verdict, repeat: Repeat) -> Ruling:
+    async def _confirm(self, suspect: Verdict, rerun: Rerunner) -> Ruling:
         """Repeat a round by itself, and if it passes, after the rounds that came before it."""
         cell, earlier, blamed = suspect.played.cell, suspect.played.earlier, None
         turns, before_s = self._system.turns, self._worklog.seconds(cell)
         self._worklog.begin(cell, f"confirming the failure in {cell}")
         overlaps = turns.overlaps
-        found, slow_s = await self._confirm_smallest(suspect, repeat)
+        found, slow_s = await self._confirm_smallest(suspect, rerun)
         if slow_s is not None:
             self._player.wait_longer(slow_s)
         elif earlier and not found.errors:
-            blamed = await confirm_history(suspect, earlier, repeat)
+            blamed = await reproduce_history(suspect, earlier, rerun)
         failure = blamed or found
         if failure.errors and turns.overlaps > overlaps:
             async with turns.alone():
-                if not await recurs(failure, repeat):
+                if not await recurs(failure, rerun):
                     found, blamed = unconfirmed(replace(suspect, repeats=failure.repeats)), None
         self._worklog.end()
         if blamed is not None and blamed.history:
@@ -110,17 +110,17 @@ class Confirmer:
             turns.note_false_alarm()
         return self._suspicions.rule(suspect, found)
 
-    async def _confirm_smallest(self, suspect: Verdict, repeat: Repeat) -> Repeated:
+    async def _confirm_smallest(self, suspect: Verdict, rerun: Rerunner) -> Rerun:
         """Confirm a failure with the smallest sizes that showed it in time, or else as it is."""
-        least, passed = await self._reduce(suspect, repeat)
+        least, passed = await self._reduce(suspect, rerun)
         for each in [least, suspect] if least is not suspect else [suspect]:
             parts = (e for e in each.played.cell.parts if e not in {*self._verdicts, *passed})
             cheap = [e for e in parts if self._is_possible(e) and not is_long_wait(e)]
-            if (found := await confirm(each, cheap, repeat)).verdict.errors:
+            if (found := await reproduce(each, cheap, rerun)).verdict.errors:
                 break
         return found
 
-    async def _reduce(self, suspect: Verdict, repeat: Repeat) -> tuple[Verdict, set[Cell]]:
+    async def _reduce(self, suspect: Verdict, rerun: Rerunner) -> tuple[Verdict, set[Cell]]:
         """Return the smallest round with the same harm, and the smaller cells without it."""
         cell, least, passed = suspect.played.cell, suspect, set()
         time_s = self._suspicions.time_to_reduce_s(cell, self._needed_s(cell), self._budget.left_s)
@@ -130,9 +130,9 @@ class Confirmer:
             nonlocal least
             if self._has_passed(other) or not self._is_possible(other):
                 return False
-            if trio.current_time() + self._repeat_s(other) > deadline:
+            if trio.current_time() + self._rerun_s(other) > deadline:
                 return False
-            again = (await repeat(other, is_thorough=False)).verdict
+            again = (await rerun(other, is_thorough=False)).verdict
             if again.errors and again.errors[0].rule == suspect.errors[0].rule:
                 least = again
                 return True
@@ -145,9 +145,9 @@ class Confirmer:
         return least, passed
 
     def _needed_s(self, cell: Cell) -> float:
-        return repeats_of(cell) * self._repeat_s(cell)
+        return rerun_count(cell) * self._rerun_s(cell)
 
-    def _repeat_s(self, cell: Cell) -> float:
+    def _rerun_s(self, cell: Cell) -> float:
         return self._system.profile.pace.start_s + self._budget.round_s(cell)
 
     def _has_passed(self, cell: Cell) -> bool:

@@ -31,7 +31,7 @@ from kbroker.testing import launcher
 
 from .calm import calm_run
 from .search import Search
-from .untroubled import run_control
+from .untroubled import try_without_trouble
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -126,7 +126,7 @@ async def drill_service(
             nursery.start_soon(_follow, search, schedule, on_progress)
             await search.run()
             nursery.cancel_scope.cancel()
-        untroubled = await run_control(system, search.verdicts)
+        untroubled = await try_without_trouble(system, search.verdicts)
     essential = essential_results(
         schedule,
         search.verdicts,

@@ -36,9 +36,8 @@ def with_placeholders_left(options: Options, finding: DrillFinding) -> DrillFind
         return finding
     # The service that fails comes first, but another's placeholder may be what it waits for.
     services = sorted(options.services, key=lambda each: each.name != finding.service)
-    found = (
-        e for each in services for e in (_in_system if each.name else _in_single)(options, each)
-    )
+    left_in = _in_system if options.named_services else _in_single
+    found = (left for each in services for left in left_in(options, each))
     if (left := next(found, None)) is None:
         return finding
     return replace(

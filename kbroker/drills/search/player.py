@@ -18,8 +18,8 @@ from kbroker.drills.run.rounds import conclude, is_fit_to_go_on, play
 from kbroker.drills.verdicts import Verdict
 from kbroker.harness.control.triggers.steps import CLUSTER_NODES_MIN
 
-from .calm import control_run
-from .reproducing import Repeated
+from .calm import learn_varying_fields
+from .reproducing import Rerun
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Collection, Iterable, Sequence
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from kbroker.drills.run.system import System
     from kbroker.drills.troubles.cells import Cell
 
-CONTROLS_MAX: Final = 3  # calm rounds that show whether a wrong field is only a time
+EXTRA_CALM_ROUNDS_MAX: Final = 3  # calm rounds that show whether a wrong field is only a time
 SLOW_MARGIN: Final = 1.5  # beyond the longest silence after which a service has gone on
 
 
@@ -70,7 +70,7 @@ class Rounds:
         self._played.append(verdict.played)
         if differences.missing:
             self._lacking.add(played.number)
-        is_fit = self._system.is_continuing and is_fit_to_go_on(played, differences)
+        is_fit = self._system.can_share_start and is_fit_to_go_on(played, differences)
         self.can_go_on = is_fit and not cell.is_last
         return verdict
 
@@ -125,7 +125,7 @@ class Player:
         pace, patience_s = system.profile.pace, system.options.patience_s
         self._limits = limits_of(pace, patience_s, is_thorough=False)
         self._thorough = limits_of(pace, patience_s, is_thorough=True)
-        self._controls = 0
+        self._extra_calm_rounds = 0
         self.has_late_results = False  # so that a missing one is not yet a reason to stop a start
 
     @asynccontextmanager
@@ -138,13 +138,13 @@ class Player:
             rounds = Rounds(system, live, self._detailed)
             yield rounds
             await rounds.conclude()
-        if self._controls < CONTROLS_MAX and rounds.has_wrong_results():
-            self._controls += 1
-            await control_run(system)
+        if self._extra_calm_rounds < EXTRA_CALM_ROUNDS_MAX and rounds.has_wrong_results():
+            self._extra_calm_rounds += 1
+            await learn_varying_fields(system)
         rounds.judge_finally()
         self.has_late_results |= rounds.has_late_results
 
-    async def repeat(self, *cells: Cell, is_thorough: bool) -> Repeated:
+    async def rerun(self, *cells: Cell, is_thorough: bool) -> Rerun:
         """Play cells on one fresh service, and judge the last."""
         async with self.start(cells[0], is_thorough=is_thorough) as rounds:
             for cell in cells:
@@ -153,7 +153,7 @@ class Player:
         last, wait_s = rounds.verdicts[-1], rounds.longest_wait_s
         # If an earlier round has ended the start, the last cell has shown nothing.
         verdict = last if len(rounds.verdicts) == len(cells) else Verdict(last.played)
-        return Repeated(verdict, wait_s if wait_s >= min(self._limits) else None)
+        return Rerun(verdict, wait_s if wait_s >= min(self._limits) else None)
 
     def wait_longer(self, silence_s: float) -> None:
         """Allow for a service that has gone on after such a silence, up to the user's limits."""

@@ -79,7 +79,8 @@ def after_first_round(
         service is live.entry if has_feed else bool(reading.topics & {*system.template.topics})
     )
     has_state = any(
-        topic.endswith(CHANGELOG) and (not service.name or is_internal(topic, reading.group_ids))
+        topic.endswith(CHANGELOG)
+        and (not service.is_in_system or is_internal(topic, reading.group_ids))
         for topic in live.watch.internal_topics
     )
     counts = {topic: index + 1 for topic, index in sorted(reading.inputs) if topic in early}
@@ -89,8 +90,8 @@ def after_first_round(
         awaited=profile.awaited | partitions_to_await(live, service),
         pace=replace(live.progress.measure(service.name), start_s=service.start_s),
         calls=in_phase(Phase.START, start_calls),
-        inputs=counts if service.name else {},
-        listens=bool(service.name) and (service.has_listened or service.is_listening()),
+        inputs=counts if service.is_in_system else {},
+        listens=service.is_in_system and (service.has_listened or service.is_listening()),
         http_links=frozenset(interceptor.http_links),
         links_with_writes=frozenset(interceptor.links_with_writes),
         links_with_conditions=frozenset(interceptor.links_with_conditions),
@@ -101,7 +102,7 @@ def after_first_round(
         separates_copies=live.ledger.separates_copies,
         has_headers=all(each.headers for each in page.copy.records),
         is_fed=has_feed and is_entry,
-        is_downstream=bool(service.name) and not is_entry,
+        is_downstream=service.is_in_system and not is_entry,
         traits=frozenset(interceptor.traits),
         has_group=reading.is_owned,
         has_consumer_protocol=any(each.type == CONSUMER_TYPE for each in groups),

@@ -21,7 +21,7 @@ def has_started(live: LiveSystem, service: LiveService) -> bool:
     """Return True if a service has got as far as its work."""
     if service is live.entry and live.system.options.feed is not None:
         return bool(live.feeder.acknowledged) or _has_worked(live, service)
-    return _has_worked(live, service) if service.name else live.has_read
+    return _has_worked(live, service) if service.is_in_system else live.has_read
 
 
 def _has_worked(live: LiveSystem, service: LiveService) -> bool:
@@ -54,7 +54,7 @@ def check_reached(live: LiveSystem, last: CalmRound) -> None:
             # A link that all services share need not be used by each.
             users = live.services if link.name in options.links else [service]
             if not any(each.interceptor.relays[link].call_count for each in users):
-                who = service.name if service.name and users == [service] else "The service"
+                who = service.name if service.is_in_system and users == [service] else "The service"
                 raise UserError(
                     f"{who} never used the link {link}. Give it the link's address in place of "
                     f"the server's, as with --env 'DATABASE_ADDRESS={{{link}}}'."

@@ -16,47 +16,47 @@ if TYPE_CHECKING:
     from kbroker.drills.troubles.cells import Cell
     from kbroker.drills.verdicts import Verdict
 
-REPEATS: Final = 3
+RERUNS: Final = 3
 MISSES_MAX: Final = 3  # further repeats, in place of those whose trouble did not happen
 REDUCTIONS_MAX: Final = 12  # attempts to leave out some rounds of a history
 _OF_WAITS: Final = ("lost", "stuck", "uncommitted")
 
 
-class Repeated(NamedTuple):
+class Rerun(NamedTuple):
     verdict: Verdict
     slow_s: float | None = None  # its longest silence, if the search would not have waited so long
 
 
-class Repeat(Protocol):
-    async def __call__(self, *cells: Cell, is_thorough: bool) -> Repeated:
+class Rerunner(Protocol):
+    async def __call__(self, *cells: Cell, is_thorough: bool) -> Rerun:
         """Play cells on one fresh service, and judge the last.
 
         With `is_thorough`, wait as long as the user allows.
         """
 
 
-def repeats_of(*cells: Cell) -> int:
+def rerun_count(*cells: Cell) -> int:
     """Return how often a failure is repeated. One repeat must do for a wait of minutes."""
-    return 1 if any(map(is_long_wait, cells)) else REPEATS
+    return 1 if any(map(is_long_wait, cells)) else RERUNS
 
 
-async def confirm(suspect: Verdict, parts: Sequence[Cell], repeat: Repeat) -> Repeated:
+async def reproduce(suspect: Verdict, parts: Sequence[Cell], rerun: Rerunner) -> Rerun:
     """Return the verdict on a suspicion. `parts` are its single troubles that may cause it alone.
 
     A service that only needs longer than the search has waited is cleared, but not before all
     repeats have passed: it could be slow and also lose a record now and then.
     """
     for part in parts:
-        if (alone := (await repeat(part, is_thorough=False)).verdict).errors:
-            found = await confirm(alone, [], repeat)
+        if (alone := (await rerun(part, is_thorough=False)).verdict).errors:
+            found = await reproduce(alone, [], rerun)
             if found.verdict.errors:
                 others = [*found.verdict.other_rounds, suspect]
-                return Repeated(replace(found.verdict, other_rounds=others))
-    return await _count_failures(suspect, [suspect.played.cell], repeat)
+                return Rerun(replace(found.verdict, other_rounds=others))
+    return await _count_failures(suspect, [suspect.played.cell], rerun)
 
 
-async def confirm_history(
-    suspect: Verdict, earlier: Sequence[Cell], repeat: Repeat
+async def reproduce_history(
+    suspect: Verdict, earlier: Sequence[Cell], rerun: Rerunner
 ) -> Verdict | None:
     """Confirm a failure that needs `earlier` rounds of its start. Return None if they do not help.
 
@@ -66,7 +66,7 @@ async def confirm_history(
     last = suspect.played.cell
 
     async def fails(cells: Sequence[Cell]) -> bool:
-        return bool((await repeat(*cells, last, is_thorough=False)).verdict.errors)
+        return bool((await rerun(*cells, last, is_thorough=False)).verdict.errors)
 
     if await fails(earlier[-1:]):  # the most likely cause, and the cheapest to try
         needed = earlier[-1:]
@@ -75,11 +75,11 @@ async def confirm_history(
     else:
         return None
     history = [*needed, last]
-    found = (await _count_failures(suspect, history, repeat)).verdict
+    found = (await _count_failures(suspect, history, rerun)).verdict
     if not found.errors:
         return None
     if found.failures < found.repeats:  # chance has a part, and may have let it pass alone
-        alone = (await _count_failures(suspect, [last], repeat)).verdict
+        alone = (await _count_failures(suspect, [last], rerun)).verdict
         if alone.errors:
             return replace(alone, repeats=2 * alone.repeats)  # with those before the history
     return replace(
@@ -87,14 +87,14 @@ async def confirm_history(
     )
 
 
-async def recurs(failure: Verdict, repeat: Repeat) -> bool:
+async def recurs(failure: Verdict, rerun: Rerunner) -> bool:
     """Return True as soon as another repeat of a confirmed failure shows one of its harms."""
     cells, rules = failure.history or [failure.played.cell], {e.rule for e in failure.errors}
     # The thorough wait was beside other jobs, which may have made a slow service too slow.
     is_thorough = not rules.isdisjoint(_OF_WAITS)
     # A race gets more chances, or each one would have to be lucky twice to be reported.
-    for _ in range(repeats_of(*cells) * (1 if failure.failures == failure.repeats else 2)):
-        again = (await repeat(*cells, is_thorough=is_thorough)).verdict
+    for _ in range(rerun_count(*cells) * (1 if failure.failures == failure.repeats else 2)):
+        again = (await rerun(*cells, is_thorough=is_thorough)).verdict
         if any(each.rule in rules for each in again.errors):
             return True
     return False
@@ -119,13 +119,13 @@ async def _reduced(
     return cells
 
 
-async def _count_failures(suspect: Verdict, cells: Sequence[Cell], repeat: Repeat) -> Repeated:
+async def _count_failures(suspect: Verdict, cells: Sequence[Cell], rerun: Rerunner) -> Rerun:
     failed: list[Verdict] = []
-    slow: Repeated | None = None
-    count, misses, repeats = 0, 0, repeats_of(*cells)
+    slow: Rerun | None = None
+    count, misses, repeats = 0, 0, rerun_count(*cells)
     while count < repeats:
         # One long wait shows that nothing more comes. The others only count.
-        again = await repeat(*cells, is_thorough=not failed)
+        again = await rerun(*cells, is_thorough=not failed)
         if again.verdict.errors:
             failed.append(again.verdict)
         elif again.slow_s is not None and suspect.errors[0].rule in _OF_WAITS:
@@ -137,12 +137,12 @@ async def _count_failures(suspect: Verdict, cells: Sequence[Cell], repeat: Repea
     if not failed:
         if slow is not None:
             return _cleared(suspect, slow)
-        return Repeated(unconfirmed(replace(suspect, repeats=repeats)))
+        return Rerun(unconfirmed(replace(suspect, repeats=repeats)))
     first, others = failed[0], [*failed[1:], suspect]
-    return Repeated(replace(first, failures=len(failed), repeats=repeats, other_rounds=others))
+    return Rerun(replace(first, failures=len(failed), repeats=repeats, other_rounds=others))
 
 
-def _cleared(suspect: Verdict, slow: Repeated) -> Repeated:
+def _cleared(suspect: Verdict, slow: Rerun) -> Rerun:
     """Say what was put down to slowness, since on a busy machine it may have been a rare bug."""
     first, played = suspect.errors[0], slow.verdict.played
     doubt = (

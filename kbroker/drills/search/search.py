@@ -92,7 +92,7 @@ class Search:
                 await self._recheck_accepted()
         finally:
             for (cell, *earlier), verdict in list(self._unsettled.items()):
-                self._settle(cell, earlier, self._confirmer.without_repeats(verdict))
+                self._settle(cell, earlier, self._confirmer.without_reruns(verdict))
 
     async def _recheck_accepted(self) -> None:
         """Play the cells of accepted failures that seem to be fixed, since one pass may be luck."""
@@ -101,7 +101,7 @@ class Search:
             for cells in cells_to_recheck(options, number, self.verdicts):
                 last = cells[-1]
                 worklog.begin(last, f"checking that the accepted failure in {last} is gone")
-                verdict = (await self._player.repeat(*cells, is_thorough=False)).verdict
+                verdict = (await self._player.rerun(*cells, is_thorough=False)).verdict
                 worklog.end()
                 if verdict.played.cell != last:  # an earlier round has ended the start
                     break

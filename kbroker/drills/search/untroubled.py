@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from kbroker.drills.run.system import System
     from kbroker.drills.verdicts import FinalVerdicts
 
-CONTROL_S_MAX: Final = 90.0  # enough for a timer of a minute
+UNTROUBLED_S_MAX: Final = 90.0  # enough for a timer of a minute
 MARGIN: Final = 1.25
 MARGIN_S: Final = 3.0  # for results that came while the service was being stopped
 ROUND_S_MIN: Final = 0.25  # which bounds the number of rounds
@@ -61,12 +61,12 @@ class Untroubled:
 
     def clear(self, verdicts: FinalVerdicts) -> None:
         """Take the harm from the troubles, unless one does it always, and before the control."""
-        rule, control = self.verdict.errors[0].rule, self.verdict.played
+        rule, calm = self.verdict.errors[0].rule, self.verdict.played
         sure = {
             str(cell)
             for cell, each in verdicts.items()
             if any(error.rule == rule for error in each.errors) and each.failures
-            if not _is_doubtful(each) and each.played.age_s < control.began_s - control.started_s
+            if not _is_doubtful(each) and each.played.age_s < calm.began_s - calm.started_s
         }
 
         def cleared(verdict: Verdict) -> Verdict:
@@ -86,15 +86,15 @@ class Untroubled:
         verdicts.revise(cleared)
 
 
-async def run_control(system: System, verdicts: FinalVerdicts) -> Untroubled | None:
+async def try_without_trouble(system: System, verdicts: FinalVerdicts) -> Untroubled | None:
     """Play the control if the final verdicts call for one. Raises UserError."""
     suspects = [e for cell in verdicts for e in verdicts.on_rounds(cell) if _is_unexplained(e)]
     if not suspects:
         return None
     first = min(suspects, key=lambda each: each.played.age_s)
-    if first.played.age_s > CONTROL_S_MAX and len(suspects) == 1:
+    if first.played.age_s > UNTROUBLED_S_MAX and len(suspects) == 1:
         return None  # a timer that a control could meet would have done harm more often
-    seconds = min(MARGIN * first.played.age_s + MARGIN_S, CONTROL_S_MAX)
+    seconds = min(MARGIN * first.played.age_s + MARGIN_S, UNTROUBLED_S_MAX)
     options = system.options
     options.on_long_work(
         f"Playing calm rounds for {seconds:.0f} s, to see whether the harm in {first.played.cell} "
@@ -139,7 +139,7 @@ async def _first_harm(system: System, seconds: float) -> Verdict | None:
             so_far.append(await rounds.play(Cell()))
             has_repeats = _needless_repeats(live, so_far) is not None
             await trio.sleep_until(next_s)
-        if not system.is_continuing and live.has_read:  # its timers run without input too
+        if not system.can_share_start and live.has_read:  # its timers run without input too
             await trio.sleep_until(deadline)
         await rounds.conclude()
     rounds.judge_finally()
@@ -165,10 +165,10 @@ def _needless_repeats(live: LiveSystem, verdicts: list[Verdict]) -> DrillFinding
     if found.level != "error" and (has_failures or live.exit_count):
         return None
     # The same rule covers results of another kind, such as totals that a timer writes.
-    harms = live.baseline.differences_by_round(
+    differences = live.baseline.differences_by_round(
         live.ledger.pages.values(), live.readings.read_topics
     )
-    return found if harms[last.played.number].repeated else None
+    return found if differences[last.played.number].repeated else None
 
 
 def _failed(played: Played, finding: DrillFinding) -> Verdict:

@@ -109,7 +109,7 @@ class RoundBrokers:
     async def advance_commits(
         self, groups: Sequence[str], partitions: Sequence[TopicPartition], offsets: int
     ) -> None:
-        own = self._live.reading.group_ids if self._live.target.name else None
+        own = self._live.reading.group_ids if self._live.target.is_in_system else None
         await leftovers.evict(self._hub, lambda _: True, own)  # only an empty group accepts them
         async with self._hub.client() as cluster:
             for group in groups:

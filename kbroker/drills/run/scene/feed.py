@@ -57,7 +57,7 @@ class RoundFeed:
     @property
     def partitions(self) -> Sequence[TopicPartition]:
         live = self._live
-        if live.profile.is_downstream or not live.target.name:
+        if live.profile.is_downstream or not live.target.is_in_system:
             return live.reading.inputs
         return [each for each in live.readings.inputs if each[0] in live.system.template.topics]
 

@@ -60,14 +60,15 @@ def _of_whole(options: Options) -> Iterator[str]:
 
 
 def _of_service(options: Options, service: ServiceOptions) -> Iterator[str]:
-    if name := service.name:
+    name, is_system = service.name, bool(options.named_services)
+    if is_system:
         scripts = {f"the setup of {name}": service.setup, f"the results of {name}": service.results}
         yield from _of_scripts(options, scripts)
         if any(scripts.values()) and not _may_know_job(options, service):
             yield f"tell {name} its {{job}}, in its command or its env"
     for path in service.templates:
         if not _has_job(options, path):
-            template = f"the template {path}.in of {name}" if name else f"--template {path}.in"
+            template = f"the template {path}.in of {name}" if is_system else f"--template {path}.in"
             yield f"put {{job}} into the file name of {template}"
 
 
@@ -86,11 +87,11 @@ def _of_links(options: Options, service: ServiceOptions) -> Iterator[str]:
     texts = [*_settings(service), *(_scripts(options, service) if is_told else ())]
     for link in _servers(service):
         if not any(has_both(each, link) for each in texts):
-            whose = f"the address of {service.name}" if service.name else "the address"
+            whose = f"the address of {service.name}" if options.named_services else "the address"
             advice = f"put {{job}} into {whose} for {link}, as in {{{link}}}/shop_{{job}}"
             if is_told:
                 advice += f" (or pass --jobs, if another setting gives each job its own {link})"
-            if service.name and service.links[link] == options.links.get(link):
+            if options.named_services and service.links[link] == options.links.get(link):
                 advice += f", or give {link} only to the services that use it"
             yield advice
 
@@ -98,8 +99,8 @@ def _of_links(options: Options, service: ServiceOptions) -> Iterator[str]:
 def _of_usage(options: Options, usage: Usage) -> Iterator[str]:
     who = "each service" if options.named_services else "the service"
     if not usage.is_seen or any(each.signal_command for each in options.services):
-        unseen = [each.name for each in options.services if each.name and each.signal_command]
-        whose = unseen[0] if unseen else who
+        unseen = [each.name for each in options.services if each.signal_command]
+        whose = unseen[0] if unseen and options.named_services else who
         yield f"pass --jobs, since kbroker cannot see which ports and files {whose} uses"
         return
     names = _names_of_first_job(options)
@@ -121,7 +122,7 @@ def _of_usage(options: Options, usage: Usage) -> Iterator[str]:
 def _names_of_first_job(options: Options) -> set[str]:
     """Return the paths and numbers that have {job} in them, as they were in the calm run."""
     texts = (
-        text.replace("{service}", each.name) if each.name else text
+        text.replace("{service}", each.name) if options.named_services else text
         for each in options.services
         for text in (*_settings(each), *_scripts(options, each), *each.templates)
     )

@@ -49,7 +49,10 @@ def live_system_of(records, seen=None, **asked):
     template = Template(Seed([], records), None)
     chosen = system_options(**asked) if "named_services" in asked else options(**asked)
     system = System(
-        options=chosen, template=template, profile=seen or profile(), is_continuing=template.has_ids
+        options=chosen,
+        template=template,
+        profile=seen or profile(),
+        can_share_start=template.has_ids,
     )
     counts, sandbox, services = dict.fromkeys(records, 1), empty_sandbox(), []
     ports = {each.name: 81 for each in chosen.named_services}

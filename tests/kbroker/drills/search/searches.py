@@ -76,7 +76,7 @@ class World:
         self,
         names,
         budget_s=300,
-        is_continuing=True,
+        can_share_start=True,
         detailed=(),
         essential=(),
         histories=(),
@@ -87,7 +87,7 @@ class World:
             template=None,
             profile=profile(calls=working(DB, Link("cache"), Site.WRITE, Site.COMMIT)),
             baseline=self.books.baseline,
-            is_continuing=is_continuing,
+            can_share_start=can_share_start,
         )
         told = set()
 

@@ -44,7 +44,7 @@ class Rounds:
     @asynccontextmanager
     async def start_system(self, system, limits, usage=None):
         self.system = replace(system, profile=replace(system.profile, has_state=self.has_state))
-        self.ledger = Ledger(system.template.ids if system.is_continuing else None)
+        self.ledger = Ledger(system.template.ids if system.can_share_start else None)
         yield self
 
     async def _at_once(self, live):
@@ -131,7 +131,7 @@ async def test_a_calm_run_that_fails_names_a_placeholder_that_was_left_as_text(
 @pytest.mark.parametrize("value", [WITH_IDS, WITHOUT_IDS])
 async def test_rounds_share_a_start_only_if_the_seed_has_ids(rounds, value):
     verdict, system = await run(value)
-    assert (verdict.findings, system.is_continuing) == ([], value == WITH_IDS)
+    assert (verdict.findings, system.can_share_start) == ([], value == WITH_IDS)
 
 
 @pytest.mark.parametrize("value", [WITH_IDS, WITHOUT_IDS])
@@ -145,7 +145,7 @@ async def test_a_failure_in_either_calm_round_fails_the_run(rounds, value, kind)
 async def test_results_that_appear_only_at_the_stop_need_a_new_start_for_each_round(rounds):
     rounds.shows_results_late = True
     verdict, system = await run(WITH_IDS)
-    assert (verdict.findings, system.is_continuing) == ([], False)
+    assert (verdict.findings, system.can_share_start) == ([], False)
     assert "only when the service had stopped" in verdict.played.transcript.unchecked[-1]
 
 

@@ -1,6 +1,6 @@
 import pytest
 
-from kbroker.drills.search.reproducing import Repeated, confirm, recurs
+from kbroker.drills.search.reproducing import Rerun, recurs, reproduce
 from kbroker.drills.verdicts import Verdict
 from tests.kbroker.drills.samples import cell, checked, played
 
@@ -14,14 +14,14 @@ async def confirmed(failures, parts=(), slow_s=None, rule="lost"):
     """
     turns, repeats = {name: iter(each) for name, each in failures.items()}, []
 
-    async def repeat(cell, *, is_thorough):
+    async def rerun(cell, *, is_thorough):
         repeats.append(is_thorough)
         turn = next(turns[str(cell)])
         round_ = played(str(cell), unreached="no call came" if turn == "-" else None)
-        return Repeated(Verdict(round_, [checked(rule)] * (turn == "1")), slow_s)
+        return Rerun(Verdict(round_, [checked(rule)] * (turn == "1")), slow_s)
 
     suspect = Verdict(played(PAIR), [checked(rule)])
-    return *await confirm(suspect, [cell(each) for each in parts], repeat), repeats
+    return *await reproduce(suspect, [cell(each) for each in parts], rerun), repeats
 
 
 @pytest.mark.parametrize(
@@ -83,10 +83,10 @@ async def test_a_wrong_result_or_a_repeated_loss_fails_even_a_slow_service(rule,
 async def test_a_race_gets_twice_the_chances_to_recur_and_another_harm_does_not_count(
     failures, chances
 ):
-    async def repeat(*cells, is_thorough):
+    async def rerun(*cells, is_thorough):
         asked.append(cells)
-        return Repeated(Verdict(played(), [checked("stuck")]))
+        return Rerun(Verdict(played(), [checked("stuck")]))
 
     asked = []
-    assert not await recurs(Verdict(played(), [checked("lost")], failures, 3), repeat)
+    assert not await recurs(Verdict(played(), [checked("lost")], failures, 3), rerun)
     assert len(asked) == chances

@@ -118,7 +118,7 @@ async def test_an_essential_cell_that_was_missed_beside_other_jobs_is_retried_al
 
 
 async def test_without_ids_each_round_has_a_new_start(autojump_clock, world):
-    await world.run(RESETS[:3], is_continuing=False)
+    await world.run(RESETS[:3], can_share_start=False)
     assert world.starts == [[each] for each in RESETS[:3]]
 
 
@@ -210,8 +210,8 @@ async def test_suspicions_beyond_the_limit_of_confirmations_stay_warnings(autoju
 async def test_a_wrong_result_in_any_round_is_checked_by_another_calm_round(
     autojump_clock, world, monkeypatch
 ):
-    async def control_run(service):
-        controls.append(len(world.starts))
+    async def learn_varying_fields(service):
+        calm_rounds.append(len(world.starts))
 
     async def play(live, cell, cut_s=None):
         played = await world.play(live, cell)
@@ -220,11 +220,11 @@ async def test_a_wrong_result_in_any_round_is_checked_by_another_calm_round(
         live.ledger.end_round(played.number)
         return played
 
-    controls, world.loses = [], lambda name: name == RESETS[1]
-    monkeypatch.setattr(player, "control_run", control_run)
+    calm_rounds, world.loses = [], lambda name: name == RESETS[1]
+    monkeypatch.setattr(player, "learn_varying_fields", learn_varying_fields)
     monkeypatch.setattr(player, "play", play)
     await world.run(RESETS[:2])
-    assert controls == [1, 2, 3]
+    assert calm_rounds == [1, 2, 3]
 
 
 async def test_the_time_of_another_calm_round_does_not_count_as_a_wait_for_results(
@@ -234,16 +234,16 @@ async def test_the_time_of_another_calm_round_does_not_count_as_a_wait_for_resul
         times_s.append(start.observed_s)
         return judge_start(options, reference, start)
 
-    async def control_run(service):
-        controls_s.append(trio.current_time())
+    async def learn_varying_fields(service):
+        calm_rounds_s.append(trio.current_time())
         await trio.sleep(1)
 
-    times_s, controls_s = [], []
+    times_s, calm_rounds_s = [], []
     monkeypatch.setattr(player, "judge_start", judge)
-    monkeypatch.setattr(player, "control_run", control_run)
+    monkeypatch.setattr(player, "learn_varying_fields", learn_varying_fields)
     monkeypatch.setattr(player.Rounds, "has_wrong_results", lambda _: True)
     await world.run(RESETS[:1])
-    assert max(times_s) <= controls_s[0]
+    assert max(times_s) <= calm_rounds_s[0]
 
 
 @pytest.mark.parametrize(("failures", "is_reached"), [(1, True), (9, False)])
@@ -422,7 +422,7 @@ async def test_a_new_harm_beside_a_known_bug_needs_repeats_of_its_own(
         return [checked(OLD), *[checked(NEW)] * (name == RESETS[1] and rounds <= times)]
 
     world.findings = findings
-    verdicts = await world.run(RESETS[:2], is_continuing=False)
+    verdicts = await world.run(RESETS[:2], can_share_start=False)
     assert [each.level for each in verdicts[RESETS[1]].findings] == levels
     assert {each.rule for each in verdicts[RESETS[1]].findings} == {OLD, NEW}
     assert failed(verdicts)[RESETS[1]] == outcome
@@ -453,7 +453,7 @@ async def test_troubles_that_keep_showing_a_known_bug_come_after_other_troubles(
     autojump_clock, world
 ):
     world.loses = lambda name: name in RESETS
-    await world.run([*RESETS[:4], "commit+sigkill"], is_continuing=False)
+    await world.run([*RESETS[:4], "commit+sigkill"], can_share_start=False)
     assert world.starts[-2:] == [["commit+sigkill"], [RESETS[3]]]
 
 
@@ -520,7 +520,7 @@ async def test_a_kept_history_is_played_on_one_start_whatever_the_budget(autojum
 
 
 @pytest.mark.parametrize(
-    ("is_continuing", "missed", "reason"),
+    ("can_share_start", "missed", "reason"),
     [
         (True, None, None),
         (False, None, "the service needed a new start after db.1+reset"),
@@ -528,7 +528,7 @@ async def test_a_kept_history_is_played_on_one_start_whatever_the_budget(autojum
     ],
 )
 async def test_a_kept_history_has_not_happened_unless_one_start_met_all_its_troubles(
-    autojump_clock, world, monkeypatch, is_continuing, missed, reason
+    autojump_clock, world, monkeypatch, can_share_start, missed, reason
 ):
     async def play(live, cell, cut_s=None):
         is_missed = str(cell) == missed and len(world.starts) == 1
@@ -537,7 +537,7 @@ async def test_a_kept_history_has_not_happened_unless_one_start_met_all_its_trou
 
     monkeypatch.setattr(player, "play", play)
     names = RESETS[:2]
-    await world.run(names, is_continuing=is_continuing, essential=names, histories=[names])
+    await world.run(names, can_share_start=can_share_start, essential=names, histories=[names])
     assert world.search.missed_histories.get(tuple(map(cell, names))) == reason
 
 

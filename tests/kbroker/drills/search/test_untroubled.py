@@ -1,4 +1,4 @@
-"""The control of harm that no trouble explains, with a scripted service on a virtual clock."""
+"""Calm rounds after harm that no trouble explains, with a scripted service on a virtual clock."""
 
 from contextlib import asynccontextmanager
 from dataclasses import replace
@@ -7,7 +7,7 @@ import pytest
 import trio
 
 from kbroker.drills.search import untroubled
-from kbroker.drills.search.untroubled import CONTROL_S_MAX, run_control
+from kbroker.drills.search.untroubled import UNTROUBLED_S_MAX, try_without_trouble
 from kbroker.drills.verdicts import FinalVerdicts, Verdict
 from tests.kbroker.drills.run.worlds import World, nothing
 from tests.kbroker.drills.samples import cell, checked, played, record
@@ -66,7 +66,7 @@ async def test_a_timer_that_repeats_records_is_one_failure_and_no_trouble_is_bla
         *(seen(each, REPEAT) for each in HARMLESS),
         seen("commit+sigkill", LOSS, failures=3, repeats=3),
     )
-    found = await run_control(world.live.system, verdicts)
+    found = await try_without_trouble(world.live.system, verdicts)
     (error,) = found.verdict.errors
     assert error.message.startswith("The service repeats records without any trouble")
     assert trio.current_time() < 20
@@ -84,17 +84,17 @@ async def test_a_timer_that_loses_records_takes_the_blame_from_a_history(autojum
         seen("commit+sigkill", LOSS, failures=3, repeats=3, age_s=0.0),
         seen("write+sigterm", LOSS, same_as="commit+sigkill"),
     )
-    found = await run_control(world.live.system, verdicts)
+    found = await try_without_trouble(world.live.system, verdicts)
     assert [each.rule for each in found.verdict.errors] == ["lost"]
     found.clear(verdicts)
     assert [bool(each.errors) for each in verdicts.values()] == [False, False, True, True]
 
 
-@pytest.mark.parametrize(("age_s", "limit_s"), [(4, 15), (1000, CONTROL_S_MAX + 10)])
+@pytest.mark.parametrize(("age_s", "limit_s"), [(4, 15), (1000, UNTROUBLED_S_MAX + 10)])
 async def test_a_correct_service_passes_in_a_bounded_time(autojump_clock, world, age_s, limit_s):
     verdicts = verdicts_of(*(seen(each, REPEAT, age_s=age_s) for each in HARMLESS))
-    assert await run_control(world.live.system, verdicts) is None
-    assert min(age_s, CONTROL_S_MAX) <= trio.current_time() < limit_s
+    assert await try_without_trouble(world.live.system, verdicts) is None
+    assert min(age_s, UNTROUBLED_S_MAX) <= trio.current_time() < limit_s
 
 
 @pytest.mark.parametrize(
@@ -104,11 +104,15 @@ async def test_a_correct_service_passes_in_a_bounded_time(autojump_clock, world,
         seen("commit+sigkill", checked("repeated"), failures=3, repeats=3),
         seen("commit+sigkill", LOSS, failures=3, repeats=3),
         seen("commit+sigkill", checked("stuck"), failures=1, repeats=3),
-        seen(HARMLESS[0], REPEAT, age_s=1000),  # a timer that a control could meet fires more often
+        seen(
+            HARMLESS[0], REPEAT, age_s=1000
+        ),  # a timer that calm rounds could meet fires more often
     ],
 )
-async def test_no_control_is_run_for_harm_that_a_trouble_explains(autojump_clock, world, verdict):
-    assert await run_control(world.live.system, verdicts_of(verdict)) is None
+async def test_no_calm_rounds_are_played_for_harm_that_a_trouble_explains(
+    autojump_clock, world, verdict
+):
+    assert await try_without_trouble(world.live.system, verdicts_of(verdict)) is None
     assert world.starts == 0
 
 
@@ -118,12 +122,16 @@ async def test_a_service_may_repeat_records_after_it_has_exited_by_itself(autoju
         repeat(world)
 
     once_after(15, world, restart)
-    assert await run_control(world.live.system, verdicts_of(seen(HARMLESS[0], REPEAT))) is None
+    assert (
+        await try_without_trouble(world.live.system, verdicts_of(seen(HARMLESS[0], REPEAT))) is None
+    )
 
 
 async def test_results_of_another_kind_that_a_timer_writes_are_no_repeats(autojump_clock, world):
     once_after(15, world, lambda: world.live.ledger.add(record(f"total {world.orders[-1]}")))
-    assert await run_control(world.live.system, verdicts_of(seen(HARMLESS[0], REPEAT))) is None
+    assert (
+        await try_without_trouble(world.live.system, verdicts_of(seen(HARMLESS[0], REPEAT))) is None
+    )
 
 
 async def test_a_service_that_gets_one_round_for_each_start_is_left_idle_for_as_long(
@@ -134,6 +142,6 @@ async def test_a_service_that_gets_one_round_for_each_start_is_left_idle_for_as_
             world.live.ledger.add(record(world.orders[0]))
 
     world.live.watch.look_finally = look_finally
-    system = replace(world.live.system, is_continuing=False)
-    found = await run_control(system, verdicts_of(seen(HARMLESS[0], REPEAT)))
+    system = replace(world.live.system, can_share_start=False)
+    found = await try_without_trouble(system, verdicts_of(seen(HARMLESS[0], REPEAT)))
     assert [each.rule for each in found.verdict.errors] == ["repeated"]
