@@ -34,7 +34,7 @@ if TYPE_CHECKING:
 def chosen_drills(only: Sequence[str], skip: Sequence[str]) -> list[SuiteDrill]:
     """Return the drills of a test suite to run, in their order. Raises InvalidArgument."""
     for name in (*only, *skip):
-        if name not in DRILLS and name != CALM.name and _is_of_services(name):
+        if name not in DRILLS and name != CALM.name and (name in NAMED or "+" in name):
             if name in only:
                 raise InvalidArgument(f"The drill {name} is only for a service. Add --service.")
         else:
@@ -121,7 +121,3 @@ async def _drill_suite(
         drills=ordered,
         interrupted_by=interruption.by,
     )
-
-
-def _is_of_services(name: str) -> bool:
-    return name in NAMED or "+" in name

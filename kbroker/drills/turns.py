@@ -25,25 +25,21 @@ class Turns:
         self._tell = tell
         self._numbers: set[int] = set()
         self.overlaps = 0  # the starts that were made while another was running
-        self._is_serial = False  # jobs seem to disturb each other, so they take turns
+        self.is_serial = False  # jobs seem to disturb each other, so they take turns
         self._false_alarms = 0
         self._alone = trio.Lock()
         self._changed = trio.Event()
         self._giving_way: dict[trio.lowlevel.Task, tuple[trio.CancelScope, float]] = {}
 
     @property
-    def is_serial(self) -> bool:
-        return self._is_serial
-
-    @property
     def should_leave(self) -> bool:
         """True if this job should end its start after the round, to make room for another."""
         is_awaited = self._alone.locked() and not self._is_alone
-        return is_awaited or (self._is_serial and len(self._numbers) > 1)
+        return is_awaited or (self.is_serial and len(self._numbers) > 1)
 
     async def wait_free(self) -> None:
         """Wait until this job may make a start. If it may at once, no other task runs meanwhile."""
-        while not self._is_alone and (self._alone.locked() or (self._is_serial and self._numbers)):
+        while not self._is_alone and (self._alone.locked() or (self.is_serial and self._numbers)):
             await self._changed.wait()
 
     @asynccontextmanager
@@ -100,8 +96,8 @@ class Turns:
         return self._alone.statistics().owner is trio.lowlevel.current_task()
 
     def _go_on_serially(self, reason: str) -> None:
-        if self.overlaps and not self._is_serial:
-            self._is_serial = True
+        if self.overlaps and not self.is_serial:
+            self.is_serial = True
             self._clear_the_way()
             self._tell(f"Going on with one job, because {reason}.")
 

@@ -52,7 +52,7 @@ class FirstStart:
         self.progress.renew()
         await instances.start(FIRST)
         # If it is just as slow now, the machine is busy, and the next start gets the list again.
-        name, known = self.service.name, system.learned.takes_one_address
+        name, known = self.service.name, system.takes_one_address
         if await self._connects() and name not in known:
             known.add(name)
             who = name if self.service.is_in_system else "The service"

@@ -63,12 +63,3 @@ class LiveRound:
     def forget_calls(self) -> None:
         for each in self.tallies.values():
             each.calls.clear()
-
-    def withhold_input(self) -> None:
-        self.has_withheld = True
-
-    def begin_stream(self) -> None:
-        self.is_streaming = True
-
-    def end_stream(self) -> None:
-        self.is_streaming = False

@@ -227,6 +227,11 @@ class LiveSystem:
     def differences_in(self, page: Page) -> Differences:
         return self.baseline.differences_in(page, page.outputs, self.readings.read_topics)
 
+    def differences_by_round(self) -> dict[int, Differences]:
+        return self.baseline.differences_by_round(
+            self.ledger.pages.values(), self.readings.read_topics
+        )
+
     def open_page(
         self, *, is_judged: bool = True, is_aborted: bool = False, is_extra: bool = False
     ) -> Page:
@@ -239,7 +244,7 @@ class LiveSystem:
         if not inputs:
             return False
         if self.progress.end is not None:
-            self.round.withhold_input()
+            self.round.has_withheld = True
             return False
         self.progress.note_input()
         await self.feeder.send(page, inputs, insists=insists)

@@ -111,7 +111,7 @@ async def _play_copy(live: LiveSystem, played: Played) -> Played:
         pages, feed = await _lead_up(live, cell)
     page = pages[0]
     if progress.end is not None:
-        live.round.withhold_input()
+        live.round.has_withheld = True
         return replace(with_end(live, played, progress.end), unreached=INHERITED)
     scene = RoundScene(live, cell, feed)
     try:
@@ -260,7 +260,7 @@ def _never_read(live: LiveSystem, played: Played) -> Played:
     end = live.progress.end
     if played.cell.broker_settings and live.sandbox.hub.strict_refusals and end == "stuck":
         live.open_page()
-        live.round.withhold_input()
+        live.round.has_withheld = True
         return with_end(live, played, end)
     late = next((each for each in live.services if not each.reading.is_reading), live.target)
     last_exit = late.instances.last_exit
@@ -334,4 +334,4 @@ def _counting(live: LiveSystem) -> Counting:
 
 def _differences_by_round(live: LiveSystem) -> dict[int, Differences]:
     live.ledger.end_round(live.round.number)  # with the results that have come late
-    return live.baseline.differences_by_round(live.ledger.pages.values(), live.readings.read_topics)
+    return live.differences_by_round()

@@ -67,7 +67,7 @@ async def _start_all(live: LiveSystem) -> dict[LiveService, float]:
     while left := {each.name: each for each in live.services if each not in began_s}:
         free = [e for e in left.values() if left.keys().isdisjoint(e.surroundings.neighbours)]
         for each in free or left.values():  # those in a circle must retry their calls
-            if each.name in live.system.learned.takes_one_address:
+            if each.name in live.system.takes_one_address:
                 each.surroundings.give_one_address()
             began_s[each] = trio.current_time()
             await each.instances.start(FIRST)

@@ -43,7 +43,7 @@ async def streamed(scene: RoundScene, pages: list[Page]) -> AsyncIterator[None]:
         yield
         return
     own = scene.feed.take_during()
-    live.round.begin_stream()
+    live.round.is_streaming = True
     try:
         with scene.filtering():
             async with plain_nursery() as nursery:
@@ -54,9 +54,9 @@ async def streamed(scene: RoundScene, pages: list[Page]) -> AsyncIterator[None]:
                     lambda state: live.readings.is_reading and not state.is_rebalancing, STREAM_S
                 )
                 await trio.sleep(LEAD_S)
-                live.round.end_stream()
+                live.round.is_streaming = False
     finally:
-        live.round.end_stream()
+        live.round.is_streaming = False
 
 
 async def _stream(
@@ -72,7 +72,7 @@ async def _stream(
         pages.append(page := live.open_page(is_extra=True))
         seconds = 0.0 if number < AHEAD_COPIES else max(busy_s, TIMER_S / 4)
         await _trickle(live, load, page, page.copy.inputs, seconds, deadline)
-    live.round.end_stream()
+    live.round.is_streaming = False
     live.interceptor.end_filters()  # from now on, a silence counts against the service
 
 

@@ -17,14 +17,6 @@ if TYPE_CHECKING:
     from kbroker.drills.seed.inputs import Template
 
 
-@dataclass(slots=True)
-class Learned:
-    """What one start finds out for all later ones."""
-
-    # The services that take no list of bootstrap servers.
-    takes_one_address: set[str] = field(default_factory=set)
-
-
 @dataclass(frozen=True, slots=True, kw_only=True)
 class System:
     """What is known of a system, whether or not it runs. Each start of it is a `LiveSystem`.
@@ -35,7 +27,8 @@ class System:
     options: Options
     template: Template
     turns: Turns = field(default_factory=Turns)
-    learned: Learned = field(default_factory=Learned)
+    # The services that fail with a list of bootstrap servers. Any start may add to them.
+    takes_one_address: set[str] = field(default_factory=set)
     profile: Profile = field(default_factory=Profile)
     baseline: Baseline | None = None
     topology: Topology = field(default_factory=Topology)

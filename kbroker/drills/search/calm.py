@@ -12,9 +12,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 import trio
 
-from kbroker.drills.judge.calm.failures import (
-    JOINS_LATE,
-)
+from kbroker.drills.judge.calm.failures import JOINS_LATE
 from kbroker.drills.judge.calm.run import failed_round, judge_calm
 from kbroker.drills.judge.inputs import CalmRound, CalmRun
 from kbroker.drills.plan.waiting import AUTO_COMMIT_S, calm_end, limits_of
@@ -262,7 +260,7 @@ async def _finish(live: LiveSystem, page: Page, start_s: float, silence_s: float
         played=await end_round(live, with_rate(played, rate)),
         page=page,
         has_read=live.has_read,
-        fetched_topics=sorted({topic for topic, _ in _positions(live)}),
+        fetched_topics=sorted({topic for each in readings for topic, _ in each.positions}),
         skipped_topics=sorted(readings.skipped_topics),
         lines_before=len(live.lines.before),
         is_committed=progress.state.is_committed,
@@ -271,10 +269,6 @@ async def _finish(live: LiveSystem, page: Page, start_s: float, silence_s: float
         silent=[e.name for e in live.services if e.is_in_system and is_silent(live, e)],
         unstarted=[each.name for each in live.services if not has_started(live, each)],
     )
-
-
-def _positions(live: LiveSystem) -> list[tuple[str, int]]:
-    return [where for each in live.readings for where in each.positions]
 
 
 async def _stop(live: LiveSystem, rounds: Sequence[CalmRound]) -> list[CalmRound]:

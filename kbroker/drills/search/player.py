@@ -79,9 +79,8 @@ class Rounds:
         self._stopped_s = trio.current_time()
 
     def has_wrong_results(self) -> bool:
-        return any(
-            each.wrong for each in self._differences(self._live.ledger.pages.values()).values()
-        )
+        differences = self._differences(self._live.ledger.pages.values())
+        return any(each.wrong for each in differences.values())
 
     def judge_finally(self) -> None:
         differences = self._differences(self._live.ledger.pages.values())

@@ -165,10 +165,7 @@ def _needless_repeats(live: LiveSystem, verdicts: list[Verdict]) -> DrillFinding
     if found.level != "error" and (has_failures or live.exit_count):
         return None
     # The same rule covers results of another kind, such as totals that a timer writes.
-    differences = live.baseline.differences_by_round(
-        live.ledger.pages.values(), live.readings.read_topics
-    )
-    return found if differences[last.played.number].repeated else None
+    return found if live.differences_by_round()[last.played.number].repeated else None
 
 
 def _failed(played: Played, finding: DrillFinding) -> Verdict:

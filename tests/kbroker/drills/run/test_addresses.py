@@ -69,7 +69,7 @@ async def test_a_service_that_takes_only_one_address_soon_gets_one(autojump_cloc
     assert "only one" in service.told[0]
 
     later = Starting(takes_list=False)
-    later.live.system = replace(later.live.system, learned=service.live.system.learned)
+    later.live.system.takes_one_address.update(service.live.system.takes_one_address)
     await begin(later.live)
     assert (later.given, later.told) == (["a:1"], [])
 
@@ -84,7 +84,7 @@ async def test_a_service_that_is_as_slow_with_one_address_gets_the_list_next_tim
     service = Starting(takes_list=True, joins_s=40, reads_s=40)
     await begin(service.live)
     assert service.live.has_read
-    assert (service.live.system.learned.takes_one_address, service.told) == (set(), [])
+    assert (service.live.system.takes_one_address, service.told) == (set(), [])
 
 
 async def test_the_node_of_the_only_address_is_not_taken_away(autojump_clock, monkeypatch):

@@ -21,7 +21,7 @@ def agenda_of(names, essential=(), foreseeable=(), is_serial=False, **asked):
     system = System(
         options=options(**asked), template=None, profile=profile(), can_share_start=True
     )
-    system.turns._is_serial = is_serial
+    system.turns.is_serial = is_serial
     budget = Budget(Schedule(cells=cells, search_s=900, essential=essential), profile(), 1, 1)
     return Agenda(system, cells, essential, budget, lambda each: str(each) in foreseeable)
 
