@@ -43,7 +43,7 @@ class Monitor:
 
     @contextmanager
     def clearing_away(self) -> Iterator[None]:
-        """Take the members that are evicted during the block for dead, which is no trouble."""
+        """Log evictions during the block as the removal of dead members, and not as troubles."""
         self._clearings += 1
         try:
             yield

@@ -1,4 +1,4 @@
-"""Makes a test suite's calm run and one run for each drill, or hands a service to its search."""
+"""Runs the drills: a test suite once calmly and once for each drill, or a service's search."""
 
 from __future__ import annotations
 

@@ -27,14 +27,14 @@ ONE_ADDRESS: Final = (
 
 @dataclass(frozen=True, slots=True)
 class FirstStart:
-    """The first instance, which has just been started."""
+    """Watches a service's first instance, which has just been started, for a failure to connect."""
 
     system: System
     service: LiveService
     progress: Progress
 
     async def refuses_list(self) -> bool:
-        """Wait for the service to connect. Return True if it should get one address."""
+        """Return True if the service was given several bootstrap servers and does not connect."""
         # A fed service may connect only when it gets input.
         shows_start = (
             self.service.reading.inputs or self.system.profile_of(self.service.name).awaited
@@ -43,7 +43,10 @@ class FirstStart:
         return bool(has_list and shows_start) and not await self._connects()
 
     async def repeat_with_one_address(self) -> None:
-        """Start it again. That is no trouble of any round, so the log does not get the signal."""
+        """Restart the service with a single bootstrap server.
+
+        The kill is no trouble of any round, so it is not logged.
+        """
         instances, system = self.service.instances, self.system
         await instances.supervisor.begin_stop(FIRST, SIGKILL)
         await instances.supervisor.wait_stopped(FIRST)

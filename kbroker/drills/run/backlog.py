@@ -1,4 +1,4 @@
-"""Writes a backlog, which is many copies of the seed at once, and waits until it is done."""
+"""Writes a backlog, which is many copies of the seed at once, and waits until it is consumed."""
 
 from __future__ import annotations
 
@@ -34,9 +34,9 @@ COPIES_A_TURN: Final = 100
 
 
 async def write_backlog(live: LiveSystem, cell: Cell) -> Page:
-    """Begin the round and write its copies. Return the page of the first.
+    """Begin a round by writing its backlog, and return the ledger page of the first copy.
 
-    Their results are judged only if their ids tell them apart.
+    The results of the copies are judged only if ids tell them apart.
     """
     copies, is_judged = cell.backlog_copies, live.ledger.separates_copies
     pages = await _open_pages(live, copies, is_judged=is_judged, is_extra=False)
@@ -48,7 +48,10 @@ async def write_backlog(live: LiveSystem, cell: Cell) -> Page:
 async def add_backlog(
     live: LiveSystem, cell: Cell, counted: list[Page], change: Change | None
 ) -> None:
-    """Write the copies amid the input of a round that has begun, and add their pages."""
+    """Write a backlog amid the input of a running round, and append its pages to `counted`.
+
+    `change` replaces the input of some copies with unusual records.
+    """
     pages = await _open_pages(live, cell.backlog_copies, is_judged=True, is_extra=True)
     counted += pages
     copies, count = [each.copy.inputs for each in pages], cell.unusual_copies
@@ -86,7 +89,7 @@ async def _write(live: LiveSystem, cell: Cell, first: Page, copies: Sequence[lis
 
 
 async def wait_drained(live: LiveSystem, page: Page) -> End:
-    """Wait until the backlog that begins with a page is done, or the service is stuck."""
+    """Wait until the service has consumed a backlog or is stuck, and return how it ended."""
     progress, pace = live.progress, live.pace
     limits, is_looping = live.round.limits._replace(stuck_s=progress.stuck_s), _eviction_loop(live)
 

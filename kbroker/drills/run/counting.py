@@ -1,4 +1,4 @@
-"""Counts how far the results of a round have got."""
+"""Counts how many of a round's expected results have arrived, so that waits can see progress."""
 
 from __future__ import annotations
 
@@ -18,7 +18,10 @@ POLL_INTERVAL_S: Final = 300.0  # the default of max.poll.interval.ms: no batch 
 
 
 def follow_results(live: LiveSystem, cell: Cell, pages: list[Page], copies: int = 1) -> None:
-    """Let the round's waits count the results of `pages`, also of those that are added later."""
+    """Make the round's waits measure their progress by the results in `pages`.
+
+    Pages that are appended to the list later are counted too.
+    """
     # A service that commits each batch and skips known ids may show nothing for a whole batch.
     batch_s = min(2 * cell.backlog_copies * live.pace.busy_s, POLL_INTERVAL_S)
     live.progress.begin(
@@ -30,10 +33,13 @@ def follow_results(live: LiveSystem, cell: Cell, pages: list[Page], copies: int 
 
 
 class Counting:
-    """Counts the results of pages. It compares only those that have changed."""
+    """Counts the results in ledger pages when it is called. Unchanged pages are cached."""
 
     def __init__(self, live: LiveSystem, pages: list[Page], copies: int = 1) -> None:
-        """Count for `pages`. Without ids, one page collects the results of all `copies`."""
+        """Count the results in `pages`.
+
+        If the seed has no ids, one page collects the results of all `copies` of the seed.
+        """
         self._live, self._pages, self._copies = live, pages, copies
         self._counted: dict[Page, tuple[int, ResultCount]] = {}  # with the page's version
 
@@ -49,6 +55,7 @@ class Counting:
         if not page.is_judged:
             return ResultCount(min(len(page.outputs), self._copies * size), is_complete=False)
         differences = self._live.differences_in(page)
-        # Other results are progress too, but an endless writer must be stuck in the end.
+        # Unexpected results count as progress only up to a limit. Otherwise a service that writes
+        # in an endless loop would never be found stuck.
         others = min(len(differences.wrong) + len(differences.additional), size)
         return ResultCount(size - len(differences.missing) + others, not differences.missing)

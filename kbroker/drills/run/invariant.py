@@ -20,10 +20,10 @@ LINES_MAX: Final = 100  # of its output that are kept
 
 
 async def violation_of(live: LiveSystem) -> Violation | None:
-    """Return what the invariant has printed, if it keeps failing.
+    """Run the command of --invariant until it passes. Return its output if it keeps failing.
 
-    Work that Kafka does not show, as in an outbox, may still be under way. So it may fail for as
-    long as a result may be missing.
+    Work that Kafka does not show, as in an outbox table, may still be under way. So the command may
+    fail for as long as the round would wait for a missing result.
     """
     if live.invariant is None:
         return None

@@ -1,4 +1,4 @@
-"""Runs the commands that print results, and enters their lines into the ledger."""
+"""Runs the commands of --results, and enters the lines that they print into the ledger."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ class Script(NamedTuple):
 
 class Lines:
     def __init__(self, ledger: Ledger, scripts: Mapping[str, Script]) -> None:
-        """Follow these commands, which are given by the sources of their lines."""
+        """Prepare to run `scripts`. Each key is the name under which that script's lines appear."""
         self.before: list[Output] = []  # that were there before the services started
         self.failures: dict[str, str] = {}  # of the commands whose last run has failed
         self._ledger, self._scripts = ledger, scripts
@@ -41,7 +41,7 @@ class Lines:
         self._due_s = 0.0
 
     async def begin(self) -> None:
-        """Note the lines that are no results, such as a header.
+        """Record the lines that are printed before any input, such as a header, to ignore them.
 
         A command may still fail here, since its service has yet to create its tables.
         """

@@ -1,4 +1,4 @@
-"""The state that lasts one round. `LiveSystem.begin_round` replaces it."""
+"""Holds the state that lasts only one round. `LiveSystem.begin_round` replaces it."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 @dataclass(slots=True)
 class Tally:
-    """What one service has done in a round."""
+    """Counts the requests and calls that one service makes during a round."""
 
     summary: RoundSummary
     known_groups: frozenset[str] = frozenset()  # that had read the input before this round
@@ -27,6 +27,7 @@ class Tally:
 
     @property
     def has_new_group(self) -> bool:
+        """True if the service has read its input in a group that it had not used before."""
         return bool(self.known_groups) and not self.summary.groups <= self.known_groups
 
     def feed(self, event: Event) -> None:
@@ -43,7 +44,7 @@ class LiveRound:
     tallies: Mapping[str, Tally]  # by service
     target: str  # the service that is hit, or the one that takes the input if all are
     hits_all: bool = True
-    aim: str = ""  # as in `CallMoment`, if it is that of a group
+    aim: str = ""  # the pattern of the consumer group at which the cell is aimed, if any
     cut_s: float = float("inf")  # the time at which the round stops waiting for its backlog
     has_withheld: bool = False  # some input was never written, so its results cannot be lost
     is_streaming: bool = False  # input keeps coming, so the service never pauses
@@ -53,7 +54,7 @@ class LiveRound:
 
     @property
     def summary(self) -> RoundSummary:
-        """That of the target, which has the evidence of the troubles."""
+        """The summary of the service that is hit, which shows whether the troubles happened."""
         return self.tallies[self.target].summary
 
     @property

@@ -1,4 +1,4 @@
-"""One service of a system while it runs: its instances, and all that it is seen to do."""
+"""Holds one running service: its processes, its links, and the log of its requests."""
 
 from __future__ import annotations
 
@@ -80,7 +80,7 @@ class LiveService:
 
 
 def reading_of(system: System, name: str, partition_counts: Mapping[str, int]) -> Reading:
-    """Return a new reading for a service, with as much of its input as is known."""
+    """Return a new tracker of a service's positions and commits, for its known input topics."""
     profile, is_in_system = system.profile_of(name), name != UNNAMED
     # With --feed, kbroker does not know through which topics the input goes.
     topics = system.template.topics if system.options.feed is None else ()

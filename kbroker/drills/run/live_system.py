@@ -1,4 +1,4 @@
-"""One start of the brokers and the services, on which one round or many are played."""
+"""Holds the running brokers and services of one start, on which one round or many are played."""
 
 from __future__ import annotations
 
@@ -51,16 +51,17 @@ if TYPE_CHECKING:
     from .system import System
 
 GRACE_S: Final = 30.0  # between SIGTERM and SIGKILL, as in Kubernetes
-HURRY_S: Final = 2.0  # replaces GRACE_S if waiting longer would show nothing
-START_MARGIN: Final = 1.5  # times the calm run's start, for a service that never shows it is ready
+HURRY_S: Final = 2.0  # replaces GRACE_S if no result can come from a longer wait
+START_MARGIN: Final = 1.5  # times the calm run's startup time, if nothing shows readiness
 _NO_TROUBLE: Final = Cell()
 
 
 class LiveSystem:
-    """A `System` while it runs. What lasts only one round is in `round`.
+    """A `System` while it runs. State that lasts only one round is in `round`.
 
-    The troubles of a round act on its `target`. So `profile`, `reading`, `instances`,
-    `interceptor` and `log` are those of that service, whereas the waits are for all services.
+    The troubles of a round act on one service, its `target`. The properties `profile`, `reading`,
+    `instances`, `interceptor` and `log` belong to that service, whereas the `wait_` methods wait
+    for all services.
     """
 
     def __init__(
@@ -73,7 +74,10 @@ class LiveSystem:
         limits: Limits,
         nursery: trio.Nursery,
     ) -> None:
-        """Create a system whose services have yet to start. `shared` is for its own scripts."""
+        """Create a system whose services have yet to be started.
+
+        `shared` has the placeholders and the environment for --feed and --invariant.
+        """
         options = system.options
         self.system, self.sandbox, self.services = system, sandbox, services
         self.partition_counts = partition_counts  # of the seed's topics
@@ -159,7 +163,7 @@ class LiveSystem:
 
     @property
     def pace(self) -> Pace:
-        """That of the whole system."""
+        """How fast the whole system started, worked and committed in the calm run."""
         return self.system.profile.pace
 
     @property
@@ -172,7 +176,7 @@ class LiveSystem:
 
     @property
     def is_seed_read(self) -> bool:
-        """True if each input topic of the seed has a reader."""
+        """True if some service reads each input topic of the seed, or --feed gives the input."""
         system = self.system
         return (
             system.options.feed is not None
@@ -186,12 +190,14 @@ class LiveSystem:
         return self.system.profile_of(service.name)
 
     def grace_s(self, service: LiveService) -> float:
+        """Return how many seconds a service gets between SIGTERM and SIGKILL."""
         patience_s = self.system.options.patience_s or GRACE_S
         return HURRY_S if self.profile_of(service).ignores_sigterm else min(GRACE_S, patience_s)
 
     def begin_round(
         self, limits: Limits, cut_s: float = float("inf"), cell: Cell = _NO_TROUBLE
     ) -> None:
+        """Replace `round` with a new one for `cell`, and reset what is counted for each round."""
         last, tallies = self.round, {}
         for each in self.services:
             summary, known_groups = last.of(each.name).summary, last.of(each.name).known_groups
@@ -221,13 +227,15 @@ class LiveSystem:
         )
 
     def learn(self, profile: Profile) -> None:
-        """Go on with what the calm run has found out so far."""
+        """Replace the system's profile with one that has the calm run's latest facts."""
         self.system = replace(self.system, profile=profile)
 
     def differences_in(self, page: Page) -> Differences:
+        """Compare the results for one copy of the seed with those of the calm run."""
         return self.baseline.differences_in(page, page.outputs, self.readings.read_topics)
 
     def differences_by_round(self) -> dict[int, Differences]:
+        """Compare the results of each round with those of the calm run, by the round's number."""
         return self.baseline.differences_by_round(
             self.ledger.pages.values(), self.readings.read_topics
         )
@@ -235,12 +243,15 @@ class LiveSystem:
     def open_page(
         self, *, is_judged: bool = True, is_aborted: bool = False, is_extra: bool = False
     ) -> Page:
-        """Make a copy of the seed for the present round, and give it a page in the ledger."""
+        """Make a new copy of the seed, and return the ledger page that collects its results."""
         copy = self.system.template.copy(self.partition_counts)
         return self.ledger.open_page(Page(copy, is_judged, is_aborted, is_extra))
 
     async def feed(self, page: Page, inputs: Sequence[Input], *, insists: bool = False) -> bool:
-        """Pass on inputs. Return False if there are none, or their round has ended."""
+        """Give input records to the services, through their topics or the command of --feed.
+
+        Returns False, and writes nothing, if `inputs` is empty or the round has already ended.
+        """
         if not inputs:
             return False
         if self.progress.end is not None:
@@ -252,10 +263,11 @@ class LiveSystem:
         return True
 
     async def wait_ready(self) -> None:
-        """Wait for the signs of readiness that the calm run has shown to be needed.
+        """Wait until each service is as ready for input as it had to be in the calm run.
 
-        With --feed, an acknowledgement proves little: it may come from a database, or from an API
-        whose consumer has yet to join.
+        That can mean that it listens on its port, has a position in certain partitions, or has
+        called a link. With --feed, an acknowledgement proves little: it may come from a database,
+        or from an API whose consumer has yet to join its group.
         """
         for each in self.services:
             await self._wait_ready(each)
@@ -280,7 +292,7 @@ class LiveSystem:
             )
 
     async def wait_listening(self, service: LiveService) -> None:
-        """Give a service time to listen on its port, unless it is known never to do that."""
+        """Wait until a service listens on its port, unless it never did so in the calm run."""
         profile, exits = self.profile_of(service), service.instances.exit_count + EXITS_MAX
         if profile.listens or not profile.pace.start_s:
             await self.progress.allow(
@@ -289,18 +301,26 @@ class LiveSystem:
             )
 
     async def wait_reading(self) -> bool:
+        """Wait until all services read their input. Return False if the round ends first."""
         await self.wait_ready()
         return await self.progress.wait(lambda _: self.readings.is_reading, lines=False)
 
     async def wait_paused(self) -> bool:
+        """Wait until the input so far is handled. Return False if the round ends first."""
         pace = self.pace
-        needs_lines = not pace.commits_promptly  # otherwise the commit tells, and sooner
+        needs_lines = (
+            not pace.commits_promptly
+        )  # a prompt commit shows the pause sooner than --results
         return await self.progress.wait(
             lambda state: self.round.is_streaming or has_paused(state, pace), lines=needs_lines
         )
 
     async def stop(self, *, may_hurry: bool) -> set[str]:
-        """Stop the services, and read the results once more. Return those that took a SIGKILL."""
+        """Stop the services, and read their results one last time.
+
+        Returns the names of those that ignored SIGTERM and were killed. With `may_hurry`, they get
+        only a short time to stop.
+        """
         self.round.forget_calls()  # so that the calm run can count those of the stop
         self.interceptor.forget_fault()
         running = [(each, number) for each in self.services for number in each.instances.running]
@@ -317,6 +337,7 @@ class LiveSystem:
         return killed
 
     def _sender(self, listener: str) -> LiveService | None:
+        """Return the service that uses a broker's listener, or None for the user's scripts."""
         return self._by_listener.get(None) or self._by_listener.get(listener)
 
     async def _on_request(self, request: Facts) -> FaultRule | None:
@@ -324,7 +345,7 @@ class LiveSystem:
         return None if sender is None else await sender.interceptor.on_request(request)
 
     def _on_observed(self, event: checker.Event) -> None:
-        # An event without a request is what kbroker has done to the target.
+        # An event without a listener comes from no client, but from kbroker's action on the target.
         sender = self._sender(event.by.listener) if event.by.listener else self.target
         (self.outside if sender is None else sender.log).feed(event)
 
@@ -333,7 +354,7 @@ class LiveSystem:
             service.reading.feed(event)
             self.round.of(service.name).feed(event)
             service.has_used_kafka |= isinstance(event, CallArrived) and event.request is not None
-        # If only calls reach the target, the input of the others causes them.
+        # A target that reads no topic works when the others call it, so their input counts for it.
         if isinstance(event, Fetched) and self.target.is_in_system and not self.reading.topics:
             self.round.summary.note_input(event.time_s)
         if isinstance(event, Wrote):

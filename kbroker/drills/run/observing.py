@@ -1,4 +1,4 @@
-"""Fills in the `Played` that a round leaves for the judge, in calm rounds as in all others."""
+"""Collects the facts about a round into a `Played`, which is the judge's input."""
 
 from __future__ import annotations
 
@@ -29,15 +29,16 @@ POLLING_S: Final = 12.0  # longer than a stock client lets a fetch wait; kafka-g
 
 
 def new_round(live: LiveSystem, cell: Cell = _NO_TROUBLE) -> Played:
-    """Return the present round with nothing observed yet."""
+    """Return a `Played` for the current round, with no observations in it yet."""
     services = {each.name: ServiceRound(name=each.name) for each in live.services}
     return Played(number=live.round.number, cell=cell, services=services, target=live.round.target)
 
 
 def with_end(live: LiveSystem, played: Played, end: End) -> Played:
-    """Add how the round has ended, and how far the services have got.
+    """Add how the round has ended, and how far each service has got with its input.
 
-    This must precede the stop, in which they may still commit and leave their groups.
+    Call this before the services are stopped, since they may then still commit offsets and leave
+    their groups.
     """
     progress, options = live.progress, live.system.options
     timeout_s = timeout_of(options.timeout_s, played.cell) or 0.0
@@ -57,6 +58,7 @@ def with_end(live: LiveSystem, played: Played, end: End) -> Played:
 def _with_position(
     live: LiveSystem, service: LiveService, seen: ServiceRound, end: End
 ) -> ServiceRound:
+    """Add whether a service has caught up with its input, is in its group, and still fetches."""
     reading = service.reading
     is_done = reading.has_committed(reading.input_ends) if reading.commits else True
     is_done = is_done and reading.is_drained and not reading.is_rebalancing
@@ -72,7 +74,7 @@ def _with_position(
 
 
 def with_processes(live: LiveSystem, played: Played) -> Played:
-    """Add what the processes of the services have done so far."""
+    """Add each service's last exit, its printed output, and whether it has skipped input."""
     for each in live.services:
         last_exit = each.instances.last_exit
         seen = replace(
@@ -86,7 +88,7 @@ def with_processes(live: LiveSystem, played: Played) -> Played:
 
 
 def with_stop(played: Played, processes: RoundProcesses) -> Played:
-    """Add how the target has met the signals and the second instance of the round's troubles."""
+    """Add how the service that was hit has reacted to SIGTERM and to a second instance."""
     stopping, shares_no_group = processes.stopping, processes.shares_no_group
     return played.with_service(
         replace(played.hit, stopping=stopping, shares_no_group=shares_no_group)
@@ -99,7 +101,7 @@ def with_rate(played: Played, records_per_second: float | None) -> Played:
 
 
 async def end_round(live: LiveSystem, played: Played) -> Played:
-    """End a round, and add what the checker and the timeline have of it."""
+    """End a round, and add the checker's findings, Kafka's error responses and the timeline."""
     monitor, checking, hub = live.sandbox.monitor, live.sandbox.checking, live.sandbox.hub
     began_s, ready_s = live.round.began_s, live.sandbox.began_s + live.start_s
     live.interceptor.forget_fault()
@@ -148,7 +150,11 @@ async def end_round(live: LiveSystem, played: Played) -> Played:
 
 
 def _as_caused(seen: Incident, cell: Cell) -> Incident | None:
-    """Correct the checker, which takes the removal of a dead instance's member for an eviction."""
+    """Correct an incident of the checker in a round that has stopped or killed an instance.
+
+    kbroker removes the dead instance's member from its group, which the checker takes for an
+    eviction. Returns None for that eviction, and blames the restart for the incidents that follow.
+    """
     if not cell.ends_instance:
         return seen
     if seen.kind == "evicted":

@@ -49,9 +49,10 @@ async def start_system(
     settings: Mapping[str, str] | None = None,
     usage: Usage | None = None,
 ) -> AsyncIterator[LiveSystem]:
-    """Run the services during the block, on `nodes` unless the user has chosen.
+    """Run fresh brokers and the services during the block. Raises UserError.
 
-    What they use is added to `usage`. Raises UserError.
+    `nodes` is the size of the cluster, unless the user has chosen one. The CPU time, memory, ports
+    and files that the services use are added to `usage`.
     """
     options = replace(system.options, nodes=system.options.nodes or nodes)
     try:
@@ -113,7 +114,7 @@ async def start_system(
 async def _open_links(
     stack: AsyncExitStack, system: System, service: ServiceOptions, ports: Mapping[str, int]
 ) -> Interceptor:
-    """Open the relays of a service. `ports` are those of the services that a link may lead to."""
+    """Open a relay for each link of a service. `ports` has the port of each other service."""
     interceptor = Interceptor(EventLog(system.template.ids.issued_in))
     log = interceptor.log
 
@@ -133,7 +134,7 @@ async def _open_links(
 async def _set_up(
     stack: AsyncExitStack, surroundings: Surroundings, script: str | None, name: str
 ) -> None:
-    """Run a setup. What it starts in the background lasts as long as `stack`."""
+    """Run a setup script. Processes that it leaves in the background end when `stack` is closed."""
     if script is not None:
         command, environment = surroundings.fill(script, FIRST), surroundings.for_scripts(FIRST)
         ran = await stack.enter_async_context(shell_command(command, environment, SETUP_S))

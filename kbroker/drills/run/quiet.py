@@ -1,8 +1,9 @@
-"""Leaves each input topic in turn without records, while the others get theirs.
+"""Plays the cells in which one input topic at a time gets no records, while the others do.
 
 A join may rightly wait for the quiet topic, and another order of the topics may rightly change the
-results. So these copies of the seed are not judged like others. The service is compared with
-itself instead: if it waits after the trouble, it gets the same input again without the trouble.
+results. So these copies of the seed are not compared with the calm run like others. The service is
+compared with itself instead: if it waits after the trouble, it gets the same input again without
+the trouble.
 """
 
 from __future__ import annotations
@@ -40,16 +41,17 @@ UNFINISHED: Final = "the service did not finish input whose topics came in anoth
 
 
 class QuietTurns:
-    """Plays the troubles of a cell once for each input topic, which then stays quiet."""
+    """Plays the troubles of a cell once for each input topic, and then keeps that topic quiet."""
 
     def __init__(self, live: LiveSystem, played: Played) -> None:
         self._live, self._played, self._cell = live, played, played.cell
         self._topics = live.system.template.topics
 
     async def play(self) -> Played:
-        """Return the round with what the turns have shown. The service has then caught up.
+        """Play a turn for each topic, and return the round with the work that was held back.
 
-        Raises Unreached if its further results cannot be judged, and ClientError or ControlError.
+        The service has caught up when this returns. Raises Unreached if its later results cannot be
+        judged, and ClientError or ControlError if a step of the drill fails.
         """
         if self._cell.moment.phase is not Phase.FIRST:  # so that each topic has a committed offset
             await self._write(page := self._open_page(), self._topics)
@@ -65,10 +67,14 @@ class QuietTurns:
         return replace(self._played, waits=waits)
 
     async def _turn(self, topic: str, *, has_troubles: bool) -> Waited | None:
-        """Write a copy with one topic left quiet. Return what the service held back meanwhile."""
+        """Write a copy of the seed in which `topic` gets no records while the others get theirs.
+
+        Returns the results and commits that the service held back meanwhile, or None.
+        """
         live, page = self._live, self._open_page()
         others = [each for each in self._topics if each != topic]
-        # A table is complete before anything needs it, so it is quiet after its records.
+        # A compacted topic must be loaded before other records refer to it, so it is written first
+        # and is quiet afterwards.
         is_table = topic in live.system.template.compacted
         if is_table:
             await self._write(page, [topic])
@@ -96,7 +102,10 @@ class QuietTurns:
         await self._live.feed(replace(page, copy=page.copy._replace(inputs=inputs)), inputs)
 
     async def _make_troubles(self, page: Page) -> None:
-        """Play the troubles without input, since their waits count a pause against the service."""
+        """Play the cell's troubles before the input is written.
+
+        With input, their waits would take a rightful wait for the quiet topic for a hang.
+        """
         live = self._live
         scene = RoundScene(live, self._cell, RoundFeed(live, page, Portions([], [], [], [])))
         reason = await scene.play()
@@ -107,7 +116,10 @@ class QuietTurns:
     async def _wait(
         self, page: Page, quiet: str, others: Collection[str], *, is_patient: bool
     ) -> Waited | None:
-        """Wait for the results that name a record of the other topics, and for their commit."""
+        """Wait for the results of the records in the `others` topics, and for their commit.
+
+        Returns None if they come, and otherwise what is missing at the time limit.
+        """
         live, progress, limits = self._live, self._live.progress, self._live.round.limits
         topics = {at: each.topic for each in page.copy.inputs for at in each.positions}
         sources = {
@@ -131,7 +143,8 @@ class QuietTurns:
             return not lacking() and (state.is_committed or not needs_commit)
 
         def is_over(state: State) -> bool:
-            # Without any result to wait for, only a silence shows that the topic was missed.
+            # If there is no result to wait for, wait for a commit or a silence, so that the service
+            # has had time to notice the quiet topic.
             has_met = state.is_committed or state.quiet_s >= TIMER_S
             return (is_done(state) and has_met) or given_up(state, limit_s) is not None
 
@@ -141,7 +154,10 @@ class QuietTurns:
         return Waited(quiet, lacking(), limit_s, is_separate, has_state)
 
     async def _settle(self, page: Page) -> None:
-        """Wait for the results of a whole copy. Raises Unreached unless they are the usual ones."""
+        """Wait for the results of a whole copy of the seed.
+
+        Raises Unreached if the service does not finish, or the results differ from the calm run's.
+        """
         live, pace, limits = self._live, self._live.pace, self._live.round.limits
 
         def decide(state: State) -> End | None:

@@ -1,4 +1,4 @@
-"""Decides when a service can get more input, where its reading alone does not show that."""
+"""Waits until a service can get more input, in cases where its group's state does not tell."""
 
 from __future__ import annotations
 
@@ -56,7 +56,10 @@ async def wait_first_result(live: LiveSystem, limit_s: float) -> None:
 
 
 def partitions_to_await(live: LiveSystem, service: LiveService) -> frozenset[TopicPartition]:
-    """Return the partitions that a calm round has shown to be worth waiting for."""
+    """Return the partitions in which a service must have a position before it gets input.
+
+    In the calm round, it skipped records there by starting at the end, or could have done so.
+    """
     reading = service.reading
     topics = set(reading.skipped_topics)
     if live.system.options.feed is not None:

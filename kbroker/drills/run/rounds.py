@@ -1,4 +1,4 @@
-"""Plays one round: a copy of the seed comes before, during and after the trouble of a cell."""
+"""Plays one round: writes a copy of the seed before, during and after the troubles of a cell."""
 
 from __future__ import annotations
 
@@ -45,14 +45,14 @@ CUT_SHORT: Final = "the search had no more time for the backlog, which the servi
 
 
 async def play(live: LiveSystem, cell: Cell, cut_s: float = float("inf")) -> Played:
-    """Play a round on a service that has started. Raises UserError or ClientError.
+    """Play a cell on running services, and return what was observed.
 
-    A backlog is not followed beyond `cut_s`, which is a time of trio.current_time().
+    The round stops waiting for a backlog at the time `cut_s`. Raises UserError or ClientError.
     """
     live.begin_round(_limits_for(live, cell), cut_s, cell)
     live.round.summary.look_for(cell.troubles)
     for each in cell.troubles:
-        if each.broker_settings:  # it has no action that would put it into the story
+        if each.broker_settings:  # such a trouble has no action that would log it
             live.log.add(Remarked(trio.current_time(), each.story_clause))
     played = new_round(live, cell)
     play_input = _play_quiet if cell.load.is_quiet else _play_copy
@@ -67,10 +67,13 @@ async def play(live: LiveSystem, cell: Cell, cut_s: float = float("inf")) -> Pla
 
 
 async def conclude(live: LiveSystem, rounds: Sequence[Played]) -> list[Played]:
-    """Check that the service still works, wait for missing results, and stop it. Return the rounds.
+    """Check that the service still works, wait for missing results, and stop it.
 
-    A trouble can break a service in a way that only later input shows. For all rounds but the last,
-    the next one brings that input. The last gets another copy, whose harm counts as its own.
+    Returns the rounds, updated with what was seen meanwhile.
+
+    A trouble can break a service in a way that only later input shows. Each round gets such input
+    from the next one. The last round gets one more copy of the seed instead, and is blamed for any
+    harm to that copy.
     """
     lacks_results = bool(_differences_by_round(live)[rounds[-1].number].missing)
     if lacks_results:
@@ -85,7 +88,7 @@ async def conclude(live: LiveSystem, rounds: Sequence[Played]) -> list[Played]:
 
 
 def is_fit_to_go_on(played: Played, differences: Differences) -> bool:
-    """Return False if the next round would inherit the trouble of this one."""
+    """Return True if the service has recovered from a round, so the next needs no restart."""
     hit = played.hit
     rereads = hit.has_new_group or (differences.repeats_start and not hit.summary.commits)
     is_broken = played.end != "finished" or played.violation is not None
@@ -93,6 +96,7 @@ def is_fit_to_go_on(played: Played, differences: Differences) -> bool:
 
 
 def _limits_for(live: LiveSystem, cell: Cell) -> Limits:
+    """Return the time limits of a round, which are longer if its troubles may delay the service."""
     # A backoff that doubles can last as long again as the outage.
     more_s = cell.lasts_s if cell.is_long else 0.0
     lost_s, stuck_s = (each + more_s for each in live.limits)
@@ -130,7 +134,8 @@ async def _play_copy(live: LiveSystem, played: Played) -> Played:
     end = await (wait_drained(live, page) if cell.backlog_copies else _settle(live, cell, page))
     if end == "finished" and cell.begins_with_backlog and not cell.has_action:
         rate = records_per_second(live, page, cell.backlog_copies)
-    # Without ids a probe closes the ledger, and then no missing result could come any more.
+    # If the seed has no ids, further input ends the collection of results, so it has to wait until
+    # none is missing.
     may_probe = progress.state.is_complete or live.ledger.separates_copies or not page.is_judged
     if end == "finished" and may_probe and not live.round.summary.has_input_since_troubles:
         end = await _probe(live)
@@ -141,7 +146,10 @@ async def _play_copy(live: LiveSystem, played: Played) -> Played:
 
 
 async def _play_quiet(live: LiveSystem, played: Played) -> Played:
-    """Play the troubles beside each quiet topic, and then judge a copy that meets no trouble."""
+    """Play a cell in which each input topic in turn gets no records for a while.
+
+    Afterwards, one ordinary copy of the seed shows whether the service still works.
+    """
     try:
         played = await QuietTurns(live, played).play()
     except Unreached as error:
@@ -158,7 +166,10 @@ async def _play_quiet(live: LiveSystem, played: Played) -> Played:
 
 
 def _with_concerned(live: LiveSystem, played: Played, page: Page, feed: RoundFeed) -> Played:
-    """Note the records that a trouble can concern. It has just ended, amid the copy of `page`."""
+    """Record which input records had been written when the trouble ended, and which twice.
+
+    A trouble excuses the loss or the repeat of only those records.
+    """
     number = page.copy.number
     given = {n: range(len(each.copy.records)) for n, each in live.ledger.pages.items()}
     if not played.cell.begins_with_backlog:
@@ -167,9 +178,10 @@ def _with_concerned(live: LiveSystem, played: Played, page: Page, feed: RoundFee
 
 
 async def _lead_up(live: LiveSystem, cell: Cell) -> tuple[list[Page], RoundFeed]:
-    """Begin a round with one copy, and write its first portion.
+    """Make the round's copy of the seed, and write the portion that comes before the trouble.
 
-    Returns the pages that are counted, to which a stream can add, and the rest of the copy.
+    Returns the ledger pages whose results the round waits for, and a feed with the rest of the
+    copy.
     """
     pages = [page := live.open_page()]
     follow_results(live, cell, pages)
@@ -183,12 +195,12 @@ async def _lead_up(live: LiveSystem, cell: Cell) -> tuple[list[Page], RoundFeed]
 
 
 async def _settle(live: LiveSystem, cell: Cell, page: Page) -> End:
-    """Wait until the round has its results and its commits, or no more will come."""
+    """Wait until the round has its results and commits, or gives up. Return how it has ended."""
     progress, pace = live.progress, live.pace
     is_at_commit = cell.moment.callee in (Site.COMMIT, Site.END, Site.HEARTBEAT)
     has_other_action = cell.has_action and not cell.does(Does.RESTART)
     disturbs_commits = has_other_action or (is_at_commit and not cell.has_action)
-    # Waiting for a timer in every round would take most of the budget.
+    # Waiting for the auto-commit timer in every round would take most of the budget.
     needs_commit = pace.commits_promptly or (pace.commits_by_timer and disturbs_commits)
     decide = partial(round_end, pace=pace, limits=live.round.limits, needs_commit=needs_commit)
     end = await progress.decide(decide)
@@ -204,10 +216,11 @@ async def _settle(live: LiveSystem, cell: Cell, page: Page) -> End:
 
 
 async def _stops_setting_aside(live: LiveSystem, page: Page) -> bool:
-    """Return False if the last record of a page is a dead letter, and so are all that follow.
+    """Return False if the service keeps sending all new records to a dead letter topic.
 
-    A stale connection or an open circuit breaker may cost some records after a trouble, so copies
-    that are not judged keep coming for as long as the service may go without progress.
+    A stale connection or an open circuit breaker may cost some records after a trouble. So while
+    the last record of a copy is a dead letter, another copy is written, up to the round's time
+    limit. These copies are not judged.
     """
     progress = live.progress
     deadline = trio.current_time() + live.round.limits.stuck_s
@@ -223,9 +236,10 @@ async def _stops_setting_aside(live: LiveSystem, page: Page) -> bool:
 
 
 async def _push(live: LiveSystem, end: End) -> End:
-    """Write a copy that is not judged, and wait for the commits or results of the round again.
+    """Write more input, and wait again for the round's missing commits or results.
 
-    A correct service may commit only with its next record, or store only full batches.
+    A correct service may commit only with its next record, or store only full batches. The further
+    input is not judged. Returns "finished" if it has helped, and otherwise `end`.
     """
     progress, readings = live.progress, live.readings
     ends = readings.input_ends
@@ -241,13 +255,17 @@ async def _push(live: LiveSystem, end: End) -> End:
 
 
 async def _probe(live: LiveSystem) -> End:
-    """Write a further copy to show that the service works, if it got none after the troubles."""
+    """Write more input to see that the service still works, and return how the round ends.
+
+    This is needed if the service had fetched all its input before the troubles happened.
+    """
     await _feed_unjudged(live)
     is_taken = await live.progress.wait(lambda state: state.is_fetched, lines=False)
     return "finished" if is_taken and await live.wait_paused() else live.progress.end or "stuck"
 
 
 async def _feed_unjudged(live: LiveSystem) -> None:
+    """Write a further copy of the seed, whose results the judge will ignore."""
     live.progress.resume()
     if not live.ledger.separates_copies:
         live.ledger.close()  # the results of this copy would look like repeats
@@ -256,7 +274,11 @@ async def _feed_unjudged(live: LiveSystem) -> None:
 
 
 def _never_read(live: LiveSystem, played: Played) -> Played:
-    """Blame the service only if it hangs after a cold start, which is then the round's trouble."""
+    """End a round whose service has not begun to read its input.
+
+    The service is blamed only if the cell's trouble is a cold start of the brokers, and it hangs
+    after one of their refusals. Otherwise the round is void.
+    """
     end = live.progress.end
     if played.cell.broker_settings and live.sandbox.hub.strict_refusals and end == "stuck":
         live.open_page()
@@ -270,7 +292,7 @@ def _never_read(live: LiveSystem, played: Played) -> Played:
 
 
 def _checked_for_links(live: LiveSystem, played: Played) -> Played:
-    """Void a round if a link's real server was down, which is not the service's fault."""
+    """Make a round void if the real server behind a link was down. The service is not to blame."""
     for each in live.services:
         for link, failure in each.unreachable_servers.items():
             return _void(played, f"the server of the link {link} is gone: {failure}")
@@ -278,12 +300,12 @@ def _checked_for_links(live: LiveSystem, played: Played) -> Played:
 
 
 def _void(played: Played, reason: str) -> Played:
-    """Return a round in which nothing counts against the service."""
+    """Mark a round as void: the drill itself has failed, so nothing counts against the service."""
     return replace(played, unreached=reason, is_void=True, end="stuck")
 
 
 def _has_passed_so_far(live: LiveSystem, last: Played) -> bool:
-    """Return True if a round would be ok, and the results of another copy can be judged."""
+    """Return True if a round has all its results, and those of another copy could be told apart."""
     if not live.ledger.separates_copies or last.unreached or why_not_happened(last):
         return False
     differences = _differences_by_round(live)[last.number]
@@ -291,7 +313,7 @@ def _has_passed_so_far(live: LiveSystem, last: Played) -> bool:
 
 
 async def _with_another_copy(live: LiveSystem, last: Played) -> Played:
-    """Extend a round by a copy that meets no trouble."""
+    """Write one more copy of the seed without any trouble, and count it as part of round `last`."""
     ended = _checked_for_links(live, await _play_copy(live, new_round(live)))
     return replace(
         with_processes(live, with_end(live, last, ended.end)),
@@ -303,7 +325,11 @@ async def _with_another_copy(live: LiveSystem, last: Played) -> Played:
 
 
 async def _wait_for_results(live: LiveSystem, rounds: Sequence[Played]) -> Sequence[Played]:
-    """Wait for the results that any round lacks. Return the rounds."""
+    """Wait for the results that any round still lacks, and return the rounds.
+
+    If unread records are left in a topic after the wait, the rounds that lack results are marked as
+    unfinished, so that their results do not count as lost.
+    """
     progress, last, counting = live.progress, rounds[-1], _counting(live)
     if not _awaits_results(live, last) or counting().is_complete:
         return rounds
@@ -333,5 +359,6 @@ def _counting(live: LiveSystem) -> Counting:
 
 
 def _differences_by_round(live: LiveSystem) -> dict[int, Differences]:
+    """Compare each round's results, including late ones, with those of the calm run."""
     live.ledger.end_round(live.round.number)  # with the results that have come late
     return live.differences_by_round()

@@ -29,9 +29,10 @@ _OF_CONSUMERS: Final = (Site.JOIN, Site.HEARTBEAT, Site.OFFSETS, Site.FETCH)
 
 
 async def begin(live: LiveSystem, *, is_troubled: bool = False) -> None:
-    """Write the tables, start the services, and wait until they read their input.
+    """Write the seed's compacted topics, start the services, and wait until they read input.
 
-    If the start itself `is_troubled`, a service that hangs in it gets no second chance.
+    A service that cannot use a list of bootstrap servers is restarted with one address, unless the
+    start itself is the trouble (`is_troubled`).
     """
     tables = live.system.template.tables(live.partition_counts)
     for topic, entries in tables.items():
@@ -62,11 +63,15 @@ async def begin(live: LiveSystem, *, is_troubled: bool = False) -> None:
 
 
 async def _start_all(live: LiveSystem) -> dict[LiveService, float]:
-    """Start each service once those listen whose ports it is told. Return when each was started."""
+    """Start the services in order, so that each one's dependencies are listening.
+
+    A service depends on those whose ports appear in its settings. Returns the time at which each
+    was started.
+    """
     began_s: dict[LiveService, float] = {}
     while left := {each.name: each for each in live.services if each not in began_s}:
         free = [e for e in left.values() if left.keys().isdisjoint(e.surroundings.neighbours)]
-        for each in free or left.values():  # those in a circle must retry their calls
+        for each in free or left.values():  # services that depend on each other start together
             if each.name in live.system.takes_one_address:
                 each.surroundings.give_one_address()
             began_s[each] = trio.current_time()
@@ -80,10 +85,10 @@ async def _start_all(live: LiveSystem) -> dict[LiveService, float]:
 
 
 async def _wait_until_up(live: LiveSystem) -> dict[LiveService, float]:
-    """Wait for each service of a system. Return when each was ready.
+    """Wait until each service of a system is ready, and return the time at which each was.
 
-    The first start does not know which of them have a consumer. One that shows none for some time
-    after its first sign of life is taken to have none.
+    At the first start, it is unknown which services have a consumer. A service that shows none for
+    some time after its first request, or after opening its port, is taken to have none.
     """
     system, progress = live.system, live.progress
     is_known = bool(system.profile.pace.start_s)
@@ -121,11 +126,12 @@ async def _wait_until_up(live: LiveSystem) -> dict[LiveService, float]:
 
 
 def _is_late(live: LiveSystem) -> bool:
+    """Return True if the seed's topics are being read, and the wait for the rest is nearly over."""
     return live.is_seed_read and live.progress.state.stalled_s >= live.limits.stuck_s - POSITIONS_S
 
 
 async def _write_if_skipped(live: LiveSystem, topic: str, entries: Sequence[Entry]) -> None:
-    """Write the records again that a consumer at `latest` has started behind."""
+    """Write a compacted topic's records again where a consumer skipped them by using `latest`."""
     skipped = {
         where[1]
         for reading in live.readings

@@ -37,7 +37,10 @@ AHEAD_COPIES: Final = 2  # that come at once, so that records wait even if the s
 
 @asynccontextmanager
 async def streamed(scene: RoundScene, pages: list[Page]) -> AsyncIterator[None]:
-    """Stream input during the block if the cell's moment is `busy`, and add its `pages`."""
+    """Keep writing copies of the seed during the block if the cell's moment is `busy`.
+
+    Their ledger pages are appended to `pages`.
+    """
     live, cell = scene.live, scene.cell
     if cell.moment.callee is not Site.BUSY:
         yield

@@ -1,4 +1,4 @@
-"""The services under drill, with what their calm run has established. There may be only one."""
+"""Describes the services under drill, of which there may be only one, between their starts."""
 
 from __future__ import annotations
 
@@ -19,9 +19,9 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class System:
-    """What is known of a system, whether or not it runs. Each start of it is a `LiveSystem`.
+    """The user's options and seed, and all that is known about the services.
 
-    The calm run fills in the last five fields.
+    The calm run fills in the last five fields. A `LiveSystem` is one running start of a `System`.
     """
 
     options: Options
@@ -32,7 +32,7 @@ class System:
     profile: Profile = field(default_factory=Profile)
     baseline: Baseline | None = None
     topology: Topology = field(default_factory=Topology)
-    can_share_start: bool = False  # one start can play many rounds
+    can_share_start: bool = False  # many rounds can be played without restarting the services
     slowdown: float = 1.0  # how many times longer work takes, because the CPU is busy
 
     @property
@@ -41,5 +41,5 @@ class System:
         return Reference(baseline=self.baseline, profile=self.profile, topology=self.topology)
 
     def profile_of(self, service: str) -> Profile:
-        """Return what is known of a service, which before the calm run is nothing."""
+        """Return a service's profile, which is empty until the calm run has filled it in."""
         return self.profile if service == UNNAMED else self.profile.services.get(service, Profile())

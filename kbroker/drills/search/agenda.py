@@ -1,7 +1,8 @@
 """Gives each job of a search its next cell.
 
-Long waits have a queue of their own. A few jobs take them from the beginning, so that they end
-within the budget and hold up nothing. The other jobs take them only when no short cell is left.
+Cells that wait for minutes have a queue of their own. A few jobs take them from the beginning of
+the search, so that they end within the budget and delay nothing else. The other jobs take them only
+when no short cell is left.
 """
 
 from __future__ import annotations
@@ -23,8 +24,8 @@ if TYPE_CHECKING:
 
     from .budget import Budget
 
-JOBS_A_QUOTA: Final = 4  # one of so many jobs takes long waits, and likewise starts a cluster
-AHEAD_MAX: Final = 16  # cells that a job passes over to stay with its cluster
+JOBS_A_QUOTA: Final = 4  # one job in four may take long waits, and one in four may run a cluster
+AHEAD_MAX: Final = 16  # cells that a job may skip to find another one for its running cluster
 
 
 class Agenda:
@@ -36,7 +37,11 @@ class Agenda:
         budget: Budget,
         is_foreseeable: Callable[[Cell], bool],
     ) -> None:
-        """Queue cells in their order. One whose outcome `is_foreseeable` goes to the end, once."""
+        """Queue the cells in their order.
+
+        A cell for which `is_foreseeable` returns True, because a similar one has already failed, is
+        moved to the end of its queue once.
+        """
         self._jobs, self._turns = system.options.jobs, system.turns
         self._is_sequence = system.options.is_sequence
         self._essential, self._budget, self._is_foreseeable = essential, budget, is_foreseeable
@@ -56,17 +61,23 @@ class Agenda:
             queue.remove(cell)
 
     def take(self, fits: Callable[[Cell], bool]) -> Cell | None:
-        """Take the next short cell for which there is time, if it `fits` the running service."""
+        """Take the next short cell that can end within the budget.
+
+        Returns None if there is none, or if `fits` says that the running service cannot play it.
+        """
         while self._short:
             self._keep_to_own_brokers()
             if not self._budget.has_begun and not fits(self._short[0]):
-                return None  # asking the budget would begin its time
+                return None  # `admits` would start the budget's clock too early
             if self._keeps_first(self._short):
                 return self._short.popleft() if fits(self._short[0]) else None
         return None
 
     def take_long(self) -> Cell | None:
-        """Take the next long wait for which there is time, if short cells can spare this job."""
+        """Take the next cell that waits for minutes and can end within the budget.
+
+        Returns None if there is none, or if this job is needed for the short cells.
+        """
         has_room = self._jobs > 1 and not self._turns.is_serial and self._waiting_jobs < self._quota
         is_needed = trio.lowlevel.current_task() in self._cluster_jobs
         if self._short and (self._short[0] in self._essential or is_needed or not has_room):
@@ -78,7 +89,7 @@ class Agenda:
 
     @contextmanager
     def waiting(self) -> Iterator[None]:
-        """Count this job among those in a long wait during the block."""
+        """Count the calling job as busy with a long wait during the block."""
         self._waiting_jobs += 1
         try:
             yield
@@ -92,7 +103,11 @@ class Agenda:
         return self._long if self._is_long(cell) else self._short
 
     def _keeps_first(self, queue: deque[Cell]) -> bool:
-        """Return True if the first cell of a queue is due. Otherwise drop it, or postpone it."""
+        """Return True if the first cell of a queue should be played now.
+
+        Otherwise drop it if it would exceed the budget, or move it to the end if its outcome is
+        foreseeable.
+        """
         cell = queue[0]
         if not self._budget.admits(cell):
             queue.popleft()
@@ -104,7 +119,10 @@ class Agenda:
         return False
 
     def _keep_to_own_brokers(self) -> None:
-        """Bring a cell forward, so that only the jobs that first meet a cluster's start one."""
+        """Move a cell to the front that suits the calling job's brokers: a cluster or one node.
+
+        Clusters are expensive, so only the first few jobs that meet a cell for one take such cells.
+        """
         head, job = self._short[0], trio.lowlevel.current_task()
         if self._jobs - self._waiting_jobs == 1 or head in self._essential:
             return

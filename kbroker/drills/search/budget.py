@@ -1,4 +1,4 @@
-"""Keeps the time of a run: what the essential troubles will take, and what the search has left."""
+"""Estimates how long cells will take, and tracks how much of the search's time is left."""
 
 from __future__ import annotations
 
@@ -17,14 +17,15 @@ if TYPE_CHECKING:
     from kbroker.drills.troubles.cells import Cell
     from kbroker.drills.troubles.profile import Profile
 
-# So much time counts as estimated rightly, so that one slow round does not stretch all estimates.
+# The correction starts as if this much time had been estimated exactly, so that one slow round does
+# not stretch all estimates.
 TRUSTED_S: Final = 10.0
 CLUSTER_S: Final = 8.0  # for its nodes to start and to end, on a quiet machine
 JOBS_EXPONENT: Final = 0.6  # jobs share the CPU: six are about three times as fast as one
 
 
 class Budget:
-    """Its time begins with the first cell that is not essential."""
+    """The time that --budget gives the search. It starts with the first non-essential cell."""
 
     def __init__(self, schedule: Schedule, profile: Profile, jobs: int, slowdown: float) -> None:
         """Create a budget. Work took `slowdown` times as long in the calm run as on a free CPU."""
@@ -44,7 +45,10 @@ class Budget:
         return self._began_s is not None
 
     def admits(self, cell: Cell) -> bool:
-        """Return True if a cell is essential, or its round should end in time."""
+        """Return True if a cell is essential, or its round should end within the budget.
+
+        The first call with a cell that is not essential starts the budget's clock.
+        """
         if cell in self._schedule.essential:
             return True
         if self._began_s is None:
@@ -52,23 +56,24 @@ class Budget:
         return self.round_s(cell) + is_long_wait(cell) * self._profile.pace.start_s <= self.left_s
 
     def cut_s(self, cell: Cell) -> float:
-        """Return the time after which the backlog of a round that begins now is not followed."""
+        """Return the time at which a round that begins now must stop waiting for its backlog."""
         if cell in self._schedule.essential or self.left_s == math.inf:
             return math.inf
         return trio.current_time() + min(self.left_s, BACKLOG_S if cell.is_drawn else math.inf)
 
     def note_round(self, cell: Cell, seconds: float) -> None:
-        """Learn how much slower than its estimates this machine is, which no wait depends on."""
+        """Correct later estimates by how long a round has really taken on this machine."""
         if not cell.backlog_copies:  # its time says more about the service
             self._estimated_s += self._cost_s(cell) - _own_wait_s(cell)
             self._taken_s += max(seconds - _own_wait_s(cell), 0.0)
 
     def round_s(self, cell: Cell) -> float:
+        """Estimate the seconds that a cell's round will take, given the speed of earlier ones."""
         wait_s, factor = _own_wait_s(cell), max(self._taken_s / self._estimated_s, 1.0)
         return wait_s + (self._cost_s(cell) - wait_s) * factor
 
     def forecast(self) -> str:
-        """Say how long the run will take, or return an empty string if it has no cells."""
+        """Return sentences on how long the run will take, or an empty string without cells."""
         schedule, sentences = self._schedule, []
         essential = schedule.essential
         others = [each for each in schedule.cells if each not in essential]
@@ -89,7 +94,10 @@ class Budget:
         return " ".join(sentences)
 
     def progress(self, tried: Collection[Cell], spent_s: Callable[[Cell], float]) -> str:
-        """Say how far the run is, and how long it will go on. `spent_s` is a cell's time so far."""
+        """Return sentences on how many cells have been tried, and how long the rest will take.
+
+        `spent_s` returns the seconds that have already been spent on a cell.
+        """
         schedule = self._schedule
         is_whole = schedule.search_s == math.inf
         cells = schedule.cells if is_whole else schedule.essential
@@ -104,12 +112,17 @@ class Budget:
         return f"Tried {done} of {count_text(len(schedule.cells), 'cell')}.{left}"
 
     def _cost_s(self, cell: Cell) -> float:
-        """Estimate a round. The service's pace was measured on the busy CPU, but not kbroker's."""
+        """Estimate the seconds of a round from the calm run alone.
+
+        The service's pace was measured under the machine's load, so only kbroker's own part is
+        multiplied by the slowdown.
+        """
         return cost_s(cell, self._profile.of(cell.service)) + ROUND_S * (self._slowdown - 1)
 
     def _time_text(
         self, cells: Collection[Cell], spent_s: Callable[[Cell], float] = lambda _: 0.0
     ) -> str:
+        """Estimate how long all jobs together need for these cells, as text such as "35 s"."""
         start_s = self._profile.pace.start_s
         cluster_s = start_s + CLUSTER_S * self._slowdown
         left_s = (self.round_s(e) + e.wants_cluster * cluster_s - spent_s(e) for e in cells)
@@ -121,5 +134,5 @@ class Budget:
 
 
 def _own_wait_s(cell: Cell) -> float:
-    """Return the time that a round takes even on the fastest machine."""
+    """Return the seconds that a cell waits on purpose, which no faster machine would shorten."""
     return cell.wait_s if cell.is_long or cell.load.wait_s else 0.0

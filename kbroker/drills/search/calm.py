@@ -1,7 +1,8 @@
-"""Makes the calm run: one round with the seed at once, and one with it in portions.
+"""Makes the calm run, which shows how a service behaves without any trouble.
 
-They give the right results and the service's profile. If the seed has ids, both are played on one
-start of the service, which shows whether later rounds can share a start too.
+The first round writes all seed records at once, and the second writes them in portions. Together
+they give the expected results and the service's profile. If the seed has ids, both rounds are
+played without restarting the service, which shows whether later rounds can share a start too.
 """
 
 from __future__ import annotations
@@ -48,18 +49,22 @@ if TYPE_CHECKING:
     from kbroker.drills.seed.inputs import Template
     from kbroker.drills.verdicts import Verdict
 
-# Results beyond so many for each record are no progress, or an endless writer would never be stuck.
+# Only this many results count as progress. Otherwise a service that writes in an endless loop would
+# never be found stuck.
 RESULTS_A_RECORD: Final = 10
 RESULTS_MORE: Final = 100
 
 
 class Calm(NamedTuple):
     verdict: Verdict
-    system: System  # with its profile, right results and jobs, unless the verdict has an error
+    system: System  # after a pass, it has the profile, the expected results and the number of jobs
 
 
 async def calm_run(options: Options, template: Template) -> Calm:
-    """Learn how a service works without trouble. Raises UserError."""
+    """Run the service without troubles, and return the verdict and what was learned about it.
+
+    This also chooses the number of jobs, unless the user has. Raises UserError.
+    """
     began_s = trio.current_time()
     system = System(options=options, template=template, turns=Turns(options.on_long_work))
     usage = Usage() if is_open(options) else None
@@ -68,7 +73,7 @@ async def calm_run(options: Options, template: Template) -> Calm:
     async with worklog.telling(options.on_long_work):
         calm, remarks = await _attempt(system, usage)
         if any(each.cause == JOINS_LATE for each in calm.verdict.errors):
-            # Only now is it known which partitions to wait for.
+            # A consumer joined too late for the input. Try again, and wait for its partitions.
             seen = calm.system.profile
             services = {name: Profile(awaited=e.awaited) for name, e in seen.services.items()}
             profile = Profile(awaited=seen.awaited, services=services)
@@ -83,7 +88,10 @@ async def calm_run(options: Options, template: Template) -> Calm:
 
 
 async def _attempt(system: System, usage: Usage | None) -> tuple[Calm, list[str]]:
-    """Play both calm rounds. Return the outcome, and remarks on what cannot be checked."""
+    """Play both calm rounds, on one start of the service if possible and otherwise on two.
+
+    Returns the outcome, and sentences for the report on what the drills cannot check.
+    """
     calm, remarks = None, []
     if system.template.has_ids:
         calm, reason = await _on_one_start(replace(system, can_share_start=True), usage)
@@ -93,10 +101,14 @@ async def _attempt(system: System, usage: Usage | None) -> tuple[Calm, list[str]
 
 
 async def learn_varying_fields(system: System) -> None:
-    """Play one more calm round, and mask what differs by now, such as the minute of a time."""
+    """Play one more calm round, and from now on ignore the result fields that differ in it.
+
+    A field such as the current minute is equal in the first two calm rounds. When it changes later,
+    it would look like a wrong result.
+    """
     baseline = system.reference.baseline
     limits = limits_of(system.profile.pace, system.options.patience_s, is_thorough=True)
-    # Alone, or a field that another job has spoiled would be masked for good.
+    # No other job may run, or a field that it has corrupted would be ignored from now on.
     async with system.turns.alone(), start_system(system, limits) as live:
         played = await _at_once(live, len(baseline.expected.outputs))
         await live.stop(may_hurry=True)
@@ -104,13 +116,17 @@ async def learn_varying_fields(system: System) -> None:
 
 
 async def _on_one_start(system: System, usage: Usage | None) -> tuple[Calm | None, str]:
-    """Return None, and why, if the results of rounds cannot be told apart."""
+    """Play both calm rounds without restarting the service, and return the outcome.
+
+    Returns None and the reason if the results of the two rounds cannot be told apart.
+    """
     async with start_system(system, _first_limits(system), usage=usage) as live:
         first = await _at_once(live)
         rounds = [first]
         is_whole = first.played.end == "finished" and not first.skipped_topics
         has_results = bool(first.outputs)  # before the stop, which may show more
-        # After commits without results, a second round tells a loss from a wrong option.
+        # If the service commits without any result, a second round shows whether it has lost
+        # the records, or whether an option is wrong and kbroker sees none of its results.
         if is_whole and (has_results or first.is_committed) and live.ledger.stray is None:
             rounds.append(await _in_portions(live, first))
         rounds = await _stop(live, rounds)
@@ -127,6 +143,7 @@ async def _on_one_start(system: System, usage: Usage | None) -> tuple[Calm | Non
 
 
 async def _on_two_starts(system: System, usage: Usage | None) -> Calm:
+    """Play each of the two calm rounds on a fresh start of the service, and return the outcome."""
     async with start_system(system, _first_limits(system), usage=usage) as live:
         (first,) = await _stop(live, [await _at_once(live)])
     if failed := failed_round(system.options, _observed(live, [first])):
@@ -139,6 +156,7 @@ async def _on_two_starts(system: System, usage: Usage | None) -> Calm:
 
 
 def _observed(live: LiveSystem, rounds: Sequence[CalmRound]) -> CalmRun:
+    """Collect the calm rounds and the facts about the system as input for the judge."""
     system = live.system
     return CalmRun(
         rounds=rounds,
@@ -152,6 +170,7 @@ def _observed(live: LiveSystem, rounds: Sequence[CalmRound]) -> CalmRun:
 
 
 def _judged(live: LiveSystem, rounds: Sequence[CalmRound]) -> Calm:
+    """Judge both calm rounds. If they pass, add the expected results to the returned system."""
     verdict, reference = judge_calm(live.system.options, _observed(live, rounds))
     if reference is None:
         return Calm(verdict, live.system)
@@ -161,11 +180,15 @@ def _judged(live: LiveSystem, rounds: Sequence[CalmRound]) -> Calm:
 
 
 def _first_limits(system: System) -> Limits:
+    """Return the time limits for the first start, when the service's speed is still unknown."""
     return limits_of(Pace(), system.options.patience_s, is_thorough=True)
 
 
 async def _at_once(live: LiveSystem, wanted: int | None = None) -> CalmRound:
-    """Play a round with all input at once, and note the profiles of the services."""
+    """Play a calm round that writes all input at once, and record each service's profile.
+
+    The round is complete with `wanted` results, if that number is known.
+    """
     page, entry = _begin(live, wanted), live.entry
     early = {each: {topic for topic, _ in each.reading.positions} for each in live.services}
     inputs, is_fed = page.copy.inputs, live.system.options.feed is not None
@@ -177,7 +200,7 @@ async def _at_once(live: LiveSystem, wanted: int | None = None) -> CalmRound:
         entry.start_s += trio.current_time() - began_s
         entry.start_calls = Counter({c: n for c, n in calls.items() if isinstance(c, Link)})
     await live.feed(page, inputs, insists=True)
-    if is_fed:  # that acknowledgement may have come from its database
+    if is_fed:  # the service may acknowledge input before its consumer has started
         await wait_first_result(live, live.limits.stuck_s)
     start_s = max(each.start_s for each in live.services)
     # Without commits, nothing but silence shows that a fed service has finished.
@@ -188,7 +211,11 @@ async def _at_once(live: LiveSystem, wanted: int | None = None) -> CalmRound:
 
 
 async def _in_portions(live: LiveSystem, first: CalmRound) -> CalmRound:
-    """Play a round as those with a trouble are played, and note the calls of its work."""
+    """Play a calm round that writes its input in portions, as rounds with a trouble do.
+
+    The requests that each service makes for the middle portion go into its profile, since troubles
+    will be aimed at them.
+    """
     page, profile = _begin(live, len(first.outputs) or None), live.system.profile
     portions, tallies = portions_of(page.copy.inputs), live.round.tallies
     await live.feed(page, portions.before, insists=True)
@@ -213,15 +240,21 @@ async def _in_portions(live: LiveSystem, first: CalmRound) -> CalmRound:
 
 
 def _has_finished_portion(state: State) -> bool:
-    """Wait longer than a round does, since all calls of the portion must be counted."""
+    """Return True if the input is committed, or is fetched and the service has gone silent.
+
+    Rounds with a trouble go on sooner, but here all calls for the portion must be counted.
+    """
     return state.is_committed or (state.is_fetched and state.quiet_s >= TIMER_S)
 
 
 def _begin(live: LiveSystem, wanted: int | None) -> Page:
-    """Begin a round that is complete with `wanted` results, if that number is known."""
+    """Begin a calm round, and return the ledger page that will collect its results.
+
+    The round is complete with `wanted` results, if that number is known.
+    """
     live.begin_round(live.limits)
     for each in live.readings:
-        each.forget_skipped_topics()  # records from before the input are none of its work
+        each.forget_skipped_topics()  # it may skip records that were there before this round
     page, template = live.open_page(), live.system.template
     usual = RESULTS_A_RECORD * template.record_count + RESULTS_MORE
 
@@ -235,6 +268,7 @@ def _begin(live: LiveSystem, wanted: int | None) -> Page:
 
 
 async def _finish(live: LiveSystem, page: Page, start_s: float, silence_s: float) -> CalmRound:
+    """Wait until the service has finished a calm round or is stuck, and return what was seen."""
     progress, readings = live.progress, live.readings
 
     def decide(state: State) -> End | None:
@@ -272,7 +306,11 @@ async def _finish(live: LiveSystem, page: Page, start_s: float, silence_s: float
 
 
 async def _stop(live: LiveSystem, rounds: Sequence[CalmRound]) -> list[CalmRound]:
-    """Stop the service, and note the calls of its stop. Raises UserError for a wrong option."""
+    """Stop the services, and add the requests that they make while stopping to their profiles.
+
+    Returns the rounds with any failure of the --results command. Raises UserError if a link or
+    --feed has not worked.
+    """
     last = rounds[-1]
     killed = await live.stop(may_hurry=last.played.end != "finished")
 

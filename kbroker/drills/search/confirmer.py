@@ -1,6 +1,10 @@
-"""Makes the repeats of a suspicion, as long as `Suspicions` allows.
+"""Gives a round with an error its final verdict, by rerunning it on fresh services.
 
-The other jobs go on meanwhile. They pause only for one last repeat of a failure, which shows that
+This module manages that work within the search: it leaves out bugs that are already confirmed,
+keeps to the time that `suspicions.py` allows, and tries the smaller sizes of `reducing.py`. The
+reruns themselves, and the counting of their failures, are in `reproducing.py`.
+
+The other jobs go on meanwhile. They pause only for one last rerun of a failure, which shows that
 they are not its cause.
 """
 
@@ -51,17 +55,21 @@ class Confirmer:
         self._verdicts, self._budget, self._worklog = verdicts, budget, worklog
 
     def time_s(self, suspect: Verdict) -> float:
-        """Return how long the repeats of a suspicion may take now, or 0 for none."""
+        """Return how many seconds the reruns of a failed round may take, or 0 if it gets none."""
         needed_s = self._needed_s(suspect.played.cell)
         return self._suspicions.time_to_confirm_s(suspect, needed_s, self._budget.left_s)
 
     async def rule(self, suspect: Verdict) -> Ruling:
-        """Return the final verdict on a round with an error. Raises UserError."""
+        """Rerun a round that has an error, and return its final verdict. Raises UserError.
+
+        Errors of bugs that are already confirmed need no reruns. Any other error becomes a warning
+        unless a rerun fails too.
+        """
         cell, known = suspect.played.cell, self._suspicions.known_errors(suspect)
         if len(known) == len(suspect.errors):
             self._suspicions.note_known(cell)
             return Ruling(self.without_reruns(suspect))
-        # A known bug would fail every repeat, and so confirm whatever has come with it.
+        # A known bug would fail every rerun, and so seem to confirm the round's other errors too.
         old = {bug_of(suspect.played, each) for each, _ in known}
         new = _without(old, suspect)
         ruling = Ruling(unconfirmed(new))
@@ -73,7 +81,10 @@ class Confirmer:
         return ruling._replace(verdict=_with_known(known, ruling.verdict))
 
     def without_reruns(self, suspect: Verdict) -> Verdict:
-        """Return the verdict on a round in which only the errors of confirmed bugs stay errors."""
+        """Return a round's final verdict without rerunning it.
+
+        Errors of bugs that are already confirmed stay errors, and all others become warnings.
+        """
         known = self._suspicions.known_errors(suspect)
         old = {bug_of(suspect.played, each) for each, _ in known}
         return _with_known(known, unconfirmed(_without(old, suspect)))
@@ -81,11 +92,12 @@ class Confirmer:
     async def _rerun_without(
         self, bugs: Collection[BugKey], *cells: Cell, is_thorough: bool
     ) -> Rerun:
+        """Rerun cells on a fresh service, and leave the errors of `bugs` out of the verdict."""
         again = await self._player.rerun(*cells, is_thorough=is_thorough)
         return again._replace(verdict=_without(bugs, again.verdict))
 
     async def _confirm(self, suspect: Verdict, rerun: Rerunner) -> Ruling:
-        """Repeat a round by itself, and if it passes, after the rounds that came before it."""
+        """Rerun a failed cell by itself, and if it passes, after the cells that came before it."""
         cell, earlier, blamed = suspect.played.cell, suspect.played.earlier, None
         turns, before_s = self._system.turns, self._worklog.seconds(cell)
         self._worklog.begin(cell, f"confirming the failure in {cell}")
@@ -111,7 +123,10 @@ class Confirmer:
         return self._suspicions.rule(suspect, found)
 
     async def _confirm_smallest(self, suspect: Verdict, rerun: Rerunner) -> Rerun:
-        """Confirm a failure with the smallest sizes that showed it in time, or else as it is."""
+        """Reproduce a failure with the smallest trouble sizes that were found to show it.
+
+        If those pass their reruns, the original cell is rerun instead.
+        """
         least, passed = await self._reduce(suspect, rerun)
         for each in [least, suspect] if least is not suspect else [suspect]:
             parts = (e for e in each.played.cell.parts if e not in {*self._verdicts, *passed})
@@ -121,7 +136,11 @@ class Confirmer:
         return found
 
     async def _reduce(self, suspect: Verdict, rerun: Rerunner) -> tuple[Verdict, set[Cell]]:
-        """Return the smallest round with the same harm, and the smaller cells without it."""
+        """Try a failed cell with smaller sizes, such as a shorter outage, while there is time.
+
+        Returns the verdict on the smallest cell that fails under the same rule, and the smaller
+        cells that did not.
+        """
         cell, least, passed = suspect.played.cell, suspect, set()
         time_s = self._suspicions.time_to_reduce_s(cell, self._needed_s(cell), self._budget.left_s)
         deadline = trio.current_time() + time_s
@@ -145,9 +164,11 @@ class Confirmer:
         return least, passed
 
     def _needed_s(self, cell: Cell) -> float:
+        """Estimate how many seconds all reruns of a cell will take."""
         return rerun_count(cell) * self._rerun_s(cell)
 
     def _rerun_s(self, cell: Cell) -> float:
+        """Estimate how many seconds it takes to start the service and play a cell once."""
         return self._system.profile.pace.start_s + self._budget.round_s(cell)
 
     def _has_passed(self, cell: Cell) -> bool:
@@ -160,7 +181,7 @@ class Confirmer:
 
 
 def _with_known(known: Sequence[tuple[DrillFinding, Cell]], found: Verdict) -> Verdict:
-    """Put the errors of confirmed bugs back into the verdict on the rest of their round."""
+    """Add the errors of already confirmed bugs to the verdict on the rest of their round."""
     if not known:
         return found
     others = found.findings[len(found.errors) :]
@@ -172,5 +193,6 @@ def _with_known(known: Sequence[tuple[DrillFinding, Cell]], found: Verdict) -> V
 
 
 def _without(bugs: Collection[BugKey], verdict: Verdict) -> Verdict:
+    """Return a verdict without the errors that belong to any of `bugs`."""
     gone = [each for each in verdict.errors if bug_of(verdict.played, each) in bugs]
     return replace(verdict, findings=[each for each in verdict.findings if each not in gone])

@@ -1,4 +1,4 @@
-"""Puts a service through the calm run and the search, and makes the results of its drills."""
+"""Puts a service through the calm run and the search, and builds the report of its drills."""
 
 from __future__ import annotations
 
@@ -42,11 +42,11 @@ if TYPE_CHECKING:
     from kbroker.drills.results import DrillResult
     from kbroker.drills.troubles.cells import Cell
 
-    # Gets what is counted in this stage of the run, how much of it is done, and the total.
+    # Is called with the unit of progress (such as "cells"), the number done, and the total.
     OnProgress: TypeAlias = Callable[[str, int, int], None]
 
 PROGRESS_EVERY_S: Final = 1.0
-ORDERS: Final = 1_000_000  # the numbers from which a run draws that of its order
+ORDERS: Final = 1_000_000  # a run without --order draws a random one below this
 
 
 async def drill_service(
@@ -55,7 +55,11 @@ async def drill_service(
     on_progress: OnProgress,
     interruption: Interruption,
 ) -> DrillReport:
-    """Pass on each result as it comes, and again if later rounds change it. Raises UserError."""
+    """Run all drills of a service and return their report. Raises UserError.
+
+    `on_result` gets the result of each drill as soon as it is known, and again if later rounds
+    change it.
+    """
     services = [each.name for each in options.named_services]
     chosen_drills(options.only, options.skip, options.link_names, services)
     for entry in options.kept:
@@ -85,7 +89,7 @@ async def drill_service(
     drawn = random.SystemRandom().randrange(ORDERS)
     schedule = schedule_of(system.options, system.profile, drawn)
     if options.allows_cluster and any(each.wants_cluster for each in schedule.essential):
-        launcher.prepare()  # the nodes' imports then overlap with the rounds before
+        launcher.prepare()  # so that nodes import their code while earlier rounds run
     drills = list(schedule.drills)
     drills_of: dict[Cell, list[Planned]] = {}
     for each in drills:
@@ -110,7 +114,7 @@ async def drill_service(
         return result
 
     def on_verdict(cell: Cell) -> None:
-        if cell not in drills_of:  # a failure has been reduced to it
+        if cell not in drills_of:  # it is the smaller form of a planned cell that has failed
             drills.append(Planned(drill_of(cell)))
             drills_of[cell] = drills[-1:]
         for each in drills_of[cell]:
@@ -153,7 +157,11 @@ async def drill_service(
 
 
 async def _follow(search: Search, schedule: Schedule, on_progress: OnProgress) -> None:
-    """Count the cells that must run, and then the seconds, since most other cells stay untried."""
+    """Report the progress of the search to `on_progress` once a second.
+
+    It is counted in cells until all required ones have run. After that it is counted in seconds of
+    the budget, since most other cells stay untried.
+    """
     is_whole = schedule.search_s == math.inf
     cells = schedule.cells if is_whole else schedule.essential
     while True:

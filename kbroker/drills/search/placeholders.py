@@ -1,4 +1,4 @@
-"""Names the placeholders that a service got as text, if its calm run fails."""
+"""Explains a failed calm run by a placeholder, such as {bootstrap}, that was not replaced."""
 
 from __future__ import annotations
 
@@ -28,9 +28,9 @@ class _Left(NamedTuple):
 
 
 def with_placeholders_left(options: Options, finding: DrillFinding) -> DrillFinding:
-    """Add the first such placeholder to a finding on a service that does not work.
+    """Add the first unreplaced placeholder to a finding that a service fails or is stuck.
 
-    The finding keeps its own fix, since the braces may be the user's.
+    The finding also keeps its own fix, since the user may have meant the braces as text.
     """
     if finding.rule not in (COMMAND_FAILED, "stuck"):
         return finding
@@ -49,6 +49,7 @@ def with_placeholders_left(options: Options, finding: DrillFinding) -> DrillFind
 
 
 def _in_single(options: Options, service: ServiceOptions) -> Iterator[_Left]:
+    """Yield the placeholders that a single service got as text, since no option enables them."""
     texts = {
         "the command": " ".join(service.command),
         "--setup": options.setup or "",
@@ -61,7 +62,7 @@ def _in_single(options: Options, service: ServiceOptions) -> Iterator[_Left]:
 
 
 def _in_system(options: Options, service: ServiceOptions) -> Iterator[_Left]:
-    """Yield what looks like the address of a link or a service, but is none that it can have."""
+    """Yield the placeholders in a service's settings for addresses that it is not given."""
     names = [each.name for each in options.named_services]
     ports = [f"{{{each}.port}}" for each in (*names, *service.links)]
     texts = {

@@ -1,4 +1,4 @@
-"""Starts the service, plays rounds on it and judges them, for the search and for its repeats."""
+"""Starts the service, plays rounds on it and judges them, for the search and for its reruns."""
 
 from __future__ import annotations
 
@@ -31,15 +31,15 @@ if TYPE_CHECKING:
     from kbroker.drills.run.system import System
     from kbroker.drills.troubles.cells import Cell
 
-EXTRA_CALM_ROUNDS_MAX: Final = 3  # calm rounds that show whether a wrong field is only a time
-SLOW_MARGIN: Final = 1.5  # beyond the longest silence after which a service has gone on
+EXTRA_CALM_ROUNDS_MAX: Final = 3  # that show whether a wrong field only varies with time
+SLOW_MARGIN: Final = 1.5  # times the longest silence from which the service has recovered
 
 
 class Rounds:
-    """The rounds of one start.
+    """Plays and judges the rounds of one start of the service.
 
-    A result may come after its round has ended, so each round is judged twice: at once, to choose
-    what to do next, and for good when the service has stopped.
+    A result may arrive after its round has ended, so each round is judged twice: at once, to choose
+    what to do next, and finally when the service has stopped.
     """
 
     def __init__(self, system: System, live: LiveSystem, detailed: Collection[Cell]) -> None:
@@ -47,10 +47,10 @@ class Rounds:
         self._detailed = detailed
         self._played: list[Played] = []
         self._lacking: set[int] = set()  # the rounds that ended without all their results
-        self._stopped_s = math.inf  # after it, no result was waited for
+        self._stopped_s = math.inf  # when the service was stopped
         self.can_go_on = True
-        self.verdicts: list[Verdict] = []  # after the stop
-        self.has_late_results = False  # likewise
+        self.verdicts: list[Verdict] = []  # the final ones, which `judge_finally` sets
+        self.has_late_results = False  # a round's missing results have all come after its end
 
     @property
     def cells(self) -> list[Cell]:
@@ -61,7 +61,10 @@ class Rounds:
         return self._live.progress.longest_wait_s
 
     async def play(self, cell: Cell, cut_s: float = math.inf) -> Verdict:
-        """Play a round, and judge it by the results so far. Raises UserError or ClientError."""
+        """Play a cell, and return a provisional verdict that is based on the results so far.
+
+        The round stops waiting for a backlog at the time `cut_s`. Raises UserError or ClientError.
+        """
         played = replace(await play(self._live, cell, cut_s), earlier=self.cells)
         options = self._system.options
         differences = self._differences(self._live.ledger.last_changed)[played.number]
@@ -75,6 +78,7 @@ class Rounds:
         return verdict
 
     async def conclude(self) -> None:
+        """Wait for late results of all rounds, and stop the service."""
         self._played = await conclude(self._live, self._played)
         self._stopped_s = trio.current_time()
 
@@ -83,6 +87,7 @@ class Rounds:
         return any(each.wrong for each in differences.values())
 
     def judge_finally(self) -> None:
+        """Judge all rounds again with the results that came late, and store them in `verdicts`."""
         differences = self._differences(self._live.ledger.pages.values())
         self.has_late_results = any(not differences[each].missing for each in self._lacking)
         start = self._observed(self._played)
@@ -92,6 +97,7 @@ class Rounds:
         return self._reference.baseline.differences_by_round(pages, self._live.readings.read_topics)
 
     def _observed(self, rounds: Sequence[Played]) -> Start:
+        """Collect the rounds, results and requests of this start as input for the judge."""
         live = self._live
         return Start(
             rounds=rounds,
@@ -103,7 +109,10 @@ class Rounds:
         )
 
     def _slimmed(self, verdict: Verdict) -> Verdict:
-        """Drop what no report will show, so that memory follows only the results."""
+        """Drop the timeline and the service's output from a round that no report shows in detail.
+
+        Otherwise a long search would keep them in memory for thousands of rounds.
+        """
         played = verdict.played
         has_finding = any(each.level != "note" for each in verdict.findings)
         if played.cell in self._detailed or has_finding or played.is_void:
@@ -116,20 +125,24 @@ class Rounds:
 
 
 class Player:
-    """Makes the starts of one run, and learns from them how long to wait for the service."""
+    """Starts the service for each job and each rerun, and learns how long to wait for it."""
 
     def __init__(self, system: System, detailed: Collection[Cell]) -> None:
-        """Create a player. A round without findings keeps its timeline only if it is `detailed`."""
+        """Create a player. Rounds of `detailed` cells keep their timeline even if they pass."""
         self._system, self._detailed = system, detailed
         pace, patience_s = system.profile.pace, system.options.patience_s
         self._limits = limits_of(pace, patience_s, is_thorough=False)
         self._thorough = limits_of(pace, patience_s, is_thorough=True)
         self._extra_calm_rounds = 0
-        self.has_late_results = False  # so that a missing one is not yet a reason to stop a start
+        self.has_late_results = False  # if so, a missing result is no reason to end a start early
 
     @asynccontextmanager
     async def start(self, first: Cell, *, is_thorough: bool = False) -> AsyncIterator[Rounds]:
-        """Run the service during the block, on brokers that suit a cell. Raises UserError."""
+        """Run the service during the block, on the brokers that the cell `first` needs.
+
+        After the block, the service is stopped and the rounds have their final verdicts. Raises
+        UserError.
+        """
         system, limits = self._system, self._thorough if is_thorough else self._limits
         has_cluster = first.wants_cluster and system.options.allows_cluster
         nodes, settings = CLUSTER_NODES_MIN if has_cluster else None, first.broker_settings
@@ -144,7 +157,7 @@ class Player:
         self.has_late_results |= rounds.has_late_results
 
     async def rerun(self, *cells: Cell, is_thorough: bool) -> Rerun:
-        """Play cells on one fresh service, and judge the last."""
+        """Play cells in order on one fresh service, and return the verdict on the last."""
         async with self.start(cells[0], is_thorough=is_thorough) as rounds:
             for cell in cells:
                 if rounds.can_go_on:
@@ -155,6 +168,9 @@ class Player:
         return Rerun(verdict, wait_s if wait_s >= min(self._limits) else None)
 
     def wait_longer(self, silence_s: float) -> None:
-        """Allow for a service that has gone on after such a silence, up to the user's limits."""
+        """Raise the search's time limits, since the service has recovered after `silence_s`.
+
+        They never exceed the limits that the user allows.
+        """
         limits = zip(self._limits, self._thorough, strict=True)
         self._limits = Limits(*(min(max(a, SLOW_MARGIN * silence_s), b) for a, b in limits))

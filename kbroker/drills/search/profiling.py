@@ -1,4 +1,4 @@
-"""Turns what the calm rounds have shown into the profile of each service, and of their system."""
+"""Builds the profile of each service from its calm rounds: how it uses Kafka, and how fast."""
 
 from __future__ import annotations
 
@@ -33,13 +33,17 @@ CHANGELOG: Final = "-changelog"
 
 
 def learn(live: LiveSystem, change: Callable[[LiveService, Profile], Profile]) -> None:
-    """Change the profile of each service, and derive that of a system from them."""
+    """Update each service's profile with `change`, and combine them into the system's profile."""
     profiles = {each.name: change(each, live.profile_of(each)) for each in live.services}
     live.learn(profiles[UNNAMED] if UNNAMED in profiles else _of_system(profiles))
 
 
 def _of_system(profiles: Mapping[str, Profile]) -> Profile:
-    """Describe the service that takes the input, but rule out what any other could not bear."""
+    """Combine the profiles of several services into one for troubles that hit them all.
+
+    It is based on the service that takes the input, but includes each property of the others that
+    makes a trouble unfair or a wait longer, such as keeping state or starting slowly.
+    """
     every = list(profiles.values())
     entries = [each for each in every if not each.is_downstream] or every
     commits = [each.pace.commit_s for each in every if each.pace.commit_s is not None]
@@ -67,7 +71,10 @@ def _of_system(profiles: Mapping[str, Profile]) -> Profile:
 def after_first_round(
     live: LiveSystem, page: Page, early: Collection[str], service: LiveService, profile: Profile
 ) -> Profile:
-    """Add what a round with all input at once shows. `early` are the topics read before it."""
+    """Return a service's profile with the facts from the first calm round.
+
+    `early` are the topics in which the service had a position before any input was written.
+    """
     reading, interceptor, tally = service.reading, service.interceptor, live.round.of(service.name)
     summary, groups, system = tally.summary, reading.groups, live.system
     protocol = next(iter(live.sandbox.hub.modes.protocols), "")  # of the bootstrap servers
@@ -135,7 +142,10 @@ def after_second_round(
     service: LiveService,
     profile: Profile,
 ) -> Profile:
-    """Add what a round in portions shows. `of_work` are the calls for its middle portion."""
+    """Return a service's profile with the facts from the second calm round.
+
+    `of_work` counts the calls that the service made for the middle portion of the input.
+    """
     tally = live.round.of(service.name)
     calls = in_phase(Phase.WORKING, {each: of_work.get(each) or 1 for each in tally.calls})
     if profile.has_share_group:  # all its fetches may have had acknowledgements, and so be commits
@@ -145,11 +155,11 @@ def after_second_round(
         # The first round began at any time between two commits of a timer.
         pace = replace(pace, commit_s=pace.work_s + again.commit_lag_s)
     if pace.commit_s is not None and again.commit_s is None:
-        # The first round only happened to meet the timer, whose period is unknown.
+        # A slow commit timer happened to fire in the first round. Its period is unknown.
         pace, profile = replace(pace, commit_s=None), replace(profile, has_slow_timer=True)
     is_missed = pace.commit_s is None and not first.commits
     if is_missed and calls.pop((Phase.WORKING, Site.COMMIT), 0):
-        # Only the second round has met it, so a trouble would wait for that commit in vain.
+        # The timer fired only in the second round, so a trouble could wait for a commit in vain.
         profile = replace(profile, has_slow_timer=True)
     # The first round has waited that much longer for a result, since the service was starting.
     late_s = (pace.work_s - pace.busy_s) - (again.work_s - again.busy_s)
@@ -166,6 +176,7 @@ def after_second_round(
 
 
 def _with_topics(live: LiveSystem, service: LiveService, profile: Profile) -> Profile:
+    """Add the topics that a service has read and written, and its groups, to its profile."""
     written = {topic for topic, _ in live.round.of(service.name).summary.written}
     reads, writes = (
         each - live.watch.internal_topics for each in (service.reading.read_topics, written)
@@ -181,7 +192,11 @@ def _with_topics(live: LiveSystem, service: LiveService, profile: Profile) -> Pr
 def _with_aims(
     live: LiveSystem, service: LiveService, first: RoundSummary, profile: Profile
 ) -> Profile:
-    """Aim only at what both rounds have shown, since a missed essential trouble fails the run."""
+    """Add the groups, producers and topics at which a trouble can be aimed to a profile.
+
+    Only those that were active in both calm rounds count, since the run fails if an essential
+    trouble finds nothing to hit.
+    """
     second = live.round.of(service.name).summary
     members = {each.group_id for each in service.reading.groups if each.members}
     groups = aims.patterns_of({*members, *second.committing})
@@ -217,7 +232,10 @@ def _with_aims(
 
 
 def topology_of(live: LiveSystem, page: Page) -> Topology:
-    """Return how the services have handed on the records of the first round, which is `page`."""
+    """Return which topics and links connect the services, and which service wrote each result.
+
+    `page` has the results of the first calm round.
+    """
     if not live.system.options.named_services:
         return Topology()
     services, writes = {}, dict[tuple[str, int], Write]()

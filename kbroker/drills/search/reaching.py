@@ -1,4 +1,4 @@
-"""Checks that the calm run has reached all that the options name: services, links and --feed."""
+"""Checks that the calm run has used each service, each link and the command of --feed."""
 
 from __future__ import annotations
 
@@ -18,13 +18,14 @@ def is_silent(live: LiveSystem, service: LiveService) -> bool:
 
 
 def has_started(live: LiveSystem, service: LiveService) -> bool:
-    """Return True if a service has got as far as its work."""
+    """Return True if a service has finished starting, and has read input or done other work."""
     if service is live.entry and live.system.options.feed is not None:
         return bool(live.feeder.acknowledged) or _has_worked(live, service)
     return _has_worked(live, service) if service.is_in_system else live.has_read
 
 
 def _has_worked(live: LiveSystem, service: LiveService) -> bool:
+    """Return True if a service has sent a request to Kafka, or another service has called it."""
     return service.has_used_kafka or any(
         relay.call_count and caller.options.links[link.name] == service.name
         for caller in live.services
@@ -63,5 +64,5 @@ def check_reached(live: LiveSystem, last: CalmRound) -> None:
 
 
 def _has_callee(live: LiveSystem, last: CalmRound) -> bool:
-    """Return True if an unused link may be the only reason why services were silent."""
+    """Return True if each silent service is the target of a link, which may just be unused."""
     return {*last.silent} <= {to for each in live.services for to in each.options.links.values()}

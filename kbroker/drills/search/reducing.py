@@ -1,4 +1,4 @@
-"""Reduces the cell of a failure to the smallest sizes that still show it."""
+"""Finds the smallest sizes, such as the length of an outage, with which a cell still fails."""
 
 from __future__ import annotations
 
@@ -15,9 +15,10 @@ if TYPE_CHECKING:
 
 
 async def smallest(cell: Cell, fails: Callable[[Cell], Awaitable[bool]]) -> Cell:
-    """Return the cell without its load or with nothing else, and with each size reduced in turn.
+    """Return the simplest form of a failed cell for which `fails` is still True.
 
-    The last cell for which `fails` has returned True is the result, or else the given one.
+    If the cell combines troubles with a load, each part is first tried alone. Then each size is
+    reduced in turn. The cell is returned unchanged if nothing simpler fails.
     """
     for part in cell.parts if cell.of(Target.LOAD) else ():
         if await fails(part):
@@ -32,7 +33,11 @@ async def smallest(cell: Cell, fails: Callable[[Cell], Awaitable[bool]]) -> Cell
 async def _smallest_value(
     cell: Cell, trouble: Trouble, size: Size, fails: Callable[[Cell], Awaitable[bool]]
 ) -> Cell:
-    """Prefer the default even to a smaller value, since every search has its cell."""
+    """Return the cell with one size set to the smallest value that fails, found by bisection.
+
+    If the default value fails, it is taken even if a smaller one would, since every search has the
+    cell with the default.
+    """
     if await fails(usual := cell.resized(trouble, size, size.default)):
         return usual
     value = trouble.size(size)

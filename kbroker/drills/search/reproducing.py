@@ -1,4 +1,8 @@
-"""Repeats a failure on a fresh service, with the fewest troubles that cause it."""
+"""Reruns a failed cell on fresh services, and counts how often it fails again.
+
+It also finds the fewest troubles, and the fewest earlier rounds, that the failure needs. These
+functions know nothing of the budget, other jobs or known bugs; `confirmer.py` adds those.
+"""
 
 from __future__ import annotations
 
@@ -17,34 +21,39 @@ if TYPE_CHECKING:
     from kbroker.drills.verdicts import Verdict
 
 RERUNS: Final = 3
-MISSES_MAX: Final = 3  # further repeats, in place of those whose trouble did not happen
+MISSES_MAX: Final = 3  # further reruns, in place of those whose trouble did not happen
 REDUCTIONS_MAX: Final = 12  # attempts to leave out some rounds of a history
-_OF_WAITS: Final = ("lost", "stuck", "uncommitted")
+_OF_WAITS: Final = ("lost", "stuck", "uncommitted")  # a service that is only slow also gets these
 
 
 class Rerun(NamedTuple):
+    """The outcome of playing cells again on a fresh service."""
+
     verdict: Verdict
-    slow_s: float | None = None  # its longest silence, if the search would not have waited so long
+    slow_s: float | None = None  # the service's longest silence, if it exceeds the search's limit
 
 
 class Rerunner(Protocol):
     async def __call__(self, *cells: Cell, is_thorough: bool) -> Rerun:
-        """Play cells on one fresh service, and judge the last.
+        """Play cells in order on one fresh service, and return the verdict on the last.
 
-        With `is_thorough`, wait as long as the user allows.
+        With `is_thorough`, wait for the service as long as the user's --patience allows.
         """
 
 
 def rerun_count(*cells: Cell) -> int:
-    """Return how often a failure is repeated. One repeat must do for a wait of minutes."""
+    """Return how often failed cells are rerun: only once if any of them waits for minutes."""
     return 1 if any(map(is_long_wait, cells)) else RERUNS
 
 
 async def reproduce(suspect: Verdict, parts: Sequence[Cell], rerun: Rerunner) -> Rerun:
-    """Return the verdict on a suspicion. `parts` are its single troubles that may cause it alone.
+    """Rerun a failed cell, and return a verdict that says how often it has failed again.
 
-    A service that only needs longer than the search has waited is cleared, but not before all
-    repeats have passed: it could be slow and also lose a record now and then.
+    `parts` are cells with only one of its troubles. They are tried first, and one that fails by
+    itself is reported instead.
+
+    A service that is only slower than the search had expected passes, but not before all reruns
+    have passed: it could be slow and also lose a record now and then.
     """
     for part in parts:
         if (alone := (await rerun(part, is_thorough=False)).verdict).errors:
@@ -58,10 +67,11 @@ async def reproduce(suspect: Verdict, parts: Sequence[Cell], rerun: Rerunner) ->
 async def reproduce_history(
     suspect: Verdict, earlier: Sequence[Cell], rerun: Rerunner
 ) -> Verdict | None:
-    """Confirm a failure that needs `earlier` rounds of its start. Return None if they do not help.
+    """Rerun a failed cell after the `earlier` cells that the same start had played.
 
-    The verdict is on the first round that is needed, since that has left the service broken. It has
-    no history if the last round turns out to fail alone, by chance.
+    Returns None if it still passes. Otherwise the verdict names the first earlier cell that is
+    needed, since that one has left the service broken, and its `history` lists the sequence. If the
+    last cell turns out to fail alone now and then, the verdict is on that cell and has no history.
     """
     last = suspect.played.cell
 
@@ -78,21 +88,21 @@ async def reproduce_history(
     found = (await _count_failures(suspect, history, rerun)).verdict
     if not found.errors:
         return None
-    if found.failures < found.repeats:  # chance has a part, and may have let it pass alone
+    if found.failures < found.repeats:  # it may have passed alone only by luck
         alone = (await _count_failures(suspect, [last], rerun)).verdict
         if alone.errors:
-            return replace(alone, repeats=2 * alone.repeats)  # with those before the history
+            return replace(alone, repeats=2 * alone.repeats)  # it had passed as many before
     return replace(
         found, played=replace(found.played, cell=history[0], unreached=None), history=history
     )
 
 
 async def recurs(failure: Verdict, rerun: Rerunner) -> bool:
-    """Return True as soon as another repeat of a confirmed failure shows one of its harms."""
+    """Rerun a confirmed failure a few times, and return True as soon as it fails the same way."""
     cells, rules = failure.history or [failure.played.cell], {e.rule for e in failure.errors}
-    # The thorough wait was beside other jobs, which may have made a slow service too slow.
+    # Wait long once more, since other jobs may have slowed the service down during the first wait.
     is_thorough = not rules.isdisjoint(_OF_WAITS)
-    # A race gets more chances, or each one would have to be lucky twice to be reported.
+    # A failure that came in only some reruns gets twice as many tries, or races would be dropped.
     for _ in range(rerun_count(*cells) * (1 if failure.failures == failure.repeats else 2)):
         again = (await rerun(*cells, is_thorough=is_thorough)).verdict
         if any(each.rule in rules for each in again.errors):
@@ -103,7 +113,10 @@ async def recurs(failure: Verdict, rerun: Rerunner) -> bool:
 async def _reduced(
     cells: Sequence[Cell], fails: Callable[[Sequence[Cell]], Awaitable[bool]]
 ) -> Sequence[Cell]:
-    """Leave out halves of the cells, then quarters and so on, as long as the rest still fails."""
+    """Return a shorter list of cells for which `fails` is still True.
+
+    It tries to leave out each half of the list, then each quarter, and so on.
+    """
     size, start = (len(cells) + 1) // 2, 0
     for _ in range(REDUCTIONS_MAX):
         if start >= len(cells) and size > 1:
@@ -120,11 +133,16 @@ async def _reduced(
 
 
 async def _count_failures(suspect: Verdict, cells: Sequence[Cell], rerun: Rerunner) -> Rerun:
+    """Rerun a sequence of cells several times, and return a verdict with the count of failures.
+
+    If no rerun fails, the suspect's errors become warnings, or are dropped if the service turns out
+    to be only slow.
+    """
     failed: list[Verdict] = []
     slow: Rerun | None = None
     count, misses, repeats = 0, 0, rerun_count(*cells)
     while count < repeats:
-        # One long wait shows that nothing more comes. The others only count.
+        # Once a long wait has shown that the results never come, short waits are enough.
         again = await rerun(*cells, is_thorough=not failed)
         if again.verdict.errors:
             failed.append(again.verdict)
@@ -143,7 +161,10 @@ async def _count_failures(suspect: Verdict, cells: Sequence[Cell], rerun: Rerunn
 
 
 def _cleared(suspect: Verdict, slow: Rerun) -> Rerun:
-    """Say what was put down to slowness, since on a busy machine it may have been a rare bug."""
+    """Return the slow rerun that passed, with a remark on the error that is put down to slowness.
+
+    The report mentions it, since on a busy machine that error may have been a rare bug.
+    """
     first, played = suspect.errors[0], slow.verdict.played
     doubt = (
         f"In {suspect.played.cell}, one round ended with this: {first.rule}: {first.message}. "
@@ -153,7 +174,7 @@ def _cleared(suspect: Verdict, slow: Rerun) -> Rerun:
 
 
 def unconfirmed(suspect: Verdict) -> Verdict:
-    """Make warnings of the errors of a round that no repeat has confirmed."""
+    """Return a verdict with its errors turned into warnings, since no rerun has confirmed them."""
     how = (
         f"not in {count_text(suspect.repeats, 'repeat')}" if suspect.repeats else "was not repeated"
     )

@@ -1,7 +1,8 @@
-"""Plays the essential cells, and then others until the budget is spent.
+"""Plays the essential cells, which every run must try, and then others until time runs out.
 
-Each job takes a cell from the `Agenda`, has the `Player` start the service, and plays cells on that
-start for as long as it can. Rounds with an error then go to the `Confirmer`, which takes one job.
+Each job takes a cell from the `Agenda`, has the `Player` start the service, and plays further cells
+without a restart for as long as it can. Rounds with an error then go to the `Confirmer`, which
+occupies one job.
 """
 
 from __future__ import annotations
@@ -37,8 +38,8 @@ if TYPE_CHECKING:
     from .player import Rounds
 
 ESSENTIAL_RETRIES: Final = 2  # a busy machine must not fail a service by making it miss a moment
-GIVING_WAY_S: Final = 15.0  # for a start to end by itself, once another job must be alone
-START_RECORDS_MAX: Final = 10_000  # of backlogs, since later rounds slow down with their results
+GIVING_WAY_S: Final = 15.0  # that a job gets to stop its service when another must run alone
+START_RECORDS_MAX: Final = 10_000  # backlog records on one start; their results slow later rounds
 
 
 class Search:
@@ -49,17 +50,22 @@ class Search:
         detailed: Collection[Cell],
         on_verdict: Callable[[Cell], None],
     ) -> None:
-        """Prepare to try the cells of a schedule in order. `detailed` is for the `Player`."""
-        self.verdicts = FinalVerdicts()  # an error in them is confirmed
-        # The kept ones that have not happened, with a clause on why once they have been tried.
+        """Prepare to try the cells of a schedule in order.
+
+        Rounds of `detailed` cells keep their timeline even if they pass. `on_verdict` is called
+        with a cell whenever its final verdict is added or changed.
+        """
+        self.verdicts = FinalVerdicts()  # each error in them has been confirmed
+        # The user's kept sequences of cells that have not been played in full, each with the
+        # reason once it has been tried.
         self.missed_histories = {tuple(each): "" for each in schedule.histories}
         self._system, self._on_verdict = system, on_verdict
         self._essential = schedule.essential
         self._histories = deque(self.missed_histories)
         self._suspected: deque[Verdict] = deque()  # the first is being confirmed
-        self._retried: Counter[Cell] = Counter()  # after a round that has shown nothing
+        self._retried: Counter[Cell] = Counter()  # how often each cell was put back after a miss
         # The rounds that await their final verdict, by their cell and those before it. An
-        # interrupted run reports them without repeats.
+        # interrupted run reports them without reruns.
         self._unsettled: dict[tuple[Cell, ...], Verdict] = {}
 
         in_histories = {cell for each in schedule.histories for cell in each}
@@ -76,11 +82,14 @@ class Search:
 
     @property
     def left_s(self) -> float:
-        """The rest of the budget."""
+        """The seconds that are left of the search's time budget."""
         return self._budget.left_s
 
     async def run(self) -> None:
-        """Try the cells. If it is cancelled, `verdicts` has what is known. Raises UserError."""
+        """Try the cells, and collect their final verdicts in `verdicts`. Raises UserError.
+
+        If it is cancelled, `verdicts` has the rounds that were played until then.
+        """
         options, tell = self._system.options, self._system.options.on_long_work
         if forecast := self._budget.forecast():
             tell(forecast)
@@ -95,7 +104,7 @@ class Search:
                 self._settle(cell, earlier, self._confirmer.without_reruns(verdict))
 
     async def _recheck_accepted(self) -> None:
-        """Play the cells of accepted failures that seem to be fixed, since one pass may be luck."""
+        """Rerun the cells of accepted failures that have passed, since one pass may be luck."""
         options, worklog = self._system.options, self._worklog
         for number in range(1, len(options.accepted) + 1):
             for cells in cells_to_recheck(options, number, self.verdicts):
@@ -113,6 +122,7 @@ class Search:
         return self._budget.progress(tried, self._worklog.seconds)
 
     async def _work(self) -> None:
+        """Run one job: take cells from the agenda and play them, until none is left."""
         while True:
             if self._histories:
                 await self._try_history(self._histories.popleft())
@@ -127,7 +137,7 @@ class Search:
             await self._system.turns.wait_free()
 
     async def _try(self, first: Cell) -> None:
-        """Play a cell, and after it those of the agenda that can share its start."""
+        """Start the service, play a cell, and go on with other cells that need no restart."""
         self._worklog.begin(first, f"trying {first}")
         if self._needs_to_be_alone(first):
             async with self._system.turns.alone():
@@ -138,7 +148,11 @@ class Search:
         await self._settle_all(verdicts)
 
     async def _try_history(self, cells: tuple[Cell, ...]) -> None:
-        """Play a kept history on one start. Cells that it does not get to are tried singly."""
+        """Play a sequence of cells that the user has kept, without restarting the service.
+
+        If the service needs a restart midway, the remaining cells go back to the agenda, and the
+        sequence is noted in `missed_histories`.
+        """
         self._worklog.begin(cells[0], f"trying {cells[0]}")
         verdicts = await self._play_start(cells)
         await self._settle_all(verdicts)
@@ -152,7 +166,10 @@ class Search:
             self.missed_histories.pop(cells, None)
 
     async def _try_long(self, cell: Cell) -> None:
-        """Play a long wait on a start of its own, and begin it again if it has had to give way."""
+        """Play a cell that waits for minutes, on a start of the service that has no other cell.
+
+        If another job must run alone meanwhile, the cell is cancelled and goes back to the agenda.
+        """
         self._worklog.begin(cell, f"trying {cell}")
         with self._agenda.waiting():
             verdicts = await self._play_giving_way(cell, 0.0, takes_more=False)
@@ -161,23 +178,27 @@ class Search:
     async def _play_giving_way(
         self, first: Cell, limit_s: float, *, takes_more: bool
     ) -> list[Verdict]:
-        """Play a start. If it must give way, return only its harm, and put its last cells back."""
+        """Play cells on one start, which is cancelled `limit_s` after a job asks to run alone.
+
+        Returns the verdicts. After a cancellation, it returns only those with an error or a loss,
+        and puts the last two cells back on the agenda.
+        """
         begun = [first]
         with self._system.turns.giving_way(limit_s):
             return await self._play_start([first], begun if takes_more else None)
         self._worklog.end()
         left = (self._unsettled.pop((cell, *begun[:at]), None) for at, cell in enumerate(begun))
         harmed = {e.played.cell: e for e in left if e is not None and (e.errors or e.has_loss)}
-        # Late harm of the last round but one would have shown only in the last.
+        # The last cell but one is played again too, since its harm may show only a round later.
         self._agenda.put_first(*(each for each in begun[-2:] if each not in harmed))
         return list(harmed.values())
 
     async def _play_start(
         self, cells: Sequence[Cell], taken: list[Cell] | None = None
     ) -> list[Verdict]:
-        """Play cells on one start until the service needs a new one. Return their verdicts.
+        """Start the service, play cells until it needs a restart, and return their verdicts.
 
-        With a list for the `taken` ones, cells of the agenda follow them.
+        If `taken` is a list, further cells are taken from the agenda, and are appended to it.
         """
         is_thorough = self._is_last_chance(cells[0])
         async with self._player.start(cells[0], is_thorough=is_thorough) as rounds:
@@ -197,28 +218,29 @@ class Search:
         return rounds.verdicts
 
     async def _play(self, rounds: Rounds, cell: Cell) -> Verdict:
+        """Play one cell, keep its provisional verdict, and tell the budget how long it took."""
         began_s = trio.current_time()
         verdict = await rounds.play(cell, self._budget.cut_s(cell))
         self._note(verdict)
-        # A failure's waits say nothing about the machine.
+        # A failed round waits until its time limit, which says nothing about the machine's speed.
         if not (verdict.errors or verdict.is_accepted):
             self._budget.note_round(cell, trio.current_time() - began_s)
         return verdict
 
     def _take_next(self, rounds: Rounds, last: Verdict) -> Cell | None:
-        """Take the next cell for a start from the agenda, or return None if it should end."""
+        """Take the next cell for the running service, or return None if it should be stopped."""
         copies = sum(each.backlog_copies for each in rounds.cells)
         is_full = copies * self._system.profile.seed_records > START_RECORDS_MAX
         if is_full or not rounds.can_go_on or self._system.turns.should_leave:
             return None
-        # A new suspicion is confirmed at once, so that the rounds after it need not be.
+        # A new error is confirmed at once, so that later rounds with that bug need no reruns.
         can_wait = self._suspected or self._player.has_late_results
         if not can_wait and self._suspicions.is_new(last) and self._confirmer.time_s(last):
             return None
         return self._agenda.take(partial(self._can_follow, rounds.cells))
 
     def _can_follow(self, earlier: Sequence[Cell], cell: Cell) -> bool:
-        """Return True if a cell can be played on the start that has had the `earlier` ones."""
+        """Return True if a cell can be played after the `earlier` ones without a restart."""
         options, first = self._system.options, earlier[0]
         if cell.needs_new_broker or self._needs_to_be_alone(cell):
             return False
@@ -232,7 +254,7 @@ class Search:
         return cell.wants_cluster == first.wants_cluster or not has_choice
 
     def _needs_to_be_alone(self, cell: Cell) -> bool:
-        """Return True for an essential cell's retry, which no other job may spoil."""
+        """Return True if a missed essential cell is being retried, so no other job may run."""
         is_retry = cell in self._retried and cell in self._essential
         return (is_retry and self._system.options.jobs > 1) or self._is_last_chance(cell)
 
@@ -240,14 +262,20 @@ class Search:
         return ESSENTIAL_RETRIES if cell in self._essential else 1
 
     def _is_last_chance(self, cell: Cell) -> bool:
-        """Return True if the run fails after another miss, so that its waits must be thorough."""
+        """Return True if this is the last retry of an essential cell whose trouble was missed.
+
+        Another miss would fail the run, so this try waits as long as the user allows.
+        """
         return self._retried[cell] == ESSENTIAL_RETRIES
 
     async def _settle_all(self, verdicts: Sequence[Verdict]) -> None:
-        """Give the rounds of a start their final verdicts, and retry those that showed nothing."""
+        """Give the rounds of a start their final verdicts, after rerunning those with an error.
+
+        A cell whose trouble did not happen may go back to the agenda.
+        """
         for each in verdicts:
             self._note(each)
-        # Jobs often meet the same bug at once. They leave it to one, and go on with the search.
+        # Jobs often meet the same bug at once. Only one of them confirms, and the others search on.
         is_left_to_another = bool(self._suspected)
         # Of the cells with one bug, that with the fewest troubles is confirmed.
         for each in sorted(verdicts, key=lambda each: len(each.played.cell.troubles)):
@@ -266,6 +294,7 @@ class Search:
                 self._play_suspected_again()
 
     def _retry_if_missed(self, verdict: Verdict) -> None:
+        """Put a cell back on the agenda if its round has shown nothing and it has retries left."""
         played, cell = verdict.played, verdict.played.cell
         is_missed = cell in self._essential and not (verdict.is_reached or verdict.errors)
         if (played.is_void or is_missed) and self._retried[cell] < self._retries(cell):
@@ -273,16 +302,21 @@ class Search:
             self._agenda.put_first(cell)
 
     def _play_suspected_again(self) -> None:
-        """Drop what jobs saw while they disturbed each other, or it would use up the repeats."""
+        """Put the cells with unconfirmed errors back on the agenda, once jobs run one at a time.
+
+        The jobs may have caused those errors by disturbing each other, and rerunning them all would
+        use up the limited number of confirmations.
+        """
         for each in reversed(list(self._suspected)):
             played = each.played
-            if played.cell not in self._essential:  # those always get their repeats
+            if played.cell not in self._essential:  # those always get their reruns
                 self._suspected.remove(each)
                 self._unsettled.pop((played.cell, *played.earlier), None)
                 self._suspicions.note_cleared(played.cell)
                 self._agenda.put_first(played.cell)
 
     async def _confirm(self, suspect: Verdict) -> None:
+        """Have the confirmer rerun a round with an error, and record the final verdicts."""
         verdict, elsewhere = await self._confirmer.rule(suspect)
         if elsewhere is not None:
             if not elsewhere.history:
@@ -292,11 +326,12 @@ class Search:
         self._retry_if_missed(verdict)
 
     def _note(self, verdict: Verdict) -> None:
+        """Keep a provisional verdict, which is reported if the run is interrupted."""
         self._unsettled[verdict.played.cell, *verdict.played.earlier] = verdict
         self._suspicions.note_round(verdict)
 
     def _settle(self, cell: Cell, others: Sequence[Cell], verdict: Verdict) -> None:
-        """Note the final verdict on a round, which has shared its start with `others`."""
+        """Record the final verdict on a cell. `others` are the cells played before it."""
         self._unsettled.pop((cell, *others), None)
         self.verdicts.add(cell, others, verdict, self._worklog.seconds(cell))
         self._on_verdict(cell)

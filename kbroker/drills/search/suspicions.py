@@ -1,10 +1,11 @@
-"""Decides which suspicions are confirmed, and what follows from their repeats. It does no I/O.
+"""Decides which failed rounds are rerun, and what follows from their reruns. It does no I/O.
 
-An error of a round is only a suspicion, since a busy machine or another job may have caused it. It
-fails the run once repeats on a fresh service show it again. Each bug is confirmed once. What the
-essential troubles show must not depend on the budget, and a loss must not stay a warning because a
-hang came first. So their repeats, and those of each new kind of harm, get all the time that they
-need. Others must fit into the budget.
+An error in one round is only a suspicion, since a busy machine or another job may have caused it.
+It fails the run once reruns on a fresh service show it again. Each bug is confirmed only once.
+
+The outcome of the essential cells must not depend on the budget, and a loss must not stay a warning
+because a hang was found first. So the reruns of essential cells, and those of each new kind of
+harm, get all the time that they need. Other reruns must fit into the budget.
 """
 
 from __future__ import annotations
@@ -25,12 +26,12 @@ if TYPE_CHECKING:
     from kbroker.drills.verdicts import Verdict
 
 CONFIRMATIONS_MAX: Final = 8  # in the search; further suspicions stay warnings
-REDUCTION_S: Final = 60.0  # for the sizes of the first failure, if the budget has less left
-SIGHTINGS_MAX: Final = 2  # of known bugs after the same troubles; further such cells come last
+REDUCTION_S: Final = 60.0  # to find the first failure's smallest sizes, even beyond the budget
+SIGHTINGS_MAX: Final = 2  # once troubles have shown known bugs so often, their cells come last
 
 
 class Ruling(NamedTuple):
-    """The final verdict on a suspected round."""
+    """The final verdict on a round that had an error."""
 
     verdict: Verdict
     # The failure, if it is reported under another cell: an earlier one, or one with smaller sizes.
@@ -39,11 +40,11 @@ class Ruling(NamedTuple):
 
 class Suspicions:
     def __init__(self, essential: Collection[Cell], verdicts: Mapping[Cell, Verdict]) -> None:
-        """Begin without any. `verdicts` gains the final ones as the search goes on."""
+        """Start with no suspicions. The search adds its final verdicts to `verdicts`."""
         self._essential, self._verdicts = essential, verdicts
         self._suspects: set[Cell] = set()  # that have failed, and have not been cleared
         self._bugs: dict[BugKey, Cell] = {}  # with the cell in which each was confirmed
-        self._harms: set[str] = set()  # their rules
+        self._harms: set[str] = set()  # the rules of the confirmed bugs, such as "lost"
         self._sightings: Counter[object] = Counter()
         self._confirmations = 0
         # A false alarm has outlasted the budget, and no other may lengthen the run.
@@ -51,7 +52,7 @@ class Suspicions:
         self._is_blocked_by_bad_record = False
 
     def note_round(self, verdict: Verdict) -> None:
-        """Note the verdict on a round, before any repeat."""
+        """Record the provisional verdict on a round, before any rerun."""
         played = verdict.played
         if played.cell.bad_record is not None and played.end != "finished":
             self._is_blocked_by_bad_record = True
@@ -62,7 +63,7 @@ class Suspicions:
         self._suspects.discard(cell)
 
     def is_foreseeable(self, cell: Cell) -> bool:
-        """Return True if a trouble like that of a cell has done harm, so that others tell more."""
+        """Return True if a similar cell has already failed, so that this one would add little."""
         if cell.bad_record is not None:
             return self._is_blocked_by_bad_record
         if any(each != cell and cell.includes(each) for each in self._suspects):
@@ -76,9 +77,10 @@ class Suspicions:
         return len(self.known_errors(verdict)) < len(verdict.errors)
 
     def known_errors(self, suspect: Verdict) -> list[tuple[DrillFinding, Cell]]:
-        """Return the errors that need no repeats, each with the cell of a confirmed failure.
+        """Return a round's errors that need no reruns, each with the cell that has confirmed it.
 
-        That failure has the same bug, or does the same harm with a part of the troubles.
+        That cell has shown the same bug, or has done the same harm with only some of this round's
+        troubles.
         """
         parts = self._verdicts_on_parts(suspect.played.cell) if suspect.errors else []
         of_parts = {
@@ -93,11 +95,14 @@ class Suspicions:
         return [(error, cell) for error, cell in found if cell is not None]
 
     def note_known(self, cell: Cell) -> None:
-        """Note a round that has shown nothing but confirmed bugs."""
+        """Count a round whose errors all belong to bugs that are already confirmed."""
         self._sightings[_troubles_of(cell)] += 1
 
     def time_to_confirm_s(self, suspect: Verdict, needed_s: float, left_s: float) -> float:
-        """Return how long the repeats of a suspicion may take, or 0 if it must stay a warning."""
+        """Return how many seconds the reruns of a failed round may take, or 0 if it gets none.
+
+        `needed_s` is their estimated time, and `left_s` is the rest of the budget.
+        """
         is_new_harm = any(each.rule not in self._harms for each in suspect.errors)
         if suspect.played.cell in self._essential:
             return math.inf
@@ -108,27 +113,34 @@ class Suspicions:
         return left_s if needed_s <= left_s else 0.0
 
     def time_to_reduce_s(self, cell: Cell, needed_s: float, left_s: float) -> float:
-        """Return how long smaller sizes may be tried, before repeats that take `needed_s`."""
+        """Return how many seconds may be spent on trying a failed cell with smaller sizes.
+
+        `needed_s` of the budget's `left_s` are reserved for the reruns that follow.
+        """
         # A kept failure is essential, and has been reduced by the run that found it.
         if not cell.is_drawn or cell in self._essential:
             return 0.0
         return max(left_s - needed_s, 0.0 if self._bugs else REDUCTION_S)
 
     def note_attempt(self, cell: Cell, ruling: Ruling, left_s: float) -> None:
-        """Count the repeats of a suspicion, whether or not they came to an end."""
+        """Count an attempt to confirm a failure against the limit, even if it ran out of time."""
         if cell not in self._essential:
             self._confirmations += 1
             self._is_overdue |= left_s <= 0 and not (ruling.verdict.errors or ruling.elsewhere)
 
     def rule(self, suspect: Verdict, found: Verdict) -> Ruling:
-        """Take in what the repeats of a suspicion have `found`."""
+        """Return the final verdict on a failed round, given what its reruns have `found`.
+
+        The bugs that they have confirmed are recorded, so that later rounds need no reruns for
+        them.
+        """
         cell = suspect.played.cell
         if not found.errors:
             self.note_cleared(cell)
             return Ruling(found)
         known = None if self.is_new(found) else self.known_errors(found)[0][1]
         self._note_confirmed(found, known or found.played.cell)
-        # The repeats may name another cause, or none. A harm that they lack is not confirmed.
+        # The reruns may name another cause, or none. A harm that they lack is not confirmed.
         rules = {each.rule for each in found.errors}
         alike = [each for each in suspect.errors if each.rule in rules]
         self._note_confirmed(replace(suspect, findings=alike), known or found.played.cell)
@@ -139,7 +151,11 @@ class Suspicions:
         return Ruling(replace(suspect, same_as=str(known or reduced)), found)
 
     def blame_history(self, suspect: Verdict, alone: Verdict, blamed: Verdict) -> Ruling:
-        """Take in that a suspicion has passed its repeats `alone`, but fails after other rounds."""
+        """Move a failure to the earlier round that has caused it, and return both verdicts.
+
+        The suspect has passed its reruns `alone`. `blamed` is the verdict on the sequence of cells
+        after which it fails.
+        """
         self._suspects.add(blamed.played.cell)
         self._note_confirmed(blamed, blamed.played.cell)
         self.note_cleared(suspect.played.cell)
@@ -152,10 +168,13 @@ class Suspicions:
             self._harms.add(each.rule)
 
     def _verdicts_on_parts(self, cell: Cell) -> list[Verdict]:
-        """Return those on the cells that have fewer of a cell's troubles, or smaller sizes."""
+        """Return the verdicts on cells with only some of a cell's troubles, or smaller sizes."""
         return [self._verdicts[e] for e in self._verdicts if e != cell and cell.includes(e)]
 
 
 def _troubles_of(cell: Cell) -> object:
-    """Return what cells that likely show the same bug share. A fault depends on its call."""
+    """Return a key that is equal for cells that are likely to show the same bug.
+
+    It consists of the troubles without their sizes and, for a fault, the call that it hits.
+    """
     return cell.plain.troubles, cell.moment.callee if cell.fault else None

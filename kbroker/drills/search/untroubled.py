@@ -1,8 +1,9 @@
 """Finds out whether a service repeats or loses records without any trouble.
 
-The calm run takes seconds, so it misses what a slower timer of the service does. Whichever trouble
-is played at that time then gets the blame. So if a search has seen harm that its trouble does not
-explain, one control follows it: calm rounds on a fresh start, for as long as that harm took.
+The calm run takes only seconds, so it misses harm that a slower timer of the service does. The
+trouble that happens to be played at that time then gets the blame. So if the search has seen harm
+that its trouble does not explain, a fresh service gets calm rounds for as long as that harm took to
+appear.
 """
 
 from __future__ import annotations
@@ -35,19 +36,19 @@ if TYPE_CHECKING:
 UNTROUBLED_S_MAX: Final = 90.0  # enough for a timer of a minute
 MARGIN: Final = 1.25
 MARGIN_S: Final = 3.0  # for results that came while the service was being stopped
-ROUND_S_MIN: Final = 0.25  # which bounds the number of rounds
+ROUND_S_MIN: Final = 0.25  # between the beginnings of two rounds, which bounds their number
 _VERBS: Final = {"lost": "loses", "repeated": "repeats"}  # by rule, the worse first
 
 
 @dataclass(frozen=True, slots=True)
 class Untroubled:
-    """Harm that a control has shown."""
+    """A loss or a repeat of records that has happened in rounds without any trouble."""
 
     verdict: Verdict  # on its first round with that harm, which is its only error
-    repeat: str  # the shell command that leads to the control again
+    repeat: str  # the shell command with which the user can see this failure again
 
     def in_place_of(self, system: System, calm: Verdict) -> DrillResult:
-        """Return the result of the calm run, which has failed after all."""
+        """Return a failed result for the calm run, to replace its earlier pass in the report."""
         own = self.verdict.played
         transcript = replace(own.transcript, unchecked=calm.played.transcript.unchecked)
         played = replace(own, transcript=transcript, unreached=None)
@@ -60,7 +61,11 @@ class Untroubled:
         return replace(result, repeat=self.repeat, confirmed_in=None)
 
     def clear(self, verdicts: FinalVerdicts) -> None:
-        """Take the harm from the troubles, unless one does it always, and before the control."""
+        """Remove this kind of harm from the verdicts on troubles, since they did not cause it.
+
+        A cell keeps its error if it failed in every rerun, and sooner after the service's start
+        than the harm came without a trouble.
+        """
         rule, calm = self.verdict.errors[0].rule, self.verdict.played
         sure = {
             str(cell)
@@ -87,13 +92,17 @@ class Untroubled:
 
 
 async def try_without_trouble(system: System, verdicts: FinalVerdicts) -> Untroubled | None:
-    """Play the control if the final verdicts call for one. Raises UserError."""
+    """Play calm rounds if any verdict has harm that its trouble does not explain.
+
+    Returns the harm that these rounds show, or None if they pass or are not needed. Raises
+    UserError.
+    """
     suspects = [e for cell in verdicts for e in verdicts.on_rounds(cell) if _is_unexplained(e)]
     if not suspects:
         return None
     first = min(suspects, key=lambda each: each.played.age_s)
     if first.played.age_s > UNTROUBLED_S_MAX and len(suspects) == 1:
-        return None  # a timer that a control could meet would have done harm more often
+        return None  # a timer that fires within that limit would have done harm more often
     seconds = min(MARGIN * first.played.age_s + MARGIN_S, UNTROUBLED_S_MAX)
     options = system.options
     options.on_long_work(
@@ -105,7 +114,7 @@ async def try_without_trouble(system: System, verdicts: FinalVerdicts) -> Untrou
 
 
 def _is_unexplained(verdict: Verdict) -> bool:
-    """Return True if a round has harm that may have nothing to do with its trouble."""
+    """Return True if a round has lost or repeated records, perhaps not because of its trouble."""
     played = verdict.played
     if _rereads(played):
         return False
@@ -120,15 +129,21 @@ def _is_unexplained(verdict: Verdict) -> bool:
 
 
 def _is_doubtful(verdict: Verdict) -> bool:
-    """Return True if the cell alone has not always done its harm on a fresh service."""
+    """Return True if a cell failed only after earlier rounds, or in only some of its reruns."""
     return bool(verdict.history) or verdict.failures < verdict.repeats
 
 
 def _rereads(played: Played) -> bool:
+    """Return True if a service read its input again, in a new consumer group or without any."""
     return any(each.has_new_group or each.shares_no_group for each in played.services.values())
 
 
 async def _first_harm(system: System, seconds: float) -> Verdict | None:
+    """Play calm rounds on a fresh service for `seconds`, and look for lost or repeated records.
+
+    Returns the verdict on the first round with a loss, or else on the first with needless repeats,
+    or else None.
+    """
     limits = limits_of(system.profile.pace, system.options.patience_s, is_thorough=True)
     async with start_system(system, limits) as live:
         rounds, deadline = Rounds(system, live, [Cell()]), trio.current_time() + seconds
@@ -153,7 +168,10 @@ async def _first_harm(system: System, seconds: float) -> Verdict | None:
 
 
 def _needless_repeats(live: LiveSystem, verdicts: list[Verdict]) -> DrillFinding | None:
-    """Return the last round's finding on repeats, unless the service had a reason for them."""
+    """Return the last round's finding on repeated records, if it has one.
+
+    Returns None if a failed request or an exit of the service explains the repeats.
+    """
     last = verdicts[-1]
     found = next((e for e in last.findings if e.rule == "repeated" and e.level != "note"), None)
     if found is None:
@@ -169,6 +187,7 @@ def _needless_repeats(live: LiveSystem, verdicts: list[Verdict]) -> DrillFinding
 
 
 def _failed(played: Played, finding: DrillFinding) -> Verdict:
+    """Return a verdict whose only error is `finding`, reworded to say that it needs no trouble."""
     cause = "A timer or a counter of the service does this, since kbroker did nothing to it."
     error = replace(
         regraded(finding, Fact.NEEDS_NO_TROUBLE),
@@ -185,5 +204,6 @@ def _failed(played: Played, finding: DrillFinding) -> Verdict:
 
 
 def _repeat_command(options: Options, suspect: Verdict) -> str:
+    """Return the shell command that plays the suspected round again, with those before it."""
     cells = suspect.history or [*suspect.played.earlier, suspect.played.cell]
     return history_command(options, [str(each) for each in cells])

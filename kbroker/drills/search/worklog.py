@@ -1,4 +1,4 @@
-"""Keeps the time that is spent on each cell, and tells the user when some work takes long."""
+"""Records the time that is spent on each cell, and tells the user when some work takes long."""
 
 from __future__ import annotations
 
@@ -27,14 +27,17 @@ class _Work:
 
 
 class Worklog:
-    """The work of each task. A task does one thing at a time."""
+    """Tracks what each Trio task is working on. A task does one thing at a time."""
 
     def __init__(self) -> None:
         self._spent_s: dict[Hashable, float] = defaultdict(float)
         self._open: dict[trio.lowlevel.Task, _Work] = {}
 
     def begin(self, owner: Hashable, text: str) -> None:
-        """End this task's work, and begin another. `text` follows "Still", as "trying x" does."""
+        """End the calling task's current work, and charge its time to `owner` from now on.
+
+        `text` describes the work to the user, as "trying x" does in "Still trying x, after 30 s."
+        """
         self.end()
         now_s = trio.current_time()
         self._open[trio.lowlevel.current_task()] = _Work(owner, text, now_s, now_s)
@@ -44,11 +47,12 @@ class Worklog:
             self._spent_s[work.owner] += trio.current_time() - work.began_s
 
     def seconds(self, owner: Hashable) -> float:
-        """Return all the time that was spent for an owner so far."""
+        """Return the total time charged to an owner, including work that is still going on."""
         going_on = (each for each in self._open.values() if each.owner == owner)
         return self._spent_s[owner] + sum(trio.current_time() - each.began_s for each in going_on)
 
     def hand_over(self, seconds: float, source: Hashable, target: Hashable) -> None:
+        """Move seconds that were charged to `source` over to `target`."""
         self._spent_s[source] -= seconds
         self._spent_s[target] += seconds
 
@@ -56,7 +60,7 @@ class Worklog:
     async def telling(
         self, tell: Callable[[str], None], progress: Callable[[], str] | None = None
     ) -> AsyncIterator[None]:
-        """During the block, `tell` the `progress`, and a sentence on each work that takes long."""
+        """Call `tell` every 30 s during the block, with the `progress` and any slow work."""
         async with plain_nursery() as nursery:
             nursery.start_soon(self._tell, tell)
             if progress is not None:
@@ -78,5 +82,5 @@ async def _tell_progress(tell: Callable[[str], None], progress: Callable[[], str
     told = ""
     while True:
         await trio.sleep(TELL_EVERY_S)
-        if (text := progress()) != told:  # or else the sentence on the long work says enough
+        if (text := progress()) != told:  # if nothing has changed, "Still ..." says enough
             tell(told := text)

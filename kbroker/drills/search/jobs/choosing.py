@@ -1,4 +1,4 @@
-"""Chooses the number of jobs for a user who has not. It does no I/O."""
+"""Chooses how many jobs run side by side if the user has not passed --jobs. It does no I/O."""
 
 from __future__ import annotations
 
@@ -28,14 +28,19 @@ class Choice(NamedTuple):
 
 
 def is_open(options: Options) -> bool:
-    """Return True if the number is kbroker's to choose, and more than one job could help.
+    """Return True if the user has not set the number of jobs, and more than one could help.
 
-    Cells that are chosen by name stay on one start, since they may repeat a history.
+    Cells that are chosen by name get one job, since they may reproduce a failure that needs them in
+    sequence on one start.
     """
     return options.chooses_jobs and len(options.only) != 1 and not options.is_sequence
 
 
 def choose(options: Options, usage: Usage, machine: Machine) -> Choice:
+    """Return the number of jobs that CPU and memory allow, and a sentence that tells the user.
+
+    The number is 1 if the jobs might share a port, a file or a database.
+    """
     if options.fail_on == "warning":
         return Choice(1, "Using one job, since other jobs could cause a warning, which would fail.")
     by_cpu = min(JOBS_A_CORE_MAX, CYCLE_S / max(usage.cpu_s, 1.0)) * machine.cores

@@ -1,6 +1,7 @@
-"""Finds what two jobs would share, from the options and from the calm run. It does no I/O.
+"""Finds the ports, files and databases that parallel jobs would share. It does no I/O.
 
-Whatever is not known to be separate counts as shared. A name with {job} in it is separate.
+It looks at the options and at what the service used in the calm run. Anything that is not known to
+be separate counts as shared. A name with {job} in it is separate.
 """
 
 from __future__ import annotations
@@ -120,7 +121,7 @@ def _of_usage(options: Options, usage: Usage) -> Iterator[str]:
 
 
 def _names_of_first_job(options: Options) -> set[str]:
-    """Return the paths and numbers that have {job} in them, as they were in the calm run."""
+    """Return the paths and port numbers that contain {job}, with the 1 of the calm run for it."""
     texts = (
         text.replace("{service}", each.name) if options.named_services else text
         for each in options.services
@@ -141,12 +142,15 @@ def _tells_service(options: Options, service: ServiceOptions) -> bool:
 
 
 def _may_know_job(options: Options, service: ServiceOptions) -> bool:
-    """Return True if a service is told its job, or the remedy for one of its links asks for it."""
+    """Return True if a service's settings contain {job}, or a link's remedy will ask for that."""
     return bool(_servers(service)) or _tells_service(options, service)
 
 
 def _servers(service: ServiceOptions) -> list[str]:
-    """Return the names of the links, without those to a service, which each job has anyway."""
+    """Return the names of a service's links to external servers, such as a database.
+
+    Links to other services are left out, since each job runs its own copy of those.
+    """
     return [name for name, target in service.links.items() if not isinstance(target, str)]
 
 

@@ -73,7 +73,7 @@ async def test_no_further_copy_comes_if_its_results_could_not_be_told_apart(auto
     assert len(system.orders) == ORDERS
 
 
-async def test_the_stop_after_the_last_round_is_no_evidence_of_its_trouble(autojump_clock):
+async def test_the_final_sigterm_does_not_count_as_the_last_rounds_trouble(autojump_clock):
     async def stop_in_vain(number, which):
         await stop(number, which)
         return False

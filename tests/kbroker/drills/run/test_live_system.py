@@ -64,7 +64,7 @@ async def test_the_command_of_results_reaches_the_server_and_not_the_relay_that_
 @pytest.mark.parametrize(
     ("position", "is_served", "copies"), [(1, False, 2), (1, True, 1), (0, False, 1)]
 )
-async def test_a_table_is_written_again_only_if_the_service_has_started_behind_it(
+async def test_a_compacted_topic_is_written_again_only_if_the_service_skipped_it(
     autojump_clock, monkeypatch, position, is_served, copies
 ):
     async def write(self, topic, entries):
@@ -79,7 +79,7 @@ async def test_a_table_is_written_again_only_if_the_service_has_started_behind_i
     assert written == [("other", b"price")] * copies
 
 
-async def test_a_start_beside_another_gets_the_next_number_for_its_job():
+async def test_a_second_start_at_the_same_time_gets_job_number_2():
     setup = "echo job {job} and $KBROKER_DRILL_JOB; exit 1"
     first = live_system_of(SEED, setup=setup, env={"JOB": "{job}"})
     async with first.system.turns.turn():

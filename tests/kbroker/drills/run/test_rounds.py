@@ -191,7 +191,7 @@ async def test_three_evictions_without_a_commit_end_a_backlog(autojump_clock):
 
 
 @pytest.mark.parametrize("name", ["idle+sigkill", "write+sigterm"])
-def test_the_member_of_an_instance_that_has_ended_is_not_called_evicted(name):
+def test_removing_a_dead_instances_member_is_not_reported_as_an_eviction(name):
     seen = evicted, again = [Incident(kind="evicted"), Incident(kind="redelivered", cause=EVICTION)]
     assert observing._as_caused(evicted, cell(name)) is None
     assert observing._as_caused(again, cell(name)).cause == NEW_START
@@ -206,7 +206,9 @@ async def test_input_that_a_round_had_no_time_to_write_is_not_lost(autojump_cloc
     assert (found.rule, "had not finished after 1 s" in found.message) == ("stuck", True)
 
 
-async def test_a_pair_is_not_reached_if_nobody_was_there_to_be_evicted(autojump_clock, monkeypatch):
+async def test_a_cell_with_an_eviction_is_not_reached_if_the_group_was_empty(
+    autojump_clock, monkeypatch
+):
     async def perform(hub, operation, arguments):
         raise InvalidArgument("The group has no members.")
 
@@ -310,7 +312,7 @@ async def test_a_round_shows_nothing_if_the_service_has_not_begun_to_read(autoju
     assert ("did not begin to read" in verdict.played.unreached, verdict.findings) == (True, ())
 
 
-async def test_a_thorough_start_waits_longer_for_the_call_of_a_moment(autojump_clock):
+async def test_a_thorough_round_waits_longer_for_the_call_that_it_should_hit(autojump_clock):
     async def waited_s(is_thorough):
         live, began_s = Scripted().live, trio.current_time()
         live.limits = limits_of(live.profile.pace, None, is_thorough=is_thorough)

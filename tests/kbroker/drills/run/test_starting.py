@@ -31,7 +31,7 @@ def scripted(*services, listening=()):
     return live, started
 
 
-async def test_a_service_starts_once_those_listen_whose_ports_it_is_told(autojump_clock):
+async def test_a_service_starts_only_after_its_dependencies_are_listening(autojump_clock):
     live, started = scripted(
         service("shop", links={"api": "stock"}),
         service("stock", env={"BANK": "localhost:{bank.port}"}),

@@ -28,7 +28,7 @@ async def confirmed(failures, parts=(), slow_s=None, rule="lost"):
     ("turns", "count", "thorough"),
     [("111", 3, [True, False, False]), ("010", 1, [True, True, False]), ("001", 1, [True] * 3)],
 )
-async def test_a_failure_is_counted_in_three_repeats_and_seen_after_a_long_wait(
+async def test_a_failure_is_rerun_three_times_with_long_waits_until_it_recurs(
     turns, count, thorough
 ):
     verdict, _, repeats = await confirmed({PAIR: turns})
@@ -39,7 +39,7 @@ async def test_a_failure_is_counted_in_three_repeats_and_seen_after_a_long_wait(
 @pytest.mark.parametrize(
     ("turns", "failures"), [("---111", 3), ("0-0-1", 1), ("1--", 1), ("-" * 6, 0)]
 )
-async def test_a_repeat_whose_trouble_did_not_happen_clears_no_service(turns, failures):
+async def test_a_rerun_whose_trouble_did_not_happen_does_not_count_as_a_pass(turns, failures):
     verdict, _, repeats = await confirmed({PAIR: turns})
     assert (verdict.failures, len(repeats)) == (failures, len(turns))
 
@@ -60,13 +60,13 @@ async def test_a_failure_that_never_comes_again_is_a_warning_that_says_so():
         ({FAULT: "1000", KILL: "0", PAIR: "111"}, PAIR),
     ],
 )
-async def test_a_failure_is_reduced_to_the_fewest_troubles_that_repeat_it(failures, name):
+async def test_a_failure_is_reduced_to_the_fewest_troubles_that_reproduce_it(failures, name):
     verdict, *_ = await confirmed(failures, [FAULT, KILL])
     assert (str(verdict.played.cell), verdict.failures) == (name, 3)
 
 
 @pytest.mark.parametrize("rule", ["lost", "stuck", "uncommitted"])
-async def test_a_service_that_only_needs_longer_is_cleared(rule):
+async def test_a_service_that_is_only_slow_passes(rule):
     verdict, slow_s, _ = await confirmed({PAIR: "000"}, slow_s=20, rule=rule)
     assert (verdict.findings, slow_s) == ([], 20)
     (doubt,) = verdict.played.transcript.unchecked
@@ -74,7 +74,7 @@ async def test_a_service_that_only_needs_longer_is_cleared(rule):
 
 
 @pytest.mark.parametrize(("rule", "turns"), [("wrong", "011"), ("lost", "101"), ("lost", "011")])
-async def test_a_wrong_result_or_a_repeated_loss_fails_even_a_slow_service(rule, turns):
+async def test_a_wrong_result_or_a_loss_in_a_rerun_fails_even_a_slow_service(rule, turns):
     verdict, *_ = await confirmed({PAIR: turns}, slow_s=20, rule=rule)
     assert verdict.failures == 2
 

@@ -79,7 +79,7 @@ async def test_a_round_that_turns_out_slow_does_not_keep_all_jobs_waiting_for_a_
     assert max(b - a for a, b in pairwise(began_s)) <= GIVING_WAY_S + world.round_s
 
 
-async def test_a_start_that_gives_way_still_reports_the_loss_that_it_has_seen(
+async def test_a_start_that_is_cancelled_for_another_job_still_reports_its_loss(
     autojump_clock, world, monkeypatch
 ):
     async def conclude(live, rounds):
@@ -136,9 +136,7 @@ async def test_a_cell_that_takes_too_long_leaves_the_rest_of_the_budget_to_other
     assert list(await world.run(["db.1+down", "db.1+reset"], budget_s=2)) == ["db.1+reset"]
 
 
-async def test_only_the_cells_for_a_cluster_get_one_and_first_work_gets_a_new_broker(
-    autojump_clock, world
-):
+async def test_a_cell_gets_a_cluster_or_a_fresh_broker_only_if_it_needs_one(autojump_clock, world):
     together = [["db.1+reset"], ["idle+rolling-restart", "commit+move"], ["db.2+reset"]]
     together += [["first.commit+eviction", "db.3+reset"], ["idle+cold"], ["db.4+reset"]]
     await world.run([name for each in together for name in each])
@@ -164,13 +162,15 @@ async def test_two_mistakes_are_each_confirmed_and_reported(autojump_clock, worl
     }
 
 
-async def test_a_pair_is_reduced_to_the_trouble_that_fails_alone(autojump_clock, world):
+async def test_a_failure_of_two_troubles_is_reduced_to_the_one_that_fails_alone(
+    autojump_clock, world
+):
     world.loses = lambda name: "sigkill" in name
     (verdict,) = (await world.run(["db.1+reset+sigkill"])).values()
     assert (str(verdict.played.cell), verdict.failures) == ("db.1+sigkill", 3)
 
 
-async def test_a_pair_with_a_part_that_has_failed_is_tried_last(autojump_clock, world):
+async def test_two_troubles_are_tried_last_if_one_of_them_has_failed_alone(autojump_clock, world):
     world.loses = lambda name: name.startswith("db.1+reset")
     await world.run(["db.1+reset", "db.1+reset+sigkill", "db.2+reset+sigkill"])
     assert world.starts[4] == ["db.2+reset+sigkill", "db.1+reset+sigkill"]
@@ -269,7 +269,7 @@ async def test_only_the_rounds_that_a_report_shows_keep_their_output(autojump_cl
     assert [each.played.hit.output for each in verdicts.values()] == ["printed", "printed", ""]
 
 
-async def test_a_pair_is_charged_to_the_trouble_that_does_the_same_harm_alone(
+async def test_of_two_troubles_the_one_that_does_the_same_harm_alone_is_blamed(
     autojump_clock, world
 ):
     world.findings = lambda name: [checked("lost", fix=name)]
@@ -277,7 +277,7 @@ async def test_a_pair_is_charged_to_the_trouble_that_does_the_same_harm_alone(
     assert failed(verdicts) == {"db.1+reset": (3, None), "db.1+reset+sigterm": (0, "db.1+reset")}
 
 
-async def test_a_pair_with_another_harm_than_that_of_its_part_is_a_failure_of_its_own(
+async def test_two_troubles_that_do_a_new_harm_together_are_a_separate_failure(
     autojump_clock, world
 ):
     world.findings = lambda name: (
@@ -303,7 +303,9 @@ async def test_a_loss_that_an_earlier_round_has_caused_is_blamed_on_that_round(
     assert sum(each.played.transcript.seconds for each in verdicts.values()) == trio.current_time()
 
 
-async def test_a_loss_that_its_history_does_not_bring_back_is_only_a_warning(autojump_clock, world):
+async def test_a_loss_that_does_not_recur_after_the_same_rounds_is_only_a_warning(
+    autojump_clock, world
+):
     world.loses = lambda name: len(world.starts) == 1 and name == RESETS[2]
     verdicts = await world.run(RESETS[:3])
     assert [each.level for each in verdicts[RESETS[2]].findings] == ["warning"]
@@ -326,7 +328,7 @@ async def test_a_history_that_does_not_always_fail_is_blamed_only_if_its_last_ce
     assert bool(verdicts[blamed].history) is (blamed == RESETS[0])
 
 
-async def test_a_cell_has_the_time_of_its_last_wait_and_its_repeats_and_long_work_is_told(
+async def test_a_cells_time_includes_its_last_wait_and_reruns_and_slow_work_is_announced(
     autojump_clock, world, monkeypatch
 ):
     async def conclude(live, rounds):
@@ -344,7 +346,7 @@ async def test_a_cell_has_the_time_of_its_last_wait_and_its_repeats_and_long_wor
     ]
 
 
-async def test_accepted_failures_take_no_repeats_and_leave_the_confirmations_to_a_new_one(
+async def test_accepted_failures_are_not_rerun_and_do_not_use_up_the_confirmations(
     autojump_clock, world
 ):
     *old, new = RESETS[: CONFIRMATIONS_MAX + 2]
@@ -354,7 +356,7 @@ async def test_accepted_failures_take_no_repeats_and_leave_the_confirmations_to_
     assert world.starts[:2] == [[*old, new], [new]]
 
 
-async def test_a_pair_with_an_accepted_part_is_tried_last(autojump_clock, world):
+async def test_two_troubles_are_tried_last_if_one_has_an_accepted_failure(autojump_clock, world):
     world.loses = lambda name: name.startswith("db.1+reset")
     names = ["db.1+reset", "db.2+reset", "db.1+reset+sigkill", "db.3+reset"]
     assert not failed(await world.run(names, accepted=accepting(names[0])))
@@ -414,7 +416,7 @@ async def test_a_new_kind_of_harm_is_confirmed_after_the_budget(autojump_clock, 
     ("times", "levels", "outcome"),
     [(9, ["error", "error"], (3, None)), (1, ["error", "warning"], (0, RESETS[0]))],
 )
-async def test_a_new_harm_beside_a_known_bug_needs_repeats_of_its_own(
+async def test_a_new_harm_beside_a_known_bug_needs_reruns_of_its_own(
     autojump_clock, world, times, levels, outcome
 ):
     def findings(name):
@@ -428,7 +430,7 @@ async def test_a_new_harm_beside_a_known_bug_needs_repeats_of_its_own(
     assert failed(verdicts)[RESETS[1]] == outcome
 
 
-async def test_the_other_jobs_go_on_while_one_confirms_and_pause_for_one_last_repeat(
+async def test_the_other_jobs_go_on_while_one_confirms_and_pause_for_one_last_rerun(
     autojump_clock, world
 ):
     def loses(name):
@@ -582,7 +584,7 @@ async def test_an_interrupted_search_does_not_warn_again_of_a_bug_that_it_has_co
     assert found == [("lost", "error"), *[(NEW, "warning")] * has_new_error]
 
 
-async def test_a_run_tells_its_time_first_and_then_its_progress(autojump_clock, world):
+async def test_a_run_announces_its_estimated_time_and_then_its_progress(autojump_clock, world):
     told, world.round_s = [], 7
     await world.run(RESETS, budget_s=40, essential=RESETS[:6], on_long_work=told.append)
     assert told == [
@@ -625,7 +627,7 @@ async def test_a_kept_history_is_untried_although_other_histories_have_played_it
     assert world.search.missed_histories == {tuple(map(cell, histories[1])): ""}
 
 
-async def test_progress_is_not_told_again_while_a_confirmation_leaves_it_as_it_is(
+async def test_unchanged_progress_is_not_announced_again_during_a_confirmation(
     autojump_clock, world
 ):
     told, world.round_s, world.loses = [], 29, lambda _: True

@@ -156,7 +156,7 @@ async def test_an_accepted_cell_covers_larger_sizes_and_added_loads_but_not_less
     assert (verdicts[name].is_accepted, name in failed(verdicts)) == (is_covered, not is_covered)
 
 
-async def test_only_the_backlog_of_a_search_is_cut_and_a_large_one_ends_its_start(
+async def test_only_a_non_essential_backlog_has_a_time_limit_and_a_large_one_forces_a_restart(
     autojump_clock, world, monkeypatch
 ):
     async def play(live, tried, cut_s=None):

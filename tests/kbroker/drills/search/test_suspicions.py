@@ -21,14 +21,14 @@ def suspicions():
     return Suspicions([cell(ESSENTIAL)], {})
 
 
-def test_after_the_first_failure_with_a_harm_repeats_must_fit_into_the_budget(suspicions):
+def test_reruns_for_an_already_confirmed_kind_of_harm_must_fit_into_the_budget(suspicions):
     assert suspicions.time_to_confirm_s(failing(OTHER), 9, 0) == math.inf
     suspicions.rule(failing(ESSENTIAL), failing(ESSENTIAL))
     assert [suspicions.time_to_confirm_s(failing(OTHER), 9, left) for left in (8, 9)] == [0, 9]
 
 
 @pytest.mark.parametrize(("attempts", "left_s"), [(1, 0), (CONFIRMATIONS_MAX, 100)])
-def test_false_alarms_end_the_repeats_of_all_but_essential_cells(suspicions, attempts, left_s):
+def test_false_alarms_end_the_reruns_of_all_but_essential_cells(suspicions, attempts, left_s):
     for _ in range(attempts):
         suspicions.note_attempt(cell(OTHER), Ruling(Verdict(played(OTHER))), left_s)
     times = [suspicions.time_to_confirm_s(failing(each), 9, left_s) for each in (OTHER, ESSENTIAL)]
@@ -41,19 +41,19 @@ def test_a_failure_that_outlasts_the_budget_leaves_time_for_another_harm(suspici
     assert suspicions.time_to_confirm_s(failing(OTHER), 9, -1) == math.inf
 
 
-def test_a_harm_that_the_repeats_lack_is_not_confirmed_by_another_one(suspicions):
+def test_a_harm_stays_unconfirmed_if_the_reruns_show_only_another_one(suspicions):
     suspicions.rule(failing(OTHER), failing(OTHER, "stuck"))
     assert [suspicions.is_new(failing(OTHER, each)) for each in ("lost", "stuck")] == [True, False]
 
 
-def test_only_the_first_failure_has_time_for_its_sizes_beyond_the_budget(suspicions):
+def test_only_the_first_failure_may_exceed_the_budget_to_try_smaller_sizes(suspicions):
     assert suspicions.time_to_reduce_s(cell(DRAWN), 9, 0) == REDUCTION_S
     assert suspicions.time_to_reduce_s(cell(OTHER), 9, 100) == 0
     suspicions.rule(failing(ESSENTIAL), failing(ESSENTIAL))
     assert [suspicions.time_to_reduce_s(cell(DRAWN), 9, left) for left in (0, 100)] == [0, 91]
 
 
-def test_a_cleared_suspicion_no_longer_postpones_the_cells_that_add_to_it(suspicions):
+def test_a_cell_that_passes_its_reruns_no_longer_postpones_cells_that_include_it(suspicions):
     suspect, pair = failing(OTHER), cell(f"{OTHER}+sigkill")
     suspicions.note_round(suspect)
     assert suspicions.is_foreseeable(pair)

@@ -75,7 +75,7 @@ async def test_a_timer_that_repeats_records_is_one_failure_and_no_trouble_is_bla
     assert "even without any trouble" in verdicts[cell(HARMLESS[0])].played.unreached
 
 
-async def test_a_timer_that_loses_records_takes_the_blame_from_a_history(autojump_clock, world):
+async def test_a_loss_by_a_timer_is_not_blamed_on_earlier_rounds(autojump_clock, world):
     once_after(15, world, lambda: lose(world))
     history = [*map(cell, HARMLESS)]
     verdicts = verdicts_of(
