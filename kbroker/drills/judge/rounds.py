@@ -7,6 +7,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from kbroker.drills.accepting.matching import divided_by_cause, entries_covering
+from kbroker.drills.bug_keys import with_id
 from kbroker.drills.events.proof import why_not_happened, why_not_recovered
 from kbroker.drills.findings import worst_first
 from kbroker.drills.verdicts import Verdict
@@ -74,6 +75,7 @@ def judge_round(
         return Verdict(played, [with_output(found[0], violation), *found[1:]])
     ((_, level),) = graded(options, [Case(Kind.VIOLATED, facts=excuses_in(whole))])
     new = replace(violation_finding(violation, suspect_of(violation, whole, blame)), level=level)
+    new = with_id(played, new)
     return Verdict(played, sorted([*found, _accepted(options, played, new)], key=worst_first))
 
 

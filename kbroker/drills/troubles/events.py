@@ -63,7 +63,7 @@ class LinkEffect(NamedTuple):
 
 @dataclass(slots=True, eq=False)
 class DrillEvent:
-    time_s: float  # of time.monotonic()
+    time_s: float  # of trio.current_time()
 
 
 Event: TypeAlias = DrillEvent | checker.Event
