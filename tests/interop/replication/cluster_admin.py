@@ -12,6 +12,7 @@ from kbroker.client import cluster_state, topics
 from kbroker.client.cluster import connect
 from kbroker.client.cluster_state import ElectionType
 from kbroker.client.errors import ClientError, check
+from kbroker.compat.brokers import START_TIMEOUT_S
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.waiting import read_until
 from kbroker.wire.errors import ErrorCode
@@ -36,6 +37,8 @@ SETTINGS: Final = {
     "offsets.topic.replication.factor": str(COPIES),
     "default.replication.factor": str(COPIES),
     "min.insync.replicas": "2",
+    # The first node waits for a majority, while Apache Kafka's nodes are formatted and started.
+    "initial.broker.registration.timeout.ms": f"{START_TIMEOUT_S * 1000:.0f}",
 }
 
 
