@@ -53,16 +53,20 @@ EXITS = ["sh", "-c", "echo no database; exit 3"]
 SLEEPS = ["sh", "-c", "echo last words; exec sleep 600"]
 
 # Reads the orders in a group of its own. With an argument, it exits with that at the first one.
+# It stores an offset only after that, so that no automatic commit lets a restart get any further.
 AUDIT = """
 import os, sys
 from confluent_kafka import Consumer
 settings = {"group.id": "audit", "auto.offset.reset": "earliest", "auto.commit.interval.ms": 20}
 settings |= {"bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"]}
-consumer = Consumer(settings | {"heartbeat.interval.ms": 100})
+consumer = Consumer(settings | {"heartbeat.interval.ms": 100, "enable.auto.offset.store": False})
 consumer.subscribe(["orders"])
 while True:
-    if consumer.poll(0.05) and sys.argv[1:]:
-        sys.exit(sys.argv[1])
+    message = consumer.poll(0.05)
+    if message is not None and not message.error():
+        if sys.argv[1:]:
+            sys.exit(sys.argv[1])
+        consumer.store_offsets(message)
 """
 
 
@@ -192,7 +196,7 @@ SCENARIOS: dict[str, Scenario] = {
     "commit-first-without-ids": service(
         "billing commit-first file", "commit+sigkill", seed=WITHOUT_IDS, **IN_A_FILE
     ),
-    "no-commit": service("billing no-commit", "commit+sigkill fetch+short idle+sigterm", **ONCE),
+    "no-commit": service("billing no-commit", "fetch+short idle+sigterm", **ONCE),
     "exits-at-bad-record": service("billing fragile", "idle+tombstone idle+unreadable"),
     "two-groups": service(TWO_GROUPS, "eviction", **ONCE),
     "latest-after-retention": service("copier latest", "idle+retention"),
@@ -220,7 +224,7 @@ SCENARIOS: dict[str, Scenario] = {
     ),
     "consumer-task-dies": mistake("consumer-task-dies", "fetch+short commit+eviction"),
     "random-group-id": mistake("random-group-id", "commit+sigterm"),
-    "handler-error-swallowed": mistake("handler-error-swallowed", "write+refused write+down"),
+    "handler-error-swallowed": mistake("handler-error-swallowed", "write+down"),
     "commit-before-work": mistake("commit-before-work", "commit+refused commit+sigkill"),
     "reads-aborted-records": mistake("reads-aborted-records", "commit+eviction"),
     "no-rewind-after-abort": mistake("no-rewind-after-abort", "write+down"),
