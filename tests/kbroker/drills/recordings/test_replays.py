@@ -1,0 +1,345 @@
+"""Judges the recordings of real drills again, and compares with the verdicts that they deserve."""
+
+import gzip
+import json
+import re
+import tomllib
+
+import pytest
+
+from kbroker.drills.accepting.tables import REASON, read_accepted
+from tests.kit.signals import needs_posix
+
+from .replay import FOLDER, SUFFIX, load, names, replay
+from .scenarios import CRASH, SCENARIOS
+
+pytestmark = needs_posix("the drills of a service")
+
+REPEATS = "note repeated: allowed-repeat"  # which at-least-once delivery allows
+SET_ASIDE = "note set-aside: gives-up"
+NOT_IDEMPOTENT = "note risky-setting"  # of the producer that writes to the topic `retries`
+
+# All findings of each cell of each recording, as "LEVEL HARM[ in SERVICE][: ID]". The calm run has
+# none unless it is listed. An error is one that the search would go on to confirm. An id that
+# begins with "harm-after" means that the judge cannot name the mistake.
+VERDICTS = {
+    # The examples
+    "example": {
+        "calm": ["warning commit-before-output"],  # the checker sees the risk without a crash
+        "write+lost-response": [],
+        "commit+sigkill": ["error lost: commit-before-work:output"],
+    },
+    # The crash hits orders, which may repeat its events. payments must not charge them twice.
+    "example-system": {
+        f"orders:{CRASH}": [
+            "error repeated in payments: handles-repeated-record:placed",
+            "note repeated in orders: allowed-repeat",
+            "note repeated in payments: allowed-repeat",
+        ]
+    },
+    "example-system-fixed": {
+        f"orders:{CRASH}": [
+            "note repeated in orders: allowed-repeat",
+            "note repeated in payments: allowed-repeat",
+        ]
+    },
+    # Correct services on librdkafka
+    "billing-crashes": {
+        "commit+sigkill": [],
+        CRASH: [REPEATS],
+        "write+delayed+sigkill": [],  # the write was never stored
+        "write+sigkill": [REPEATS],
+        "write+sigterm": [],
+    },
+    "billing-bad-input": {
+        "fetch+denied": [],
+        "idle+sigkill+transactions": [],
+        "idle+tombstone": [],
+        "idle+unreadable": [],
+    },
+    "billing-two-instances": {"write+second-instance": [], "write+freeze": [REPEATS]},
+    "transactions": {"commit+eviction": [], "end+reset+sigkill": [], "end+fencing": []},
+    "failed-insert-fixed": {
+        "db.2+reset": [],
+        "db.2+lost-response": [],
+        "db.2+eviction": [],
+        "commit+refused": [],
+        "fetch+short": [],
+    },
+    "dead-letter": {
+        "db.2+status-404": [SET_ASIDE, NOT_IDEMPOTENT],
+        "db.2+poison-record": [SET_ASIDE, NOT_IDEMPOTENT],
+    },
+    "feed-fixed": {"write+delayed+sigkill": []},
+    "share-group": {"commit+sigkill": [], "write+expired-locks": [REPEATS]},
+    # Faulty services on librdkafka
+    "commit-first-without-ids": {"commit+sigkill": ["error lost: commit-before-work:result"]},
+    "no-commit": {"fetch+short": [], "idle+sigterm": ["error repeated: rereads-without-commits"]},
+    # A team may prefer a service that stops at a bad record to one that skips it.
+    "exits-at-bad-record": {
+        "idle+tombstone": ["warning stuck: bad-record-exits:tombstone"],
+        "idle+unreadable": ["warning stuck: bad-record-exits:unreadable"],
+    },
+    "two-groups": {
+        "commit@audit+eviction": [],
+        # Disputable: the mistake could be named, since the record came again after a failed commit.
+        "commit@billing+eviction": ["error repeated: harm-after:eviction"],
+    },
+    "latest-after-retention": {
+        "idle+retention": ["error lost: latest-after-out-of-range", "error reset-skips-records"]
+    },
+    "failed-insert": {
+        "db.2+reset": ["error lost: failed-call-committed:db"],
+        "db.1+reset": ["error lost: failed-call-committed:db"],
+        # Disputable: the bug is the same failed call, and the service finishes its batch at a stop.
+        "db.2+reset+sigterm": ["error lost: commit-unfinished-at-stop"],
+    },
+    "unchecked-dead-letter": {
+        "db.2+reset": [SET_ASIDE, NOT_IDEMPOTENT],
+        "db.2+down+rejection": [
+            "error lost: failed-write-done",
+            "warning write-abandoned",
+            NOT_IDEMPOTENT,
+        ],
+    },
+    "lost-coordinator": {"commit+move": ["error uncommitted: stands-still:cluster"]},
+    # Its --fail-on warning applies later, in the report.
+    "two-epochs": {"write+split": ["warning stored-twice", REPEATS]},
+    "feed-early-response": {"write+delayed+sigkill": ["error lost: response-before-work:output"]},
+    "share-group-accepts-first": {"commit+sigkill": ["error lost: accept-before-work:output"]},
+    # The broker has given up on the records, as its delivery limit tells it to.
+    "share-group-releases": {"write+rejection": ["warning lost: deliveries-used-up"]},
+    "quiet-topic-after-restart": {
+        "idle+sigterm": [],
+        "idle+sigterm+quiet-topic": ["error stuck: waits-for-quiet-topic-at-start"],
+    },
+    # A service that always waits for its other topic may be meant to.
+    "quiet-topic-late-commit": {"idle+quiet-topic": ["warning uncommitted: waits-for-quiet-topic"]},
+    "counts-in-memory": {"commit.3+sigkill": ["error wrong: harm-after:sigkill"]},
+    "retry-topic-reorders": {
+        "db.1+reset": ["error reordered: retry-topic:retries", NOT_IDEMPOTENT]
+    },
+    "library-bug": {
+        "start.offsets+old-coordinator": ["error stuck: librdkafka-stalls-after-offset-fetch"]
+    },
+    # The catalogue of mistakes
+    "handler-not-idempotent": {"commit+refused": [], CRASH: ["error repeated: redelivery:result"]},
+    "dual-write": {
+        "write+lost-response": [],
+        "write+delayed+sigkill": ["error lost: skipped-as-done"],
+    },
+    "dual-write-fixed": {"write+lost-response": [], "write+delayed+sigkill": []},
+    "consumer-task-dies": {
+        "fetch+short": [],
+        "commit+eviction": ["error stuck: stands-still:consumer", "warning stalled-member"],
+    },
+    # At-least-once delivery allows repeats, but these are avoidable.
+    "random-group-id": {"commit+sigterm": ["warning repeated: new-group-id:handles"]},
+    "handler-error-swallowed": {
+        "write+down": ["error lost: failed-write-skipped:commit", "warning write-abandoned"]
+    },
+    "commit-before-work": {
+        "commit+refused": [],
+        "commit+sigkill": ["error lost: commit-before-work:result"],
+    },
+    "reads-aborted-records": {
+        # Disputable: the checker's warning names the mistake, but the error does not.
+        "commit@billing+eviction": [
+            "error repeated: harm-after:eviction",
+            "warning aborted-records-read",
+        ],
+        "commit@ledger+eviction": [],
+    },
+    "no-rewind-after-abort": {
+        "write+down": ["error lost: continues-after-abort", "warning no-rewind-after-abort"]
+    },
+    # Systems
+    "chain-fixed": {
+        "orders:commit+eviction": [],
+        "payments:bank.1+lost-response": [],
+        f"payments:{CRASH}": ["note repeated in payments: allowed-repeat"],
+    },
+    "chain-skips-aborted": {
+        "orders:write+rejection": ["error lost in orders: continues-after-abort"]
+    },
+    "chain-swallows-failed-call": {
+        "payments:bank.1+reset": ["error lost in payments: failed-call-committed:bank"]
+    },
+    # payments is right to retry a call whose response was lost.
+    "chain-charges-twice": {
+        "payments:bank.1+lost-response": ["error repeated in bank: handles-repeated-call:payments"]
+    },
+    "fan-out-hangs": {"billing:commit+eviction": ["error stuck in billing: left-group"]},
+    "join-in-memory": {"shipping:commit+sigkill": ["error lost in shipping: harm-after:sigkill"]},
+    # Only --invariant shows this harm, and that belongs to no service.
+    "saga-without-refund": {"shipping:orders.1+reset": ["error wrong: harm-after:fault-at-orders"]},
+    # Disputable: orders broke its promise first, and payments and shipping relied on it. But in a
+    # circle each service is upstream of the others, so none is excused.
+    "saga-promises-in-circle": {
+        f"orders:{CRASH}": [
+            "error repeated in orders: handles-repeated-record:replies",
+            "error repeated in payments: handles-repeated-record:payment-requests",
+            "error repeated in shipping: handles-repeated-record:shipping-requests",
+        ]
+    },
+    # Calm runs that fail
+    "calm-exits-at-start": {"calm": ["error command-failed"]},
+    "calm-no-results": {"calm": ["error command-failed"]},
+    "calm-results-differ": {"calm": ["error command-failed"]},
+    "calm-key-missing": {"calm": ["error reordered: no-key"]},
+    "calm-audit-exits-at-start": {"calm": ["error command-failed in audit"]},
+    # The checker only warns, since a group that never commits may start over on purpose.
+    "calm-audit-exits-at-record": {
+        "calm": ["error command-failed in audit", "warning restart-loop in audit"]
+    },
+    "calm-audit-without-kafka": {"calm": ["error command-failed in audit"]},
+}
+
+
+def described(verdict):
+    """Return the findings of a verdict in the words of the table."""
+    found = [
+        f"{each.level} {each.rule}"
+        + (f" in {each.service}" if each.service else "")
+        + (f": {each.id}" if each.id else "")
+        for each in verdict.findings
+    ]
+    return found if verdict.is_reached else [*found, "not reached"]
+
+
+def verdicts_of(name, **options):
+    replayed = replay(load(name).with_options(**options))
+    rounds = [(str(each.played.cell), described(each)) for each in replayed.verdicts]
+    assert len(dict(rounds)) == len(rounds), "a cell was played twice, so record it again"
+    return {"calm": described(replayed.calm), **dict(rounds)}
+
+
+def report_of(name, **options):
+    return replay(load(name).with_options(**options)).report()
+
+
+def drill_in(report, name):
+    return next(each for each in report.drills if each.name == name)
+
+
+def test_each_recording_has_a_scenario_and_its_verdicts():
+    assert names() == sorted(SCENARIOS) == sorted(VERDICTS)
+
+
+@pytest.mark.parametrize("name", VERDICTS)
+def test_each_cell_of_a_recording_gets_the_expected_verdict(name):
+    assert verdicts_of(name) == {"calm": []} | VERDICTS[name]
+
+
+def texts_in(value):
+    if isinstance(value, str):
+        yield value
+    elif isinstance(value, list | dict):
+        for each in value.values() if isinstance(value, dict) else value:
+            yield from texts_in(each)
+
+
+def test_no_recording_contains_an_absolute_path():
+    path = re.compile(r"(?<![\w/.])/[\w.@+-]+/\S*")
+    assert path.findall('File "/srv/a.py", in docs/a.md') == ['/srv/a.py",']
+    for name in names():
+        stored = json.loads(gzip.decompress((FOLDER / f"{name}{SUFFIX}").read_bytes()))
+        assert path.findall("\n".join(set(texts_in(stored)))) == [], name
+
+
+def test_a_repeat_after_a_crash_is_an_error_only_if_exactly_once_is_expected():
+    allowed = drill_in(report_of("billing-crashes"), CRASH)
+    assert (allowed.outcome, allowed.reason) == ("ok", "1 repeat, as at-least-once allows")
+    strict = verdicts_of("billing-crashes", expect="exactly-once")
+    assert {cell: found for cell, found in strict.items() if found} == {
+        CRASH: ["error repeated: redelivery:output"],
+        "write+sigkill": ["error repeated: redelivery:output"],
+    }
+
+
+@pytest.mark.parametrize(
+    ("name", "cell", "verdict"),
+    [
+        ("handler-not-idempotent", CRASH, REPEATS),
+        ("no-commit", "idle+sigterm", "warning repeated: rereads-without-commits"),
+    ],
+)
+def test_under_at_least_once_a_repeat_is_a_note_or_if_avoidable_a_warning(name, cell, verdict):
+    assert verdicts_of(name, expect="at-least-once")[cell] == [verdict]
+
+
+@pytest.mark.parametrize(
+    ("name", "cell", "rule"),
+    [
+        ("two-epochs", "write+split", "stored-twice"),
+        ("exits-at-bad-record", "idle+tombstone", "stuck"),
+        ("share-group-releases", "write+rejection", "lost"),
+    ],
+)
+def test_a_warning_fails_its_drill_only_with_fail_on_warning(name, cell, rule):
+    assert drill_in(report_of(name, fail_on="error"), cell).outcome == "warning"
+    strict = drill_in(report_of(name, fail_on="warning"), cell)
+    errors = [each.rule for each in strict.findings if each.level == "error"]
+    assert (strict.outcome, errors) == ("failed", [rule])
+
+
+def test_the_printed_lines_of_a_failure_accept_it_in_another_cell_too():
+    lines = drill_in(report_of("failed-insert"), "db.2+reset").to_accept
+    tables = tomllib.loads(lines.replace(REASON, "known"))["accept"]
+    assert [each["cells"] for each in tables] == [["db.2+reset"]]
+
+    report = report_of("failed-insert", accepted=read_accepted(tables, ["db"]))
+
+    assert drill_in(report, "db.2+reset").outcome == "accepted"
+    assert drill_in(report, "db.1+reset").outcome == "accepted"
+    (entry,) = report.accepted
+    assert (entry.state, sorted(entry.seen_in)) == ("still fails", ["db.1+reset", "db.2+reset"])
+
+
+def test_a_failed_insert_is_reported_with_its_record_its_trouble_and_a_command():
+    result = drill_in(report_of("failed-insert"), "db.2+reset")
+    (lost,) = result.findings
+    assert (lost.count, lost.headline) == (1, f"Record {lost.results[0]} was lost.")
+    assert [each.text for each in lost.story if each.is_trouble] == ["its call to db was reset"]
+    assert "--only db.2+reset --" in result.repeat
+
+
+def test_the_story_of_a_loss_without_ids_goes_from_the_fetch_to_the_missing_result():
+    (lost,) = drill_in(report_of("commit-first-without-ids"), "commit+sigkill").findings
+    steps = [each.text.split()[0] for each in lost.story]
+    assert (lost.count, steps) == (1, ["fetched", "the", "instance", "offset", "instance", "no"])
+
+
+def test_a_service_that_waits_for_a_quiet_topic_is_told_which_one():
+    (bug,) = report_of("quiet-topic-after-restart").bugs
+    assert "While payments had no new records" in bug.example.findings[0].message
+
+
+def test_the_story_and_the_timeline_of_a_system_follow_a_record_through_its_services():
+    (bug,) = report_of("example-system").bugs
+    found = bug.example.findings[0]
+    assert (bug.harm, bug.cells) == ("repeated", [f"orders:{CRASH}"])
+    assert (found.service, found.sources) == ("payments", ["payments:results"])
+    assert {each.text.partition(": ")[0] for each in found.story if each.is_trouble} == {"orders"}
+    assert {"orders", "payments"} <= {each.text.partition(": ")[0] for each in found.story}
+    fetchers = {e.actor.partition(": ")[0] for e in bug.example.timeline if e.kind == "fetch"}
+    assert fetchers == {"orders", "payments", "shipping"}
+
+
+@pytest.mark.parametrize(
+    ("name", "reason", "output"),
+    [
+        ("calm-exits-at-start", "never read orders. It exited with status 3", "no database"),
+        ("calm-no-results", "read orders but had no result", ""),
+        ("calm-results-differ", "calm runs had different results", ""),
+        ("calm-audit-exits-at-start", "audit does not start", "no database"),
+        ("calm-audit-exits-at-record", "audit does not keep running", "last words"),
+        ("calm-audit-without-kafka", "audit never used Kafka", "last words"),
+    ],
+)
+def test_a_failed_calm_run_gives_its_reason_and_the_failed_services_output(name, reason, output):
+    (calm,) = report_of(name).drills
+    assert calm.result == "failed"
+    assert reason in calm.reason
+    assert "billing" not in calm.reason  # the correct service beside audit
+    assert output in calm.output
