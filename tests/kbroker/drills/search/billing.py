@@ -23,7 +23,7 @@ def make_consumer():
     }
     if "kip-848" in FLAGS:
         settings["group.protocol"] = "consumer"
-    elif "stock" not in FLAGS:
+    else:
         settings["heartbeat.interval.ms"] = 100
     if "slow-timer" in FLAGS:
         settings["auto.commit.interval.ms"] = 30_000

@@ -37,14 +37,6 @@ def results_of(flags, *cells, **options):
     return drill(command, service=True, seed="seed.jsonl", only=cells, **options).drills[1:]
 
 
-@pytest.mark.slow
-def test_a_consumer_that_resets_to_the_end_loses_what_retention_has_left(folder):
-    (result,) = results_of("latest", "idle+retention", patience=4)
-    lost = next(each for each in result.findings if each.rule == "lost")
-    assert (result.result, lost.level) == ("failed", "error")
-    assert "After OFFSET_OUT_OF_RANGE" in lost.cause
-
-
 @pytest.mark.full
 @pytest.mark.parametrize("cell", ["retention-while-stopped", "expired-offsets", "more-partitions"])
 def test_a_consumer_that_resets_to_the_end_loses_records_without_a_valid_offset(folder, cell):

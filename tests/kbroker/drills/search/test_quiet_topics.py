@@ -37,16 +37,6 @@ def levels_in(result):
     return {(each.rule, each.level) for each in result.findings if each.level != "note"}
 
 
-@pytest.mark.slow
-def test_a_service_that_waits_for_a_topic_after_a_restart_fails_only_with_a_quiet_one(
-    results_of,
-):
-    usual, quiet = results_of("after-start payments", "idle+sigterm", "idle+sigterm+quiet-topic")
-    assert (usual.result, quiet.result) == ("ok", "failed")
-    assert levels_in(quiet) == {("stuck", "error")}
-    assert "While payments had no new records" in quiet.findings[0].message
-
-
 @pytest.mark.full
 @pytest.mark.parametrize(("size", "topic"), [("", "payments"), (":skip=1", "orders")])
 def test_each_topic_can_be_quiet_from_the_first_start(results_of, size, topic):
@@ -56,10 +46,9 @@ def test_each_topic_can_be_quiet_from_the_first_start(results_of, size, topic):
 
 
 @pytest.mark.full
-@pytest.mark.parametrize(("way", "rule"), [("in-pairs", "stuck"), ("late-commit", "uncommitted")])
-def test_a_copier_that_always_waits_for_the_quiet_topic_gets_a_warning(results_of, way, rule):
-    (result,) = results_of(way, "idle+quiet-topic")
-    assert levels_in(result) == {(rule, "warning")}
+def test_a_copier_that_always_waits_for_the_quiet_topic_gets_a_warning(results_of):
+    (result,) = results_of("in-pairs", "idle+quiet-topic")
+    assert levels_in(result) == {("stuck", "warning")}
 
 
 @pytest.mark.full

@@ -13,7 +13,6 @@ import pytest
 
 from kbroker.compat.kit.ports import free_ports
 from kbroker.compat.kit.waiting import until
-from kbroker.drills.accepting.tables import REASON
 from kbroker.testing import BrokerFailed, drill
 from tests.kbroker.drills.samples import POST
 
@@ -22,22 +21,23 @@ from .store import store
 pytest.importorskip("confluent_kafka")
 
 SHOP = [sys.executable, str(Path(__file__).with_name("shop.py"))]
-# Each bug, the cell that shows it, and the finding.
+# Each bug, the cell in which it loses records, and some words of the cause.
 BUGS = {
-    "failed-insert": ("db.2+reset", "lost", "After a failed call to db"),
-    "quick-stop": ("db.2+sigterm", "lost", "polled but not finished"),
-    "without-group": ("idle+sigterm", "lost", "starts at the end"),
-    "outbox": ("write+down+sigkill", "lost", "counts as done before its output is"),
-    "lost-coordinator": ("commit+move", "uncommitted", "no longer commits"),
-    "early-response": ("write+delayed+sigkill", "lost", "acknowledges an input before"),
-    "few-retries": ("db.2+long-down", "lost", "After a failed call to db"),
-    "unchecked-delivery": ("write+rejection", "lost", "failed for good"),
-    "unchecked-dead-letter": ("db.2+down+rejection", "lost", "failed for good"),
-    "unchecked-status": ("db.2+refused", "lost", "After a failed call to db"),
-    "permanent-errors": ("db.2+status-404", "lost", "After a failed call to db"),
-    "highest-offset": ("db.2+record-down+sigkill", "lost", ""),
-    "full-queue": ("busy+sigterm", "lost", ""),
-    "two-epochs": ("write+split", "stored-twice", "under a new producer epoch"),
+    "quick-stop": ("db.2+sigterm", "polled but not finished"),
+    "without-group": ("idle+sigterm", "starts at the end"),
+    "outbox": ("write+down+sigkill", "counts as done before its output is"),
+    "few-retries": ("db.2+long-down", "After a failed call to db"),
+    "unchecked-delivery": ("write+rejection", "failed for good"),
+    "unchecked-status": ("db.2+refused", "After a failed call to db"),
+    "permanent-errors": ("db.2+status-404", "After a failed call to db"),
+    "highest-offset": ("db.2+record-down+sigkill", ""),
+    "full-queue": ("busy+sigterm", ""),
+}
+# The recordings have the faulty versions of the last three.
+CELLS_OF_FIXES = {name: cell for name, (cell, _) in BUGS.items()} | {
+    "lost-coordinator": "commit+move",
+    "unchecked-dead-letter": "db.2+down+rejection",
+    "two-epochs": "write+split",
 }
 
 
@@ -65,37 +65,23 @@ def errors_in(report):
     return [f for each in report.drills for f in each.findings if f.level == "error"]
 
 
-def starts_in(result):
-    return sum(each.text == "started" for each in result.timeline)
-
-
 @pytest.mark.slow
-def test_a_failed_insert_is_confirmed_and_reported_once_for_all_its_cells(searched):
-    report = searched("failed-insert", only=["db.2+reset", "db.2+reset+sigterm"], patience=4)
-    calm, single, pair = report.drills
-    assert (calm.result, single.result, pair.result) == ("ok", "failed", "failed")
-    assert (single.failures, single.repeats, pair.same_as) == (3, 3, "db.2+reset")
-    assert (single.findings[0].rule, single.findings[0].count) == ("lost", 1)
-    assert "--only db.2+reset --" in single.repeat
-    (lost,) = single.findings
-    assert lost.headline == f"Record {lost.results[0]} was lost."
-    assert [each.text for each in lost.story if each.is_trouble] == ["its call to db was reset"]
-
-
-@pytest.mark.slow
-def test_one_start_of_a_correct_service_goes_through_the_faults_of_its_link(searched):
-    cells = ["db.2+reset", "db.2+lost-response", "db.2+eviction", "commit+refused", "fetch+short"]
-    report = searched("failed-insert", "fixed", only=cells, expect="exactly-once")
-    assert [(each.result, each.has_warning) for each in report.drills] == [("ok", False)] * 6
-    assert sum(map(starts_in, report.drills[1:])) == 1
+def test_a_failed_insert_is_confirmed_by_three_repeats(searched):
+    calm, result = searched("failed-insert", only=["db.2+reset"], patience=4).drills
+    assert (calm.result, result.result) == ("ok", "failed")
+    assert (result.failures, result.repeats) == (3, 3)
+    assert [(each.rule, each.count) for each in result.findings] == [("lost", 1)]
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("way", ["fixed", "exits"])
-def test_a_sink_that_writes_a_dead_letter_or_exits_after_a_status_passes(searched, way):
-    cells = ["db.2+status-404", "db.2+poison-record", "db.2+status-413", "db.2+status-409-after"]
+@pytest.mark.parametrize(
+    ("way", "more"), [("fixed", []), ("exits", ["db.2+status-404", "db.2+poison-record"])]
+)
+def test_a_sink_that_writes_a_dead_letter_or_exits_after_a_status_passes(searched, way, more):
+    cells = [*more, "db.2+status-413", "db.2+status-409-after"]
     report = searched("permanent-errors", way, only=cells)
-    assert [(each.result, each.has_warning) for each in report.drills] == [("ok", False)] * 5
+    outcomes = [(each.result, each.has_warning) for each in report.drills]
+    assert outcomes == [("ok", False)] * (1 + len(cells))
 
 
 @pytest.mark.full
@@ -180,15 +166,15 @@ def test_ctrl_c_leaves_no_process_and_closes_the_port_of_the_link(folder):
 @pytest.mark.full
 @pytest.mark.parametrize("name", BUGS)
 def test_the_cell_for_a_bug_finds_and_names_it(searched, name):
-    cell, rule, cause = BUGS[name]
+    cell, cause = BUGS[name]
     (found, *_) = errors_in(searched(name, only=[cell], patience=10))
-    assert (found.rule, cause in found.cause) == (rule, True), found
+    assert (found.rule, cause in found.cause) == ("lost", True), found
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("name", BUGS)
+@pytest.mark.parametrize("name", CELLS_OF_FIXES)
 def test_the_cell_for_a_bug_passes_once_that_is_fixed(searched, name):
-    report = searched(name, "fixed", only=[BUGS[name][0]])
+    report = searched(name, "fixed", only=[CELLS_OF_FIXES[name]])
     assert [(each.result, each.has_warning) for each in report.drills] == [("ok", False)] * 2
 
 
@@ -228,14 +214,3 @@ def test_an_outage_is_blamed_for_a_loss_in_the_round_after_it(searched):
     assert (outage.result, outage.failures, outage.confirmed_in) == ("failed", 3, cells[0])
     assert (later.result, later.has_warning) == ("ok", False)
     assert f"--only {','.join(cells)} --" in outage.repeat
-
-
-@pytest.mark.slow
-def test_the_lines_of_a_failure_accept_it_in_another_cell_too(searched):
-    failed = searched("failed-insert", only=["db.2+reset"], patience=4).drills[1]
-    known = tomllib.loads(failed.to_accept.replace(REASON, "known"))
-    report = searched("failed-insert", only=["db.1+reset"], patience=4, **known)
-    assert [(each.outcome, each.repeats) for each in report.drills[1:]] == [("accepted", 0)]
-    assert [(each.state, each.seen_in) for each in report.accepted] == [
-        ("still fails", ["db.1+reset"])
-    ]

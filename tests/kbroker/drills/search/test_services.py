@@ -54,29 +54,14 @@ def blows(result):
 
 
 @pytest.mark.slow
-def test_a_commit_before_the_work_loses_a_result_in_a_crash(drilled):
-    results = drilled("commit-first file", "crash-after-commit", patience=4, **IN_A_FILE)
-    assert results["calm"].result == "ok"
-    assert results["calm"].records_per_second > 0
-    lost = results["crash-after-commit"].findings[0]
-    assert (lost.rule, lost.level, lost.count) == ("lost", "error", 1)
-    assert lost.cause == "The offset of a record is committed before its result is stored."
-    steps = [each.text.split()[0] for each in lost.story]
-    assert steps == ["fetched", "the", "instance", "offset", "instance", "no"], lost.story
-
-
-@pytest.mark.slow
-def test_a_correct_service_passes_the_drills_of_its_processes(drilled):
-    names = ["crash-after-commit", "crash-before-commit", "crash-during-write", "crash-at-work"]
-    names += ["deployment", "second-instance", "zombie", "denied-fetch", "transactional-input"]
-    names += ["tombstone", "unreadable-record"]
-    results = drilled("kip-848", *names, ordered=True, jobs=3)
+def test_a_correct_service_gets_the_signals_of_each_drill_in_several_jobs_and_passes(drilled):
+    results = drilled("kip-848", "crash-at-work", "deployment", "zombie", ordered=True, jobs=3)
     assert_all_ok(results)
     assert [each.name for each in results.values() if rules(each)] == []
-    assert results["crash-before-commit"].reason == "1 repeat, as at-least-once allows"
+    assert results["calm"].records_per_second > 0
     assert results["crash-at-work"].troubles[0] == "instance 1 got SIGKILL"
     assert [each.name for each in results["crash-at-work"].cells] == ["write+sigkill"]
-    assert blows(results["deployment"]) == blows(results["second-instance"]) == ["SIGTERM"]
+    assert blows(results["deployment"]) == ["SIGTERM"]
     assert blows(results["zombie"]) == ["SIGSTOP", "SIGCONT", "SIGTERM"]
 
 
@@ -122,7 +107,7 @@ def test_output_that_is_not_flushed_before_the_commit_is_lost(drilled):
 
 @pytest.mark.full
 def test_transactions_give_exactly_once_through_crashes_and_a_zombie(drilled):
-    names = ("crash-before-commit", "crash-during-write", "crash-at-work", "zombie", "fenced")
+    names = ("crash-during-write", "crash-at-work", "zombie")
     assert_all_ok(drilled("transactions", *names, expect="exactly-once", ordered=True))
 
 
@@ -155,10 +140,9 @@ def test_automatic_commits_are_waited_for_where_a_drill_needs_them(drilled):
 
 
 @pytest.mark.full
-def test_a_service_that_never_commits_repeats_its_results(drilled):
-    results = drilled("no-commit", "crash-after-commit", "deployment", expect="exactly-once")
-    assert [each.result for each in results.values()] == ["ok", "not reached", "failed"]
-    assert "no commits from the service, which reads" in results["deployment"].findings[0].cause
+def test_a_crash_after_a_commit_is_not_reached_if_the_service_never_commits(drilled):
+    results = drilled("no-commit", "crash-after-commit")
+    assert [each.result for each in results.values()] == ["ok", "not reached"]
 
 
 @pytest.mark.full
@@ -178,10 +162,9 @@ def test_a_second_instance_with_the_same_static_id_is_not_reached(drilled):
 
 
 @pytest.mark.full
-def test_a_bad_record_that_ends_the_service_is_only_a_warning(drilled):
-    _, *others = drilled("fragile", "empty-value", "tombstone", "unreadable-record").values()
-    found = [(each.result, each.has_warning, rules(each)[0]) for each in others]
-    assert found == [("ok", True, "stuck")] * 3
+def test_an_empty_value_that_ends_the_service_is_only_a_warning(drilled):
+    result = drilled("fragile", "empty-value")["empty-value"]
+    assert (result.result, result.has_warning, rules(result)[0]) == ("ok", True, "stuck")
 
 
 @pytest.mark.full

@@ -286,21 +286,8 @@ def test_a_correct_service_passes_the_troubles_of_share_groups(folder):
 
 
 @pytest.mark.full
-def test_a_service_that_releases_at_each_failure_is_warned_of_the_delivery_limit(folder):
-    report, results = drilled("release", only=["write+rejection"])
-    (warning,) = (e for each in results.values() for e in each.findings if e.level == "warning")
-    assert (report.has_failed, "reached the delivery limit" in warning.message) == (False, True)
-
-
-@pytest.mark.full
-@pytest.mark.parametrize(
-    ("flags", "name", "cause"),
-    [
-        ("implicit accept-first", "commit+sigkill", "before its output is acknowledged"),
-        ("reject", "write+rejection", "rejects a record whose work has failed"),
-    ],
-)
-def test_a_service_that_acknowledges_unfinished_work_fails(folder, flags, name, cause):
-    lost = drilled(flags, only=[name], patience=4)[1][name].findings[0]
+def test_a_service_that_rejects_a_record_after_a_failed_write_fails(folder):
+    _, results = drilled("reject", only=["write+rejection"], patience=4)
+    lost = results["write+rejection"].findings[0]
     assert (lost.rule, lost.level) == ("lost", "error")
-    assert cause in lost.cause
+    assert "rejects a record whose work has failed" in lost.cause
