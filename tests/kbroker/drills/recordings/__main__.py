@@ -7,7 +7,8 @@ import sys
 import tempfile
 from dataclasses import replace
 from pathlib import Path
-from unittest.mock import patch
+
+import pytest
 
 from kbroker.drills.judge.compare.baseline import Baseline
 from kbroker.drills.judge.compare.ledger import Ledger
@@ -56,7 +57,7 @@ def record(arguments):
             note(*given)
             return real(*given)
 
-        return patch.object(owner, name, noting)
+        patch.setattr(owner, name, noting)
 
     def note_start(_options, _reference, start):
         calm_pages = [each.page for each in calm_runs[-1][1].rounds]
@@ -70,14 +71,13 @@ def record(arguments):
     async def no_further_rounds(*_):
         return None
 
-    with (
-        spy(calm, "failed_round", note_calm),
-        spy(calm, "judge_calm", note_calm),
-        spy(Baseline, "learn", lambda _, page: learned.append(page)),
-        spy(player, "judge_start", note_start),
-        patch.object(Confirmer, "time_s", lambda *_: 0.0),
-        patch.object(drilled, "run_control", no_further_rounds),
-    ):
+    with pytest.MonkeyPatch.context() as patch:
+        spy(calm, "failed_round", note_calm)
+        spy(calm, "judge_calm", note_calm)
+        spy(Baseline, "learn", lambda _, page: learned.append(page))
+        spy(player, "judge_start", note_start)
+        patch.setattr(Confirmer, "time_s", lambda *_: 0.0)
+        patch.setattr(drilled, "try_without_trouble", no_further_rounds)
         drill(**arguments)
     return recording_of(*calm_runs[-1], starts)
 
