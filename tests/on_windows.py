@@ -6,7 +6,10 @@ A single test that cannot run there has the mark `needs_posix`, from kit/signals
 import pytest
 
 _DEFINITIONS = "tests/kbroker/drills/troubles/definitions"
-_OF_SERVICES = ("events", "explain", "judge", "links", "plan", "run", "search", "seed")
+_OF_SERVICES = (
+    *("accepting", "events", "judge", "links", "outcomes", "plan", "run", "search", "seed"),
+    *("test_bug_keys.py", "test_verdicts.py"),
+)
 SKIPPED = {
     "tests/kbroker/broker/test_network_shares.py": "the tests make calls of fcntl fail",
     "tests/kbroker/cli/test_compat.py": "kbroker compat refuses to run on Windows",
@@ -22,6 +25,7 @@ SKIPPED = {
     },
     "tests/kbroker/drills/test_processes.py": "only drills of a service use these",
     "tests/kbroker/drills/options/test_templates.py": "only drills of a service use these",
+    "tests/recordings": "drills of a service refuse to run on Windows",
     "tests/test_ci_full.py": "the scripts in .ci are for Linux",
     "tests/test_turns.py": "the check of turns is off on Windows",
 }

@@ -1,4 +1,4 @@
-"""Records what the judge is given in real drills: `python -m tests.kbroker.drills.recordings`."""
+"""Records what the judge is given in real drills: `python -m tests.recordings`."""
 
 import argparse
 import contextlib

@@ -8,12 +8,9 @@ import tomllib
 import pytest
 
 from kbroker.drills.accepting.tables import REASON, read_accepted
-from tests.kit.signals import needs_posix
 
 from .replay import FOLDER, SUFFIX, load, names, replay
 from .scenarios import CRASH, SCENARIOS
-
-pytestmark = needs_posix("the drills of a service")
 
 REPEATS = "note repeated: allowed-repeat"  # which at-least-once delivery allows
 SET_ASIDE = "note set-aside: gives-up"
