@@ -13,6 +13,7 @@ if TYPE_CHECKING:
 CellOutcome: TypeAlias = Literal["ok", "warning", "accepted", "failed", "not reached", "untried"]
 # The worst first. "other" is for tests that fail, a service without results, and the like.
 Harm: TypeAlias = Literal["lost", "wrong", "stuck", "repeated", "reordered", "other"]
+PromiseName: TypeAlias = Literal["at-least-once", "exactly-once", "ordered"]
 EssentialState: TypeAlias = Literal[
     "happened",  # whatever harm it did
     "not applicable",  # the calm run has shown that it cannot happen to this service
@@ -146,6 +147,16 @@ class PartResult:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class PromiseResult:
+    """What became of a promise. A record counts once for each place in which it has results."""
+
+    name: PromiseName
+    held: int
+    broken: int  # also by a failure that is accepted, or that was not confirmed
+    not_checked: dict[str, int]  # by the reason, which is a clause
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class ServiceResult:
     """A service of a system, as the calm run has seen it."""
 
@@ -233,6 +244,7 @@ class DrillReport:
     essential: list[EssentialResult] = field(default_factory=list)
     accepted: list[AcceptedResult] = field(default_factory=list)
     parts: list[PartResult] = field(default_factory=list)
+    promises: list[PromiseResult] = field(default_factory=list)  # in all rounds with troubles
     services: list[ServiceResult] = field(default_factory=list)  # empty without [services]
     # The groups and transactional producers that no trouble has hit, such as "the group audit".
     never_hit: list[str] = field(default_factory=list)

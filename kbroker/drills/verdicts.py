@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
+from dataclasses import dataclass, field, replace
+from typing import TYPE_CHECKING, Final, TypeAlias
 
 from .events.proof import INHERITED
 from .troubles.cells import Cell
@@ -13,7 +13,12 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
 
     from .events.played import Played
-    from .results import DrillFinding
+    from .results import DrillFinding, PromiseName
+
+# Counts records and places by a promise and its state: HELD, BROKEN, or why it was not checked.
+Account: TypeAlias = "Mapping[tuple[PromiseName, str], int]"
+HELD: Final = "held"
+BROKEN: Final = "broken"
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,6 +35,7 @@ class Verdict:
     # The other failed repeats, followed by the rounds that led to them. Their errors may differ
     # from this verdict's.
     other_rounds: Sequence[Verdict] = ()
+    account: Account = field(default_factory=dict)  # empty until the start has ended
 
     @property
     def errors(self) -> list[DrillFinding]:

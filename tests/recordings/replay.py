@@ -15,7 +15,7 @@ from kbroker.drills.judge.rounds import judge_start
 from kbroker.drills.listing import bugs_in
 from kbroker.drills.options import Options
 from kbroker.drills.outcomes.bugs import with_bugs
-from kbroker.drills.outcomes.coverage import service_results
+from kbroker.drills.outcomes.coverage import promise_results, service_results
 from kbroker.drills.outcomes.drills import calm_result, drill_result
 from kbroker.drills.plan.planning import Planned
 from kbroker.drills.results import DrillReport
@@ -59,8 +59,13 @@ class Replay(NamedTuple):
             drill_result(options, reference, Planned(drill_of(cell)), final, self.calm.findings)
             for cell in final
         ]
-        services = service_results(options, reference.profile)
-        return with_bugs(replace(report, drills=[calm, *drills], services=services), options, final)
+        report = replace(
+            report,
+            drills=[calm, *drills],
+            services=service_results(options, reference.profile),
+            promises=promise_results(final),
+        )
+        return with_bugs(report, options, final)
 
 
 def names():

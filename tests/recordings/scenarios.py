@@ -158,6 +158,7 @@ def shipped(folder, which, fix=None):
 
 
 TOTALS = [sys.executable, str(Path(__file__).with_name("totals.py"))]
+PAYMENTS = [sys.executable, str(Path(__file__).with_name("payments.py"))]
 TWO_GROUPS = ["sh", "-c", '"$1" -c "$0" & exec "$@"', AUDIT, *program("billing")]
 CHARGES_BY_ORDER = ("payments.py", 'placed["event"]', 'placed["order"]')
 CRASH = "commit+reset+sigkill"  # just before a commit is stored
@@ -214,6 +215,9 @@ SCENARIOS: dict[str, Scenario] = {
         "two_topics late-commit", "idle+quiet-topic", seed=TWO_TOPICS
     ),
     "counts-in-memory": service(TOTALS, "commit.3+sigkill", seed=WITHOUT_IDS),
+    "pod-name-with-invariant": service(
+        [*PAYMENTS, "names-its-pod"], CRASH, invariant="true", **ONCE
+    ),
     "retry-topic-reorders": shop("retry-topic fixed", "db.1+reset", seed=KEYS_IN_IDS, ordered=True),
     "library-bug": service("billing", "start.offsets+old-coordinator"),
     # The catalogue of mistakes
@@ -246,6 +250,8 @@ SCENARIOS: dict[str, Scenario] = {
     "calm-exits-at-start": service(EXITS, "calm"),
     "calm-no-results": service("billing file", "calm"),
     "calm-results-differ": shop("full-queue", "calm", seed=MORE_THAN_A_QUEUE),
+    "calm-buffer-reused": service([*PAYMENTS, "reuses-a-buffer"], "calm"),
+    "calm-declines-at-random": service([*PAYMENTS, "declines-at-random"], "calm"),
     "calm-key-missing": mistake("key-missing", "calm"),
     "calm-audit-exits-at-start": beside_billing(EXITS, "calm"),
     "calm-audit-exits-at-record": beside_billing(

@@ -113,6 +113,8 @@ VERDICTS = {
     # A service that always waits for its other topic may be meant to.
     "quiet-topic-late-commit": {"idle+quiet-topic": ["warning uncommitted: waits-for-quiet-topic"]},
     "counts-in-memory": {"commit.3+sigkill": ["error wrong: harm-after:sigkill"]},
+    # The invariant allows another outcome, but not the same charge under another pod's name.
+    "pod-name-with-invariant": {CRASH: ["error repeated: redelivery:output"]},
     "retry-topic-reorders": {
         "db.1+reset": ["error reordered: retry-topic:retries", NOT_IDEMPOTENT]
     },
@@ -183,6 +185,8 @@ VERDICTS = {
     "calm-exits-at-start": {"calm": ["error command-failed"]},
     "calm-no-results": {"calm": ["error command-failed"]},
     "calm-results-differ": {"calm": ["error command-failed"]},
+    "calm-buffer-reused": {"calm": ["error lost", "error repeated"]},
+    "calm-declines-at-random": {"calm": ["error command-failed"]},
     "calm-key-missing": {"calm": ["error reordered: no-key"]},
     "calm-audit-exits-at-start": {"calm": ["error command-failed in audit"]},
     # The checker only warns, since a group that never commits may start over on purpose.

@@ -64,6 +64,7 @@ class Reference:
     baseline: Baseline
     profile: Profile
     topology: Topology
+    blind_spots: Sequence[str] = ()  # sentences on the harm that no round would show
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -13,6 +13,7 @@ from kbroker.drills.findings import worst_first
 from kbroker.drills.verdicts import Verdict
 from kbroker.drills.wording import OWN_RULES
 
+from .account import Accountant, unreported_in
 from .attribute.blame import Blame
 from .attribute.excuses import excuses_in
 from .attribute.harms import cases_in, held_back
@@ -40,18 +41,35 @@ def judge_start(options: Options, reference: Reference, start: Start) -> list[Ve
     """Return a verdict for each round that was played since the services were started."""
     pages, blame = start.ledger.pages.values(), Blame(options, reference, start)
     differences = reference.baseline.differences_by_round(pages, start.read_topics)
-    return [judge_round(options, each, differences[each.number], blame) for each in start.rounds]
+    accountant, verdicts = Accountant(options, reference, start), []
+    for played in start.rounds:
+        own = differences[played.number]
+        verdict, cases = _judged(options, played, own, blame)
+        account = (
+            accountant.unjudged(played) if cases is None else accountant.account(played, own, cases)
+        )
+        # The user must act on an error anyway, and it explains why the rest went unchecked.
+        played = verdict.played.with_unchecked([] if verdict.errors else unreported_in(account))
+        verdicts.append(replace(verdict, played=played, account=account))
+    return verdicts
 
 
 def judge_round(
     options: Options, played: Played, differences: Differences, blame: Blame
 ) -> Verdict:
-    """Return the verdict on a round whose results have been compared with the calm run's."""
+    """Return the verdict on a round by its results so far. It has no account yet."""
+    return _judged(options, played, differences, blame)[0]
+
+
+def _judged(
+    options: Options, played: Played, differences: Differences, blame: Blame
+) -> tuple[Verdict, list[tuple[Case, Level]] | None]:
+    """Return the verdict on a round and its reported cases, or None if it cannot be judged."""
     played = replace(played, unreached=played.unreached or why_not_happened(played))
     if played.is_void:
-        return Verdict(played)
+        return Verdict(played), None
     if played.results_failures:
-        return Verdict(played, [results_failed(played.results_failures)])
+        return Verdict(played, [results_failed(played.results_failures)]), None
 
     whole = blame.whole(played, differences)
     parts = [(each, cases_in(each)) for each in blame.parts(played, differences)]
@@ -59,24 +77,31 @@ def judge_round(
     if not any(case.subject in UNFINISHED for _, cases in parts for case in cases):
         played = replace(played, unreached=played.unreached or why_not_recovered(played))
 
-    found = [explain(whole, *each) for each in graded(options, held_back(played))]
+    found, reported = [explain(whole, *each) for each in graded(options, held_back(played))], []
     for part, cases in parts:
+        reported += (own := [*graded(options, cases)])
         explained = [
             (case, finding)
-            for case, level in graded(options, cases)
+            for case, level in own
             for finding in _findings_of(options, part, case, level)
         ]
         found += without_contradictions(part.service, explained)
     found = sorted((_accepted(options, played, each) for each in found), key=worst_first)
+    return Verdict(played, _with_violation(options, played, whole, blame, found)), reported
+
+
+def _with_violation(
+    options: Options, played: Played, whole: Part, blame: Blame, found: list[DrillFinding]
+) -> list[DrillFinding]:
+    """Add a failed invariant to the worst error in the results, or else as a finding of its own."""
     if (violation := played.violation) is None:
-        return Verdict(played, found)
-    # A failed invariant most likely follows from the worst error in the results, if there is one.
+        return found
     if found and found[0].level == "error" and found[0].rule in OWN_RULES:
-        return Verdict(played, [with_output(found[0], violation), *found[1:]])
+        return [with_output(found[0], violation), *found[1:]]
     ((_, level),) = graded(options, [Case(Kind.VIOLATED, facts=excuses_in(whole))])
     new = replace(violation_finding(violation, suspect_of(violation, whole, blame)), level=level)
     new = with_id(played, new)
-    return Verdict(played, sorted([*found, _accepted(options, played, new)], key=worst_first))
+    return sorted([*found, _accepted(options, played, new)], key=worst_first)
 
 
 def _findings_of(options: Options, part: Part, case: Case, level: Level) -> list[DrillFinding]:

@@ -2,13 +2,22 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections import Counter
+from typing import TYPE_CHECKING, get_args
 
 from kbroker.drills.options.services import UNNAMED
-from kbroker.drills.results import EssentialResult, EssentialState, PartResult, ServiceResult
+from kbroker.drills.results import (
+    EssentialResult,
+    EssentialState,
+    PartResult,
+    PromiseName,
+    PromiseResult,
+    ServiceResult,
+)
 from kbroker.drills.troubles.moments import Party
 from kbroker.drills.troubles.profile import Profile
 from kbroker.drills.troubles.trouble import Target
+from kbroker.drills.verdicts import BROKEN, HELD
 from kbroker.drills.wording import names_text
 
 if TYPE_CHECKING:
@@ -18,7 +27,7 @@ if TYPE_CHECKING:
     from kbroker.drills.plan.fixed import Fixed
     from kbroker.drills.plan.schedule import Schedule
     from kbroker.drills.troubles.cells import Cell
-    from kbroker.drills.verdicts import Verdict
+    from kbroker.drills.verdicts import FinalVerdicts, Verdict
 
 
 def never_hit(profile: Profile, happened: Collection[Cell]) -> list[str]:
@@ -145,4 +154,17 @@ def service_results(options: Options, whole: Profile) -> list[ServiceResult]:
             takes_input=bool(profile.calls) and not profile.is_downstream,
         )
         found.append(result)
+    return found
+
+
+def promise_results(verdicts: FinalVerdicts) -> list[PromiseResult]:
+    """Add up the accounts of all rounds, for each promise that applies to any result."""
+    total = Counter[tuple[str, str]]()
+    for each in (verdict for cell in verdicts for verdict in verdicts.on_rounds(cell)):
+        total.update({(str(name), state): n for (name, state), n in each.account.items()})
+    found = []
+    for promise in get_args(PromiseName):
+        if counts := {state: n for (name, state), n in total.most_common() if name == promise}:
+            held, broken = counts.pop(HELD, 0), counts.pop(BROKEN, 0)
+            found.append(PromiseResult(name=promise, held=held, broken=broken, not_checked=counts))
     return found

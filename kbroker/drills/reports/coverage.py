@@ -45,6 +45,25 @@ def coverage(report: DrillReport) -> str:
     return one_line(f"{sentence}.") + _services_text(report)
 
 
+def promises_text(report: DrillReport) -> str:
+    """Count in one sentence how often each promise held, or return an empty string without any."""
+    parts = []
+    for each in report.promises:
+        counts = {"broken": each.broken, "not checked": sum(each.not_checked.values())}
+        rest = "".join(f", {count:,} {state}" for state, count in counts.items() if count)
+        parts.append(f"{each.name} {each.held:,} held{rest}")
+    return f"Promises, for each record and place: {'; '.join(parts)}." if parts else ""
+
+
+def unchecked_promises(report: DrillReport) -> list[str]:
+    """Return a sentence on each reason why a promise was not checked for some records."""
+    return [
+        f"{each.name} {count_text(count, 'time')}, since {reason}."
+        for each in report.promises
+        for reason, count in each.not_checked.items()
+    ]
+
+
 def _services_text(report: DrillReport) -> str:
     """Say which services have met a trouble of their own, after a space."""
     cells = (cell for each in report.drills for cell in each.cells)

@@ -13,7 +13,15 @@ from kbroker.drills.listing import setup_problem
 from kbroker.drills.wording import first_of, one_line
 from kbroker.system import commands
 
-from .coverage import SERVICES_MAX, accepted_state_text, accepted_title, coverage, essential_text
+from .coverage import (
+    SERVICES_MAX,
+    accepted_state_text,
+    accepted_title,
+    coverage,
+    essential_text,
+    promises_text,
+    unchecked_promises,
+)
 from .grid import grid
 from .questions import Answer, answers, shows_harm
 from .system import drawing, services_hit
@@ -62,6 +70,7 @@ def html_text(report: DrillReport) -> str:
         element("p", f"{wording.subject_of(report)} ", subject, class_="muted"),
         element("p", conclusion, class_=f"conclusion {status}"),
         element("p", covered, class_="coverage") if (covered := coverage(report)) else None,
+        element("p", counts, class_="coverage") if (counts := promises_text(report)) else None,
     )
     # A failed drill or cell links to its worst bug.
     targets: dict[str, str] = {}
@@ -82,7 +91,7 @@ def html_text(report: DrillReport) -> str:
         *_accepted(report),
         *_essential(report),
         *_overview(report, targets),
-        *_remarks(report.drills),
+        *_remarks(report),
         element("footer", _limits(report), class_="muted"),
     )
     html = ElementTree.tostring(element("html", head, body, lang="en"), "unicode", method="html")
@@ -284,12 +293,13 @@ def _row(drill: DrillResult, targets: Mapping[str, str]) -> Element:
     )
 
 
-def _remarks(drills: Sequence[DrillResult]) -> Iterator[Element]:
+def _remarks(report: DrillReport) -> Iterator[Element]:
+    drills = report.drills
     if remarks := wording.remarks_in(drills):
         findings = [_finding(each.finding, each.drills) for each in remarks[:LIST_MAX]]
         yield element("h2", "Warnings and notes")
         yield element("section", *findings, _rest(remarks), class_="card")
-    if unchecked := wording.unchecked_in(drills):
+    if unchecked := [*wording.unchecked_in(drills), *unchecked_promises(report)]:
         yield element("h2", "Not checked")
         yield element("section", _list(first_of(unchecked, LIST_MAX)), class_="card")
 

@@ -9,7 +9,14 @@ from kbroker.drills import wording
 from kbroker.drills.listing import setup_problem
 from kbroker.drills.wording import first_of, one_line
 
-from .coverage import accepted_state_text, accepted_title, coverage, essential_text
+from .coverage import (
+    accepted_state_text,
+    accepted_title,
+    coverage,
+    essential_text,
+    promises_text,
+    unchecked_promises,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
@@ -64,7 +71,8 @@ def details(report: DrillReport) -> str:
     blocks += [_accepted_lines(report), _missed_lines(report), left if untried else []]
     if report.never_hit[wording.NAMES_MAX :]:  # more than the conclusion names
         blocks.append(_listed("Never hit:", first_of(report.never_hit, NEVER_HIT_MAX)))
-    blocks.append([*filter(None, [coverage(report)]), wording.conclusion(report)])
+    blocks.append(_listed("Promises that were not checked:", unchecked_promises(report)))
+    blocks.append(_summary_lines(report))
     return "\n\n".join("\n".join(lines) for lines in blocks if lines)
 
 
@@ -74,8 +82,12 @@ def brief(report: DrillReport) -> str:
     blocks.append(_missed_lines(report, BRIEF_MISSED_MAX))
     if report.has_failed:  # with its bugs accepted, the next run has time to confirm these
         blocks.append(_unconfirmed_lines(report))
-    blocks.append([*filter(None, [coverage(report)]), wording.conclusion(report), MORE])
+    blocks.append([*_summary_lines(report), MORE])
     return "\n\n".join("\n".join(lines) for lines in blocks if lines)
+
+
+def _summary_lines(report: DrillReport) -> list[str]:
+    return [*filter(None, [promises_text(report), coverage(report), wording.conclusion(report)])]
 
 
 def bug_blocks(report: DrillReport, *, is_brief: bool = False) -> list[list[str]]:

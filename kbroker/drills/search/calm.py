@@ -174,6 +174,8 @@ def _judged(live: LiveSystem, rounds: Sequence[CalmRound]) -> Calm:
     verdict, reference = judge_calm(live.system.options, _observed(live, rounds))
     if reference is None:
         return Calm(verdict, live.system)
+    for each in [] if verdict.errors else reference.blind_spots:  # before minutes are spent
+        live.system.options.on_long_work(f"Not checked: {each}")
     return Calm(
         verdict, replace(live.system, profile=reference.profile, baseline=reference.baseline)
     )

@@ -17,6 +17,7 @@ from kbroker.drills.outcomes.coverage import (
     essential_results,
     never_hit,
     part_results,
+    promise_results,
     service_results,
 )
 from kbroker.drills.outcomes.drills import calm_result, drill_result
@@ -149,6 +150,7 @@ async def drill_service(
         essential=essential,
         never_hit=[] if options.is_sequence else never_hit(system.profile, search.verdicts.reached),
         parts=part_results(schedule.cells, search.verdicts),
+        promises=promise_results(search.verdicts),
         order=schedule.order,
         shard=None if options.shard is None else str(options.shard),
         interrupted_by=interruption.by,

@@ -83,8 +83,9 @@ class Rounds:
         self._stopped_s = trio.current_time()
 
     def has_wrong_results(self) -> bool:
+        """Return True if a result differs in a field, even if an invariant allows that."""
         differences = self._differences(self._live.ledger.pages.values())
-        return any(each.wrong for each in differences.values())
+        return any(each.wrong or each.other_extra for each in differences.values())
 
     def judge_finally(self) -> None:
         """Judge all rounds again with the results that came late, and store them in `verdicts`."""

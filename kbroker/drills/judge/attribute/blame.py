@@ -72,7 +72,7 @@ class Blame:
 
     def part_with(self, played: Played, whole: Differences, service: str, own: Differences) -> Part:
         """Build the `Part` of one service, given the round's differences and its `own` share."""
-        repeats = [*whole.repeated, *whole.additional, *whole.other_extra]
+        repeats = [*whole.repeated, *whole.additional]
         topics = (each.source for each, _ in self._upstream_repeats(played, repeats, service))
         return Part(
             played=played,

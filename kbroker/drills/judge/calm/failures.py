@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Final
 from kbroker.common.text import count_text, suggestion
 from kbroker.drills.findings import own_finding
 from kbroker.drills.judge.attribute.part import Part
+from kbroker.drills.judge.compare.expected import without
 from kbroker.drills.judge.compare.outputs import (
     fields_of,
     is_named,
@@ -185,6 +186,14 @@ def calm_difference(baseline: Baseline, second: CalmRound) -> DrillFinding | Non
             "put {{id}} into the seed where it reaches the results, or name another field with "
             "--identify",
         )
+    elif not baseline.may_differ and _has_other_outcomes(baseline, second):
+        found = _failure(
+            "Two calm runs had different results: each record has a result in both, but some have "
+            f"another one, such as {odd[0]}.",
+            "The outcome of a record depends on chance, on timing or on the run before.",
+            "if a record may rightly have another outcome, state what must always hold with "
+            f"--invariant. Otherwise {_SETUP_FIX}",
+        )
     else:
         found = _failure(
             f"Two calm runs had different results: {len(ones)} with the seed written at once, and "
@@ -195,6 +204,48 @@ def calm_difference(baseline: Baseline, second: CalmRound) -> DrillFinding | Non
             "cleanup.policy=compact in the seed",
         )
     return replace(found, results=listed, count=len(odd))
+
+
+def _has_other_outcomes(baseline: Baseline, second: CalmRound) -> bool:
+    """Return True if both rounds have results for the same records, and some are not the same."""
+    owners = {baseline.owner_in(second.page, each) for each in second.outputs}
+    same = owners == {position for position, _ in baseline.expected_places}
+    return same and None not in owners and bool(baseline.compare(second.page).missing)
+
+
+def lost_and_repeated(
+    baseline: Baseline, first: CalmRound, second: CalmRound
+) -> list[DrillFinding]:
+    """Return errors if a calm round has no result for some records, and repeats that of others.
+
+    Neither round can then be the reference, but the ids of the records show the harm without one.
+    A record counts as lost only if it has a result in the other round.
+    """
+    for one, other in ((first, second), (second, first)):
+        results = baseline.expected.judged(baseline.translated(one.page, one.outputs))
+        present = {baseline.owner_in(one.page, each) for each in one.outputs} | {None}
+        lost = [e for e in other.outputs if baseline.owner_in(other.page, e) not in present]
+        named = (each for each in results if baseline.owner_in(first.page, each) is not None)
+        usual = baseline.expected.repeats_among(baseline.translated(other.page, other.outputs))
+        repeated = without(baseline.expected.repeats_among(named), usual)
+        if lost and repeated:
+            return [
+                _calm_harm("lost", "has no result, although the other calm round has one", lost),
+                _calm_harm("repeated", "has the same result several times", repeated),
+            ]
+    return []
+
+
+def _calm_harm(rule: str, what: str, outputs: Sequence[Output]) -> DrillFinding:
+    return own_finding(
+        rule,
+        f"Without any trouble, a record {what}: {outputs[0]}",
+        cause="One record's result takes the place of another's, as when a buffer is reused before "
+        "its record is sent.",
+        fix="give each result its own copy of the record's data",
+        results=[str(each) for each in outputs[:RESULTS_MAX]],
+        count=len(outputs),
+    )
 
 
 def _has_harm(baseline: Baseline, page: Page) -> bool:

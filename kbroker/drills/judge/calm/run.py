@@ -16,9 +16,10 @@ from kbroker.drills.judge.grade.cases import graded
 from kbroker.drills.judge.inputs import Reference
 from kbroker.drills.verdicts import Verdict
 
-from .failures import calm_difference, calm_failure, lost_after_start
+from .blind_spots import blind_spots, unnoticed_harm, unverifiable
+from .failures import calm_difference, calm_failure, lost_after_start, lost_and_repeated
 from .services import exits_in
-from .unchecked import unchecked_by, unverifiable_order, unverifiable_promise
+from .unchecked import promise_without_results, unchecked_by
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -39,19 +40,24 @@ def judge_calm(options: Options, run: CalmRun) -> tuple[Verdict, Reference | Non
     found = (f for e in run.rounds for f in (*_of_checker(options, run, e), *exits_in(e.played)))
     findings = _each_once([*found])
     if difference := calm_difference(baseline, second):
-        return Verdict(second.played, [difference, *findings]), None
+        harms = lost_and_repeated(baseline, first, second) or [difference]
+        return Verdict(second.played, [*harms, *findings]), None
 
     differences = baseline.differences_in(second.page, second.outputs)
     # The second round can have the results of each key in one partition by chance.
     differences.scattered = differences.scattered or baseline.ordering.scattered(first.outputs)
     reference = _reference_of(run, baseline, differences)
     disordered = [*_disorder(options, run, reference, differences)]
-    unverifiable = (
-        None if disordered else unverifiable_order(options, baseline),
-        unverifiable_promise(options, reference),
-    )
-    played = first.played.with_unchecked(unchecked_by(options, reference))
-    return Verdict(played, [*disordered, *filter(None, unverifiable), *findings]), reference
+    unnoticed = unnoticed_harm(options, run, reference)
+    errors = [
+        promise_without_results(options, reference),
+        *unverifiable(options, reference, unnoticed),
+    ]
+    # Results that are out of order have shown that the order can be checked, though not by a swap.
+    unfit = [] if disordered else [*filter(None, errors)][:1]
+    reference = replace(reference, blind_spots=[*blind_spots(options, reference, unnoticed)])
+    played = first.played.with_unchecked([*reference.blind_spots, *unchecked_by(reference)])
+    return Verdict(played, [*disordered, *unfit, *findings]), reference
 
 
 def failed_round(options: Options, run: CalmRun) -> Verdict | None:

@@ -13,7 +13,6 @@ from kbroker.drills.troubles.moments import Link, Phase, Site
 from kbroker.drills.wording import COMMAND_FAILED, names_text
 
 if TYPE_CHECKING:
-    from kbroker.drills.judge.compare.baseline import Baseline
     from kbroker.drills.judge.compare.expected import Expected
     from kbroker.drills.judge.inputs import Reference
     from kbroker.drills.options import Options
@@ -32,25 +31,13 @@ FEW_ACKS: Final = (
     "The crash of a leader. Something is written without acks=all, so Kafka may lose it then."
 )
 _SHOWN_WITH_ACKS_1: Final = " The cell write+isolated-node shows such a loss."
-_NO_END: Final = "another service reads each topic with results"
+BAD_INPUT_BETWEEN: Final = (
+    "Bad input in {}. Unusual records are put only into the topics of the seed, and never into "
+    "those between services."
+)
 
 
-def unverifiable_order(options: Options, baseline: Baseline) -> DrillFinding | None:
-    """Return an error if the service promises an order that no drill could check."""
-    is_promised = options.is_ordered or any(each.is_ordered for each in options.services)
-    if not is_promised or baseline.ordering.has_order:
-        return None
-    return own_finding(
-        COMMAND_FAILED,
-        "--ordered cannot be checked: no two results in one partition, or lines of --results, "
-        "belong to the same key of the seed.",
-        fix="give the seed several records of one key, and show that key in their results; "
-        "--results must print its lines in the order in which they were stored. Or leave out "
-        "--ordered",
-    )
-
-
-def unverifiable_promise(options: Options, reference: Reference) -> DrillFinding | None:
+def promise_without_results(options: Options, reference: Reference) -> DrillFinding | None:
     """Return an error if the user has promised something for results that do not exist."""
     topology, sources = reference.topology, reference.baseline.sources
     for topic in (each for each in options.exactly_once if each not in sources):
@@ -67,32 +54,15 @@ def unverifiable_promise(options: Options, reference: Reference) -> DrillFinding
         if (each.expect or each.is_ordered) and not topology.sources_of(each.name, sources):
             message = f"The promise of {each.name} cannot be checked, since it has no results."
             return own_finding(COMMAND_FAILED, message, fix=fix, service=each.name)
-    if _is_once_nowhere(options, reference) and not options.invariant:
-        message = f"exactly-once cannot be checked: {_NO_END}."
-        return own_finding(
-            COMMAND_FAILED, message, fix=f"{fix}, or name a topic with --exactly-once"
-        )
     return None
 
 
-def _is_once_nowhere(options: Options, reference: Reference) -> bool:
-    """Return True if a system promises exactly-once, but the promise applies to no result."""
-    topology, sources = reference.topology, reference.baseline.sources
-    places = ((each, writer) for each in sources for writer in topology.writers_of(each))
-    is_promised = topology.is_system and options.expect == "exactly-once"
-    return is_promised and not any(topology.is_once(options, *each) for each in places)
-
-
-def unchecked_by(options: Options, reference: Reference) -> list[str]:
+def unchecked_by(reference: Reference) -> list[str]:
     """Return the sentences with which the report lists what the drills cannot check."""
     baseline, profile = reference.baseline, reference.profile
     expected = baseline.expected
     few_acks = FEW_ACKS + (_SHOWN_WITH_ACKS_1 if 1 in profile.acks else "")
     found = [few_acks] * (not profile.acks <= {-1})
-    found += [
-        f"Repeats and order in {each}, where only the last record of each key counts."
-        for each in sorted(baseline.sources.intersection(expected.tables))
-    ]
     masks = expected.identify.masks.items()
     if masked := [field_text(source, name) for source, names in masks for name in sorted(names)]:
         found.append(f"What differs between calm rounds: {', '.join(masked)}.")
@@ -104,7 +74,7 @@ def unchecked_by(options: Options, reference: Reference) -> list[str]:
         found.append(TIMED)
     if any(each.has_share_group for each in (profile, *profile.services.values())):
         found.append(SHARE_START)
-    return found + _unchecked_services(options, reference)
+    return found + _unchecked_services(reference)
 
 
 def alike(expected: Expected) -> list[str]:
@@ -123,13 +93,12 @@ def alike(expected: Expected) -> list[str]:
     return []
 
 
-def _unchecked_services(options: Options, reference: Reference) -> list[str]:
-    """Return sentences on the promises and the services of a system that cannot be checked."""
+def _unchecked_services(reference: Reference) -> list[str]:
+    """Return sentences on what the drills cannot show of the services of a system."""
     topology, sources, found = reference.topology, reference.baseline.sources, []
-    if _is_once_nowhere(options, reference):
-        found.append(
-            f"exactly-once, since {_NO_END}. Repeats that keep the invariant go unnoticed."
-        )
+    passed_on = (e for e in sources for by in topology.writers_of(e) if topology.is_between(e, by))
+    if between := sorted({*passed_on}):
+        found.append(BAD_INPUT_BETWEEN.format(names_text(between)))
     for name, profile in reference.profile.services.items():
         is_idle = profile.reads and not profile.inputs and profile.is_downstream
         if (

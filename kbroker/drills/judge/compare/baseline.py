@@ -10,14 +10,14 @@ from weakref import WeakKeyDictionary
 
 from kbroker.drills.seed.inputs import ordered_keys
 
-from .differences import Differences
+from .differences import Differences, Exempt, Exemption
 from .expected import Expected, without
 from .ordering import Ordering, Origin, Overtaking
 from .outputs import Identifier, is_of_lines
 from .varying import find_varying
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Sequence
+    from collections.abc import Collection, Iterable, Iterator, Sequence
 
     from kbroker.drills.seed.ids import Ids
 
@@ -46,7 +46,7 @@ class Baseline:
 
         `names` are the fields given with --identify, and `tables` the topics in which only the last
         record of each key counts. With `may_differ`, an input record that has a result unknown to
-        the calm run is left out of the comparison, because the user's invariant judges it.
+        the calm run is checked only for repeats, because the user's invariant judges the rest.
         """
         self.may_differ = may_differ
         self._ids = ids
@@ -72,7 +72,10 @@ class Baseline:
             self._results.setdefault(self._owner(each), []).append(each)
         owners = [each for each in self._results if each is not None]
         self._first_owner, self._last_owner = min(owners, default=None), max(owners, default=None)
-        self.size = len(expected.judged(expected.outputs))
+        judged = expected.judged(expected.outputs)
+        self.size = len(judged)
+        # Each input record's position with each place in which it has a result.
+        self.expected_places = [*dict.fromkeys((self._owner(e), e.source) for e in judged)]
 
     def add_tables(self, sources: Collection[str]) -> None:
         topics = (each for each in sources if not is_of_lines(each))
@@ -114,6 +117,12 @@ class Baseline:
         ids = (m for m, at in self._owners.items() if at == position and isinstance(m, int))
         return [each + shift for each in ids], [each for each in words if each in self._owners]
 
+    def neighbours_in(self, page: Page) -> list[tuple[Output, Output]]:
+        """Return each two successive results of one key in a page, whose order can be checked."""
+        pairs = self.ordering.neighbours(self.translated(page, page.outputs))
+        own = (self._translate(each, self._copy.number, page.copy.number) for each in pairs)
+        return [(first, second) for first, second in own]
+
     def compare(self, page: Page) -> Comparison:
         return self.expected.compare(self.translated(page, page.outputs))
 
@@ -153,6 +162,13 @@ class Baseline:
         new = [each for each in found.unexpected if each.source in self.sources]
         new = [each for each in new if self._owner(each) not in optional | doubtful]
         replaced = {each.source for each in missing}
+        # Another outcome is allowed, but the very same result twice is still a repeat.
+        again = self.expected.repeats_among(e for e in unusual if e.source in self.sources)
+        uncounted = doubtful | (free & {None})
+        repeated = [
+            each for each in (*found.repeated, *again) if self._owner(each) not in uncounted
+        ]
+        surplus = [*found.repeated, *(e for e in found.unexpected if e.source in self.sources)]
         # A request that was never acknowledged can take effect at any later time.
         unplaced = {*page.unacknowledged, None} if page.unacknowledged else set()
         placed = [e for e in translated if not unplaced or self._owner(e) not in unplaced]
@@ -160,17 +176,24 @@ class Baseline:
         def own(results: Iterable[Output]) -> list[Output]:
             return self._translate(results, self._copy.number, page.copy.number)
 
+        def exempt(results: Sequence[Output], *, is_missing: bool) -> Iterator[Exempt]:
+            for output, owner in zip(own(results), map(self._owner, results), strict=True):
+                reason = Exemption.FEED if owner in doubtful else Exemption.SET_ASIDE
+                yield Exempt(output, is_missing, Exemption.INVARIANT if owner in free else reason)
+
         return Differences(
+            exempt=[
+                *exempt(without(found.missing, missing), is_missing=True),
+                *exempt(without(surplus, [*new, *repeated]), is_missing=False),
+            ],
             missing=own(missing),
             wrong=own(each for each in new if each.source in replaced),
-            repeated=own(
-                each for each in found.repeated if self._owner(each) not in doubtful | free
-            ),
+            repeated=own(repeated),
             additional=own(each for each in new if each.source not in replaced),
             set_aside=own(dead),
             given_up=own(each for each in found.missing if self._owner(each) in given_up),
             other_missing=own(each for each in found.missing if self._owner(each) in free),
-            other_extra=own([*unusual, *(e for e in found.repeated if self._owner(e) in free)]),
+            other_extra=own(without(unusual, repeated)),
             overtakings=[Overtaking(*own(e)) for e in self.ordering.overtakings(placed)],
             scattered=own(self.ordering.scattered(translated)),
             lacks_end=not page.is_extra

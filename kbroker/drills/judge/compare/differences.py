@@ -3,13 +3,30 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
+from enum import StrEnum
+from typing import TYPE_CHECKING, NamedTuple
 
-from .expected import without
+from .expected import T, without
 
 if TYPE_CHECKING:
     from .ordering import Overtaking
     from .outputs import Output
+
+
+class Exemption(StrEnum):
+    """The reasons why a difference is no harm. Each is a clause that follows "since"."""
+
+    INVARIANT = "they have other results than in the calm run, which --invariant allows"
+    FEED = "the command of --feed has failed for them"
+    SET_ASIDE = "the service has set them aside"
+
+
+class Exempt(NamedTuple):
+    """A result that is missing or surplus, and that is not counted as harm."""
+
+    output: Output
+    is_missing: bool
+    reason: Exemption
 
 
 @dataclass(slots=True)
@@ -33,6 +50,8 @@ class Differences:
     # two lists have the differences of such records, which are not reported as harm.
     other_missing: list[Output] = field(default_factory=list)
     other_extra: list[Output] = field(default_factory=list)
+    # All missing and surplus results that are not in the first four lists, for the account.
+    exempt: list[Exempt] = field(default_factory=list)
     # True if the missing results include that of the last input record, or one that cannot be tied
     # to a record. The service may then have stopped, and not have skipped records.
     lacks_end: bool = False
@@ -46,9 +65,7 @@ class Differences:
         `final` those after the last round.
         """
 
-        def lasting(
-            results: list[Output], earlier: list[Output], last: list[Output]
-        ) -> list[Output]:
+        def lasting(results: list[T], earlier: list[T], last: list[T]) -> list[T]:
             new = without(results, earlier)
             return without(new, without(new, last))
 
@@ -62,6 +79,7 @@ class Differences:
         self.repeats_start |= now.repeats_start and not before.repeats_start
         self.other_missing += lasting(now.other_missing, before.other_missing, final.other_missing)
         self.other_extra += lasting(now.other_extra, before.other_extra, final.other_extra)
+        self.exempt += lasting(now.exempt, before.exempt, final.exempt)
         self.given_up += lasting(now.given_up, before.given_up, final.given_up)
         self.set_aside += without(now.set_aside, before.set_aside)
         self.overtakings += [each for each in now.overtakings if each not in before.overtakings]

@@ -4,14 +4,16 @@ from __future__ import annotations
 
 from collections import Counter
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, TypeVar
 
 from .outputs import COMPARED_MAX, fields_of
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Sequence
 
-    from .outputs import Identifier, Output
+    from .outputs import Identifier, Identity, Output
+
+T = TypeVar("T")
 
 
 @dataclass(slots=True)
@@ -44,6 +46,13 @@ class Expected:
                 others.append(each)
         # A key that was deleted is the same as one that was never written.
         return others + [each for each in last.values() if each.value is not None]
+
+    def repeats_among(self, outputs: Iterable[Output]) -> list[Output]:
+        """Return each result that has the same identity as an earlier one in the list."""
+        outputs, firsts = list(outputs), dict["Identity", "Output"]()
+        for each in outputs:
+            firsts.setdefault(self.identify(each), each)
+        return without(outputs, firsts.values())
 
     def compare(self, outputs: Iterable[Output]) -> Comparison:
         wanted = self.judged(self.outputs)
@@ -83,7 +92,7 @@ def replaced_by(wrong: Output, missing: Sequence[Output]) -> Output | None:
     return best if best is None or len(alike) == 1 or any(likeness(best)[1]) else None
 
 
-def without(outputs: Iterable[Output], known: Iterable[Output]) -> list[Output]:
+def without(outputs: Iterable[T], known: Iterable[T]) -> list[T]:
     """Subtract `known` from `outputs` as multisets, and keep the order of `outputs`."""
     left = Counter(known)
     kept = []

@@ -16,13 +16,14 @@ from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
 from .outputs import is_of_lines
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterable
+    from collections.abc import Callable, Collection, Iterable, Iterator
 
     from .expected import Expected
     from .outputs import Identity, Output
 
 _WORDS: Final = (re.compile(rb"[^\s,;|\"'{}\[\]()=:]+"), re.compile(rb"[A-Za-z0-9]+"))
 
+_Ranked: TypeAlias = "tuple[int, Output]"  # a result after its place in the calm run's order
 _Sequences: TypeAlias = "dict[tuple[str, bytes | None], list[Output]]"
 
 
@@ -73,12 +74,18 @@ class Ordering:
         return any(len({*map(identify, each)}) > 1 for each in self._sequences.values())
 
     def overtakings(self, outputs: Iterable[Output]) -> list[Overtaking]:
-        found = []
+        return [Overtaking(a[1], b[1]) for a, b in self._ranked_pairs(outputs) if a[0] > b[0]]
+
+    def neighbours(self, outputs: Iterable[Output]) -> list[tuple[Output, Output]]:
+        """Return each two successive results of one key whose order the calm run has shown."""
+        return [(first[1], second[1]) for first, second in self._ranked_pairs(outputs)]
+
+    def _ranked_pairs(self, outputs: Iterable[Output]) -> Iterator[tuple[_Ranked, _Ranked]]:
         for key, sequence in self._split(outputs).items():
             ranks = {each: n for n, each in enumerate(self._firsts(self._sequences.get(key, [])))}
-            known = [(ranks[i], each) for i, each in self._firsts(sequence).items() if i in ranks]
-            found += [Overtaking(a[1], b[1]) for a, b in pairwise(known) if a[0] > b[0]]
-        return found
+            yield from pairwise(
+                (ranks[i], e) for i, e in self._firsts(sequence).items() if i in ranks
+            )
 
     def scattered(self, outputs: Iterable[Output]) -> list[Output]:
         """Return the results of the first key of the seed that is spread over partitions.

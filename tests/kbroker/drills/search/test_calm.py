@@ -84,6 +84,15 @@ async def run(value, **asked):
     return await calm.calm_run(replace(options(), **asked), template)
 
 
+@pytest.mark.parametrize(("invariant", "count"), [(None, 0), ("true", 1)])
+async def test_harm_that_the_drills_would_not_notice_is_told_before_the_calm_run_returns(
+    rounds, invariant, count
+):
+    told = []
+    await run(WITH_IDS, invariant=invariant, on_long_work=told.append)
+    assert sum(each.startswith("Not checked: A changed value in out.") for each in told) == count
+
+
 def spread(key_of, partitions):
     def results_of(_, values):
         return [record(e, key_of(e), partition=n % partitions) for n, e in enumerate(values)]

@@ -207,8 +207,10 @@ async def test_suspicions_beyond_the_limit_of_confirmations_stay_warnings(autoju
     assert "was not repeated" in verdicts[RESETS[CONFIRMATIONS_MAX]].findings[0].message
 
 
+# An invariant allows the result, so that no repeats follow, but it may still hide a repeat.
+@pytest.mark.parametrize(("has_invariant", "after_starts"), [(False, [1, 2, 3]), (True, [1])])
 async def test_a_wrong_result_in_any_round_is_checked_by_another_calm_round(
-    autojump_clock, world, monkeypatch
+    autojump_clock, world, monkeypatch, has_invariant, after_starts
 ):
     async def learn_varying_fields(service):
         calm_rounds.append(len(world.starts))
@@ -223,8 +225,9 @@ async def test_a_wrong_result_in_any_round_is_checked_by_another_calm_round(
     calm_rounds, world.loses = [], lambda name: name == RESETS[1]
     monkeypatch.setattr(player, "learn_varying_fields", learn_varying_fields)
     monkeypatch.setattr(player, "play", play)
+    world.books.baseline.may_differ = has_invariant
     await world.run(RESETS[:2])
-    assert calm_rounds == [1, 2, 3]
+    assert calm_rounds == after_starts
 
 
 async def test_the_time_of_another_calm_round_does_not_count_as_a_wait_for_results(

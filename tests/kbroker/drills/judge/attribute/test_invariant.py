@@ -42,8 +42,9 @@ def test_an_invariant_is_broken_by_the_service_that_handles_a_repeat_as_a_new_re
     shop.handle(shop.orders[0])
     shop.kill("orders")
     shop.handle(shop.orders[0], result=lambda order: charge(order, "again"))
-    (found,) = shop.findings("orders", violation=BROKEN)
+    found, *others = shop.findings("orders", violation=BROKEN)
     assert errors([found]) == [("bank", "wrong", ["--invariant"])]
+    assert {(each.level, each.rule) for each in others} == {("note", "repeated")}
     assert found.story[-1].text == "the invariant printed: the sums differ"
 
 

@@ -5,7 +5,6 @@ from dataclasses import fields
 from kbroker.drills.judge.calm.unchecked import unchecked_by
 from kbroker.drills.judge.inputs import CalmRound
 from tests.kbroker.drills.samples import (
-    options,
     page_with,
     records,
     reference_with,
@@ -21,4 +20,4 @@ def outcome(outputs, **facts):
 
 
 def unchecked(baseline, seen):
-    return unchecked_by(options(), reference_with(baseline, seen))
+    return unchecked_by(reference_with(baseline, seen))

@@ -6,8 +6,8 @@ from kbroker.drills.judge.calm.unchecked import (
     FEW_ACKS,
     TIMED,
     alike,
+    promise_without_results,
     unchecked_by,
-    unverifiable_promise,
 )
 from kbroker.drills.judge.compare.outputs import Output
 from kbroker.drills.judge.topology import Connections, Topology
@@ -74,32 +74,19 @@ def calm_with(*sources, seen=None, topology=CHAIN):
 @pytest.mark.parametrize(
     ("options", "message"),
     [
-        (asked(expect="exactly-once"), "exactly-once cannot be checked"),
         (asked({"expect": "exactly-once"}), "The promise of payments cannot be checked"),
         (asked(exactly_once=["plced"]), "the calm run wrote no result there"),
     ],
 )
 def test_a_promise_under_which_no_result_falls_fails_the_run(options, message):
-    assert message in unverifiable_promise(options, calm_with("placed")).message
+    assert message in promise_without_results(options, calm_with("placed")).message
     if not options.exactly_once:
-        assert unverifiable_promise(options, calm_with("placed", "payments:results")) is None
-
-
-def test_exactly_once_that_only_an_invariant_checks_is_named_as_unchecked():
-    options = asked(expect="exactly-once", invariant="true")
-    assert unverifiable_promise(options, calm_with("placed")) is None
-    assert "Repeats that keep the invariant" in unchecked_by(options, calm_with("placed"))[0]
-    assert unchecked_by(options, calm_with("placed", "payments:results")) == []
-
-
-def test_a_single_service_is_not_told_that_another_reads_its_results():
-    alone = Topology({"": Connections({"in"})})
-    assert unchecked_by(asked(expect="exactly-once"), calm_with(topology=alone)) == []
+        assert promise_without_results(options, calm_with("placed", "payments:results")) is None
 
 
 def test_a_service_without_results_is_named_as_unchecked():
     seen = profile(services={"orders": profile(writes={"placed"}), "payments": profile()})
-    assert unchecked_by(asked(), calm_with("placed", seen=seen)) == [
+    assert unchecked_by(calm_with("placed", seen=seen))[1:] == [
         "The work of payments, since it has no results."
     ]
-    assert unchecked_by(asked(), calm_with("placed", "payments:results", seen=seen)) == []
+    assert unchecked_by(calm_with("placed", "payments:results", seen=seen))[1:] == []

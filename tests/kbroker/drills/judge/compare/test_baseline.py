@@ -2,7 +2,7 @@ import struct
 
 import pytest
 
-from kbroker.drills.judge.compare.differences import Differences
+from kbroker.drills.judge.compare.differences import Differences, Exempt, Exemption
 from kbroker.drills.judge.compare.outputs import Output
 from tests.kbroker.drills.samples import Books, invoice, lines, record
 
@@ -91,14 +91,18 @@ def test_an_unacknowledged_input_may_have_results_or_none_but_an_acknowledged_on
     books = Books()
     page, (first, second, third) = books.open(unacknowledged={0}, doubtful={0})
     books.add(*[invoice(first)] * count, invoice(third))
-    assert harm_of(books, page) == Differences(missing=[invoice(second)])
+    exempt = [Exempt(invoice(first), True, Exemption.FEED)] * (1 - count)
+    assert harm_of(books, page) == Differences(missing=[invoice(second)], exempt=exempt)
 
 
 def test_an_input_that_was_fed_twice_may_have_its_result_twice_but_must_have_it():
     books = Books()
     page, (first, second, third) = books.open(doubtful={1, 2})
     books.add(*map(invoice, [first, second, second]))
-    assert harm_of(books, page) == Differences(missing=[invoice(third)], lacks_end=True)
+    exempt = [Exempt(invoice(second), False, Exemption.FEED)]
+    assert harm_of(books, page) == Differences(
+        missing=[invoice(third)], lacks_end=True, exempt=exempt
+    )
 
 
 def test_aborted_input_must_have_no_results():

@@ -1,0 +1,145 @@
+"""Accounts for every promise of a round, for each record and place: held, broken or not checked.
+
+The account starts from all differences between the round and the calm run, and not from the
+findings. A difference that no error reports therefore counts as not checked, even if a later step
+of the judge has dropped it without giving a reason.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from kbroker.drills.verdicts import BROKEN, HELD
+
+from .compare.differences import Exemption
+from .grade.cases import Kind
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator, Sequence
+
+    from kbroker.drills.events.played import Played
+    from kbroker.drills.options import Options
+    from kbroker.drills.results import PromiseName
+    from kbroker.drills.verdicts import Account
+    from kbroker.harness.check.findings import Level
+
+    from .compare.differences import Differences
+    from .compare.ledger import Page
+    from .compare.outputs import Output
+    from .grade.cases import Case
+    from .inputs import Reference, Start
+
+# The reasons why a promise was not checked, besides those of `Exemption`. Each follows "since".
+NOT_JUDGED: Final = "the round could not be judged"
+NOT_COMPARED: Final = "these copies of the seed only kept the service at work"
+IN_TABLE: Final = "only the last record of each key counts there"
+NO_NEIGHBOUR: Final = "no other result of the same key lies in the same partition"
+EXCUSED: Final = "the harm is only a warning after that trouble"
+BAD_RECORD: Final = "a further result may be that of the bad record"
+HIDDEN: Final = "another harm in the same round hides what became of them"
+# With these reasons the judge has seen a difference, and no finding tells the user of it.
+_UNREPORTED: Final = (Exemption.INVARIANT, Exemption.FEED, BAD_RECORD, HIDDEN)
+_PROMISES: Final[dict[object, PromiseName]] = {
+    **dict.fromkeys((Kind.LOST, Kind.WRONG, Kind.STUCK), "at-least-once"),
+    Kind.REPEATED: "exactly-once",
+    **dict.fromkeys((Kind.OVERTAKEN, Kind.SCATTERED), "ordered"),
+}
+
+
+class _Entry(NamedTuple):
+    promise: PromiseName
+    copy: int
+    position: int | None  # None for all results that name no single record, such as totals
+    place: str
+
+
+def promised_places(options: Options, reference: Reference) -> dict[PromiseName, set[str]]:
+    """Return the places with results to which each promise applies."""
+    topology, places = reference.topology, reference.baseline.sources
+    written = [(each, writer) for each in places for writer in topology.writers_of(each)]
+    return {
+        "at-least-once": places,
+        "exactly-once": {each for each, by in written if topology.is_once(options, each, by)},
+        "ordered": {each for each, by in written if topology.is_ordered(options, each, by)},
+    }
+
+
+class Accountant:
+    """Makes the account of any round of one start."""
+
+    def __init__(self, options: Options, reference: Reference, start: Start) -> None:
+        self._baseline, self._ledger = reference.baseline, start.ledger
+        self._places = promised_places(options, reference)
+        self._pages: dict[int, list[Page]] = {}  # by the round that has written their input
+        for each in start.ledger.pages.values():
+            if each.history and not each.is_aborted:
+                self._pages.setdefault(min(each.history), []).append(each)
+
+    def unjudged(self, played: Played) -> Account:
+        """Return the account of a round whose results mean nothing, such as a void one."""
+        pages = self._pages.get(played.number, ())
+        return Counter((e.promise, NOT_JUDGED) for page in pages for e in self._entries_of(page))
+
+    def account(
+        self, played: Played, differences: Differences, cases: Sequence[tuple[Case, Level]]
+    ) -> Account:
+        """Return the account of a round, given all its differences and the cases that are reported.
+
+        It has the records of the round's own input, and those of earlier rounds that it has harmed.
+        """
+        states = {
+            entry: state
+            for page in self._pages.get(played.number, ())
+            for entry, state in self._without_harm(page)
+        }
+
+        def note(promise: PromiseName, outputs: Iterable[Output], state: str) -> None:
+            states.update(dict.fromkeys(self._entries_for(promise, outputs), state))
+
+        surplus = [*differences.repeated, *differences.additional, *differences.wrong]
+        disordered = [*differences.scattered, *(each.late for each in differences.overtakings)]
+        note("at-least-once", [*differences.missing, *differences.wrong], HIDDEN)
+        note("exactly-once", surplus, HIDDEN if played.cell.bad_record is None else BAD_RECORD)
+        note("ordered", disordered, HIDDEN)
+        for output, is_missing, reason in differences.exempt:
+            note("at-least-once" if is_missing else "exactly-once", [output], reason)
+        for level, state in (("warning", EXCUSED), ("error", BROKEN)):
+            for case in (case for case, its in cases if its == level):
+                if isinstance(case.subject, Kind) and case.subject in _PROMISES:
+                    note(_PROMISES[case.subject], case.outputs, state)
+        return Counter((entry.promise, str(state)) for entry, state in states.items())
+
+    def _entries_of(self, page: Page) -> Iterator[_Entry]:
+        for promise, places in self._places.items():
+            for position, place in self._baseline.expected_places:
+                if place in places:
+                    yield _Entry(promise, page.copy.number, position, place)
+
+    def _without_harm(self, page: Page) -> Iterator[tuple[_Entry, str]]:
+        """Yield each entry of a page with the state that it has unless its results differ."""
+        baseline, comparable = self._baseline, set[_Entry]()
+        if page.is_judged and self._places["ordered"]:
+            ordered = (each for pair in baseline.neighbours_in(page) for each in pair)
+            comparable.update(self._entries_for("ordered", ordered))
+        for each in self._entries_of(page):
+            if not page.is_judged:
+                yield each, NOT_COMPARED
+            elif each.promise != "at-least-once" and each.place in baseline.expected.tables:
+                yield each, IN_TABLE
+            elif each.promise == "ordered" and each not in comparable:
+                yield each, NO_NEIGHBOUR
+            else:
+                yield each, HELD
+
+    def _entries_for(self, promise: PromiseName, outputs: Iterable[Output]) -> Iterator[_Entry]:
+        for each in outputs:
+            if each.source in self._places[promise] and (page := self._ledger.page_of(each)):
+                position = self._baseline.owner_in(page, each)
+                yield _Entry(promise, page.copy.number, position, each.source)
+
+
+def unreported_in(account: Account) -> list[str]:
+    """Return a sentence for "Not checked" on each kind of difference that has no finding."""
+    found = (each for each in account if each[1] in _UNREPORTED)
+    return [f"{promise} for some records, since {reason}." for promise, reason in found]

@@ -1,0 +1,149 @@
+"""Finds out, before any trouble is played, which harm the drills would not notice.
+
+It plants a loss, a changed value, a repeat and a swap in a copy of the calm run's results in each
+place, and judges each copy with the user's options.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
+
+from kbroker.drills.events.log import Steps
+from kbroker.drills.events.played import Played, ServiceRound
+from kbroker.drills.findings import own_finding
+from kbroker.drills.judge.account import promised_places
+from kbroker.drills.judge.attribute.blame import Blame
+from kbroker.drills.judge.compare.ledger import Ledger
+from kbroker.drills.judge.compare.outputs import LINES
+from kbroker.drills.judge.inputs import Start
+from kbroker.drills.judge.rounds import judge_round
+from kbroker.drills.wording import COMMAND_FAILED, names_text
+
+from .planting import planted
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Iterator
+
+    from kbroker.drills.judge.compare.ledger import Page
+    from kbroker.drills.judge.inputs import CalmRun, Reference
+    from kbroker.drills.options import Options
+    from kbroker.drills.results import DrillFinding, PromiseName
+
+    from .planting import Planted
+
+Unnoticed: TypeAlias = "dict[Planted, set[str]]"  # the places in which each harm would pass
+_PROMISES: Final[dict[Planted, PromiseName]] = {
+    "loss": "at-least-once",
+    "changed value": "at-least-once",
+    "repeat": "exactly-once",
+    "swap": "ordered",
+}
+_ORDER_FIX: Final = (
+    "give the seed several records of one key, and show that key in their results; --results must "
+    "print its lines in the order in which they were stored"
+)
+
+
+class _Stated(NamedTuple):
+    """A promise that the user has stated, for the whole drill, for one service or for one topic."""
+
+    promise: PromiseName
+    places: Collection[str]
+    service: str = ""
+
+
+def unnoticed_harm(options: Options, run: CalmRun, reference: Reference) -> Unnoticed:
+    """Return the places in which a harm would break a promise, and the drill would still pass."""
+    baseline, page = reference.baseline, run.rounds[0].page
+    places = promised_places(options, reference)
+
+    def is_noticed(harm: Planted, place: str) -> bool:
+        copies = planted(harm, baseline, page, place)
+        return any(_fails(options, run, reference, each) for each in copies)
+
+    return {
+        harm: {each for each in places[promise] if not is_noticed(harm, each)}
+        for harm, promise in _PROMISES.items()
+    }
+
+
+def _fails(options: Options, run: CalmRun, reference: Reference, page: Page) -> bool:
+    """Return True if a round without any trouble would have an error with this page's results."""
+    ledger, first = Ledger(run.ids if run.is_on_one_start else None), run.rounds[0].played
+    ledger.pages[page.copy.number] = page
+    services = {name: ServiceRound(name=name) for name in first.services}
+    played = Played(services=services, target=first.target)
+    start = Start(rounds=[played], ledger=ledger, steps=dict.fromkeys(services, Steps()))
+    differences = reference.baseline.differences_in(page, page.outputs)
+    return bool(judge_round(options, played, differences, Blame(options, reference, start)).errors)
+
+
+def blind_spots(options: Options, reference: Reference, unnoticed: Unnoticed) -> Iterator[str]:
+    """Yield a sentence on each harm that would go unnoticed, with what the user can change."""
+    tables = reference.baseline.expected.tables
+    for harm, places in unnoticed.items():
+        in_tables = places.intersection(tables) if harm in ("repeat", "swap") else set()
+        if rest := places - in_tables:
+            yield f"A {harm} in {_places_text(rest)}. {_advice(options, harm)}"
+        if in_tables:
+            yield (
+                f"A {harm} in {_places_text(in_tables)}, where only the last record of each key "
+                "counts. To compare all records, do not make that topic compacted in the seed."
+            )
+
+
+def _advice(options: Options, harm: Planted) -> str:
+    if harm == "swap":
+        return f"To check the order, {_ORDER_FIX}."
+    if harm == "changed value" and options.invariant is not None:
+        return "With --invariant, other results are allowed, so let its command check the values."
+    if harm == "changed value" and options.identify:
+        return "Name the fields that must stay the same with --identify."
+    return "Put {{id}} into the seed where it reaches these results, beside a field that is stable."
+
+
+def _places_text(places: Collection[str]) -> str:
+    return names_text(sorted("--results" if each == LINES else each for each in places))
+
+
+def unverifiable(
+    options: Options, reference: Reference, unnoticed: Unnoticed
+) -> Iterator[DrillFinding]:
+    """Yield an error for each stated promise whose breach would show in none of its places."""
+    # In a table a repeat is harmless in itself. It matters, and shows, if it changes a last value.
+    tables = reference.baseline.sources.intersection(reference.baseline.expected.tables)
+    hides_repeats = unnoticed["repeat"] - (tables - unnoticed["changed value"])
+    for promise, places, service in _stated(options, reference):
+        if promise == "ordered" and unnoticed["swap"].issuperset(places):
+            yield own_finding(
+                COMMAND_FAILED,
+                "--ordered cannot be checked: no two results in one partition, or lines of "
+                "--results, belong to the same key of the seed.",
+                fix=f"{_ORDER_FIX}. Or leave out --ordered",
+                service=service,
+            )
+        elif promise == "exactly-once" and hides_repeats.issuperset(places):
+            why = "another service reads each topic with results"
+            fix = "give the last service a command for its results, or name a topic with "
+            fix += "--exactly-once"
+            if places:
+                why = f"a repeat in {_places_text(places)} would not be noticed"
+                fix = "compare results that show each record, or leave that check to --invariant "
+                fix += "and do not expect exactly-once"
+            message = f"exactly-once cannot be checked: {why}."
+            yield own_finding(COMMAND_FAILED, message, fix=fix, service=service)
+
+
+def _stated(options: Options, reference: Reference) -> Iterator[_Stated]:
+    places, topology = promised_places(options, reference), reference.topology
+    if options.expect == "exactly-once":
+        yield _Stated("exactly-once", places["exactly-once"])
+    if options.is_ordered:
+        yield _Stated("ordered", places["ordered"])
+    yield from (_Stated("exactly-once", [each]) for each in options.exactly_once)
+    for each in options.named_services:
+        own = topology.sources_of(each.name, reference.baseline.sources)
+        if each.expect == "exactly-once":
+            yield _Stated("exactly-once", own, each.name)
+        if each.is_ordered:
+            yield _Stated("ordered", own, each.name)

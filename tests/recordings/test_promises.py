@@ -1,0 +1,153 @@
+"""What the account and the self-test say about the promises in recorded drills."""
+
+from dataclasses import replace
+
+import pytest
+
+from kbroker.drills.judge.account import EXCUSED, HIDDEN, NOT_COMPARED, NOT_JUDGED
+from kbroker.drills.judge.attribute.blame import Blame
+from kbroker.drills.judge.compare.differences import Differences, Exemption
+from kbroker.drills.reports import text
+from kbroker.drills.reports.page import html_text
+
+from .replay import load, replay
+
+
+def promises_of(recording):
+    promises = replay(recording).report().promises
+    return {each.name: (each.held, each.broken, each.not_checked) for each in promises}
+
+
+def without_further_calm_rounds(recording):
+    return recording._replace(starts=[([], start) for _, start in recording.starts])
+
+
+def calm_of(name, **options):
+    return replay(load(name).with_options(**options)).calm
+
+
+# A copy of the seed has 12 records, and a start that passes ends with one more copy.
+@pytest.mark.parametrize(
+    ("name", "promises"),
+    [
+        ("transactions", {"at-least-once": (48, 0, {}), "exactly-once": (48, 0, {})}),
+        ("commit-before-work", {"at-least-once": (23, 1, {})}),
+        ("two-groups", {"at-least-once": (36, 0, {}), "exactly-once": (35, 1, {})}),
+        ("retry-topic-reorders", {"at-least-once": (24, 0, {}), "ordered": (23, 1, {})}),
+        ("exits-at-bad-record", {"at-least-once": (20, 0, {EXCUSED: 4})}),
+        ("dead-letter", {"at-least-once": (28, 0, {Exemption.SET_ASIDE: 8})}),
+        ("feed-fixed", {"at-least-once": (22, 0, {Exemption.FEED: 2})}),
+        ("latest-after-retention", {"at-least-once": (2, 10, {NOT_COMPARED: 12})}),
+        # Ten records are lost in the first service, so nothing is known of them in three places.
+        (
+            "chain-skips-aborted",
+            {"at-least-once": (8, 10, {HIDDEN: 30}), "exactly-once": (36, 0, {})},
+        ),
+    ],
+)
+def test_each_record_counts_as_held_broken_or_not_checked_in_each_place(name, promises):
+    assert promises_of(load(name)) == promises
+
+
+def test_no_promise_holds_in_a_round_that_was_void():
+    recording = load("commit-first-without-ids")
+    ((pages, start),) = recording.starts
+    void = replace(start, rounds=[replace(each, is_void=True) for each in start.rounds])
+    found = promises_of(recording._replace(starts=[(pages, void)]))
+    assert found == {"at-least-once": (0, 0, {NOT_JUDGED: 12})}
+
+
+def test_a_repeat_that_looks_like_another_outcome_is_listed_as_not_checked():
+    report = replay(without_further_calm_rounds(load("pod-name-with-invariant"))).report()
+
+    assert not report.has_failed
+    sentence = f"exactly-once for some records, since {Exemption.INVARIANT}."
+    assert sentence in report.drills[1].unchecked
+    for form in (text.details, html_text):
+        assert f"times, since {Exemption.INVARIANT}." in form(report)
+
+
+def test_each_form_of_the_report_gives_the_counts_in_one_sentence():
+    report = replay(load("chain-skips-aborted")).report()
+    counts = "at-least-once 8 held, 10 broken, 30 not checked; exactly-once 36 held."
+    for form in (text.brief, text.details, html_text):
+        assert f"Promises, for each record and place: {counts}" in form(report)
+
+
+def test_a_correct_service_without_an_invariant_has_no_blind_spot():
+    found = replay(load("billing-crashes").with_options(expect="exactly-once"))
+    assert (found.calm.errors, found.reference.blind_spots) == ([], [])
+
+
+def test_with_an_invariant_the_calm_run_says_that_a_changed_value_would_pass():
+    calm = calm_of("transactions", invariant="true")
+    assert not calm.errors
+    (said,) = (each for each in calm.played.transcript.unchecked if each.startswith("A "))
+    assert said.startswith("A changed value in invoices. With --invariant")
+
+
+def test_a_repeat_in_a_compacted_topic_fails_the_calm_run_only_if_no_value_would_show_it():
+    recording = load("counts-in-memory").with_options(expect="exactly-once")
+    recording = recording._replace(calm=replace(recording.calm, compacted_topics={"invoices"}))
+
+    found = replay(recording)
+    assert not found.calm.errors
+    assert "only the last record of each key counts" in found.reference.blind_spots[0]
+    (error,) = replay(recording.with_options(invariant="true")).calm.errors
+    assert error.message == (
+        "exactly-once cannot be checked: a repeat in invoices would not be noticed."
+    )
+
+
+@pytest.mark.parametrize("invariant", [None, "true"])
+def test_exactly_once_fails_the_calm_run_if_it_applies_only_to_topics_between_services(invariant):
+    recording = load("example-system-fixed")
+    rounds = [replace(each, page=replace(each.page, lines=[])) for each in recording.calm.rounds]
+    services = [replace(each, results=None) for each in recording.options.named_services]
+    recording = recording._replace(calm=replace(recording.calm, rounds=rounds))
+
+    changed = recording.with_options(named_services=services, invariant=invariant)
+
+    (error,) = replay(changed).calm.errors
+    assert error.message.endswith("checked: another service reads each topic with results.")
+
+
+def test_an_order_that_no_two_results_show_fails_the_calm_run():
+    (error,) = calm_of("failed-insert-fixed", is_ordered=True).errors
+    assert error.message.startswith("--ordered cannot be checked")
+
+
+def test_a_system_is_told_that_no_bad_input_reaches_the_topics_between_its_services():
+    unchecked = calm_of("example-system-fixed").played.transcript.unchecked
+    assert any(each.startswith("Bad input in paid and placed.") for each in unchecked)
+
+
+def test_a_service_whose_outcomes_are_random_is_pointed_to_an_invariant_which_lets_it_pass():
+    (error,) = calm_of("calm-declines-at-random").errors
+    assert "--invariant" in error.fix
+    assert not calm_of("calm-declines-at-random", invariant="true").errors
+
+
+def test_another_outcome_in_an_earlier_service_does_not_count_as_a_repeat_there():
+    recording = load("example-system-fixed")
+    ((_, start),) = recording.starts
+    blame = Blame(recording.options, replay(recording).reference, start)
+    placed = [next(e for e in recording.calm.rounds[0].outputs if e.source == "placed")]
+
+    def repeated_in(whole):
+        return blame.part_with(start.rounds[0], whole, "payments", Differences()).repeated_in
+
+    assert repeated_in(Differences(repeated=placed)) == ["placed"]
+    assert repeated_in(Differences(other_extra=placed)) == []
+
+
+def test_the_same_unusual_result_twice_is_a_repeat_although_an_invariant_allows_it_once():
+    recording = load("transactions").with_options(invariant="true")
+    baseline, page = replay(recording).reference.baseline, recording.calm.rounds[0].page
+    usual, *others = page.outputs
+    unusual = usual._replace(value=usual.value + b" declined")
+
+    once, twice = (baseline.differences_in(page, [*[unusual] * n, *others]) for n in (1, 2))
+
+    assert (once.repeated, once.missing, once.other_extra) == ([], [], [unusual])
+    assert (twice.repeated, twice.missing, twice.other_extra) == ([unusual], [], [unusual])
