@@ -203,3 +203,13 @@ def test_an_unknown_id_is_refused_with_a_suggestion(wrong, right):
 def test_another_error_of_the_same_round_still_fails():
     errors = judged(records("1"), UNNAMED, findings=[checked("commit-past-end")]).errors
     assert [each.rule for each in errors] == ["commit-past-end"]
+
+
+@pytest.mark.parametrize(
+    ("earlier", "numbers"),
+    [(["db.1+down", "commit+sigkill"], [1]), (["commit+sigkill", "db.1+down"], [])],
+)
+def test_a_history_covers_its_last_cell_only_if_the_others_came_in_its_order(earlier, numbers):
+    entry = replace(UNNAMED, cells=["db.1+down,commit+sigkill,db.2+reset"])
+    last = played("db.2+reset", earlier=[cell(each) for each in earlier])
+    assert entries_covering([entry], last, found("")) == numbers

@@ -10,6 +10,7 @@ from tests.kbroker.drills.samples import (
     lines,
     options,
     profile,
+    record,
     records,
 )
 
@@ -28,3 +29,20 @@ def test_compacted_topics_and_merged_updates_of_a_service_with_state_are_tables(
     )
     _, reference = judge_calm(options(), run)
     assert set(reference.baseline.expected.tables) == tables
+
+
+def test_a_key_that_is_spread_over_partitions_only_in_the_first_round_breaks_the_order():
+    spread = [*records("1", "2"), record("3", partition=1)]
+    run = CalmRun(
+        rounds=[outcome(spread), outcome(CALM)],
+        is_on_one_start=False,
+        profile=profile(),
+        topology=Topology(),
+        ids=Ids(FIRST_ID, 3),
+        input_topics=["in"],
+        compacted_topics=[],
+    )
+    verdict, _ = judge_calm(options(is_ordered=True), run)
+    assert [(each.rule, each.id) for each in verdict.errors] == [
+        ("reordered", "partition-not-by-key")
+    ]

@@ -1,0 +1,24 @@
+"""Reruns of cells on a fresh service, with scripted rounds."""
+
+from kbroker.drills.run.system import System
+from kbroker.drills.search.player import Player
+from tests.kbroker.drills.samples import cell, options, profile
+
+from .searches import World
+
+
+async def test_a_rerun_that_ends_before_its_last_cell_has_no_findings(autojump_clock, monkeypatch):
+    world = World(monkeypatch)
+    world.loses = lambda name: name == "db.1+reset"
+    system = System(
+        options=options(),
+        template=None,
+        profile=profile(),
+        baseline=world.books.baseline,
+        can_share_start=False,
+    )
+    player, first, last = Player(system, []), cell("db.1+reset"), cell("db.2+reset")
+
+    assert (await player.rerun(first, is_thorough=False)).verdict.errors
+    assert not (await player.rerun(first, last, is_thorough=False)).verdict.findings
+    assert world.starts == [["db.1+reset"], ["db.1+reset"]]
