@@ -2,21 +2,46 @@
 
 from __future__ import annotations
 
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from kbroker.config.allowances import RULE_NAMES
+from kbroker.drills.troubles.definitions import TROUBLES
+from kbroker.drills.troubles.moments import Site
 from kbroker.harness.check.libraries.known_bugs import KNOWN_BUGS
-from kbroker.harness.control.errors import unknown
+from kbroker.harness.control.errors import InvalidArgument, unknown
 
 from .former import SENTENCES
+
+if TYPE_CHECKING:
+    from collections.abc import Collection
 
 # Add the id of a new mistake or symptom here. A star stands for its variable part.
 OWN_IDS: Final = (*SENTENCES, "acks-1", "missing-topic:*")
 _IDS: Final = (*OWN_IDS, *(each.id for each in KNOWN_BUGS if each.id), *RULE_NAMES)
+# By the beginnings of their ids, the mistakes and symptoms whose variable part is known in advance.
+_OF_LINKS: Final = ("call-made-again", "failed-call-")
+_OF_BAD_RECORDS: Final = ("bad-record-",)
+_OF_TROUBLES: Final = ("exits-", "harm-", "stands-still")
 
 
-def check_id(bug_id: str) -> None:
-    """Raise InvalidArgument, with a suggestion, if no finding can have this id."""
-    part = bug_id.partition(":")[2] or "NAME"
-    if bug_id not in (known := [each.replace("*", part) for each in _IDS]):
+def check_id(bug_id: str, links: Collection[str]) -> None:
+    """Raise InvalidArgument, with a suggestion, if no finding can have this id.
+
+    A topic or an error after the colon is not checked, since only a run can show those.
+    """
+    stem, _, part = bug_id.partition(":")
+    if bug_id not in (known := [each.replace("*", part or "NAME") for each in _IDS]):
         raise unknown("id", bug_id, known)
+    if f"{stem}:*" not in _IDS:
+        return
+    if stem.startswith(_OF_LINKS):
+        kind, names = "link", [*links]
+    elif stem.startswith(_OF_BAD_RECORDS):
+        kind, names = "bad record", [name for name, each in TROUBLES.items() if each.bad_record]
+    elif stem.startswith(_OF_TROUBLES):
+        faults = (f"fault-at-{each}" for each in (*Site, *links))
+        kind, names = "trouble", [*TROUBLES, *faults, "calm", "cluster", "consumer", "producer"]
+    else:
+        return
+    for each in (each for each in part.split("+") if each not in names):
+        raise InvalidArgument(f"The id {bug_id[:200]}: {unknown(kind, each, names)}")

@@ -127,8 +127,8 @@ def is_round_of(name: str, played: Played) -> bool:
 def spoils(entries: Sequence[Accepted], earlier: Sequence[Cell], cell: Cell) -> bool:
     """Return True if the service needs a fresh start before it plays `cell`.
 
-    That is so if the `earlier` cells begin an accepted history, and thus are known to damage the
-    service, unless `cell` is the one that completes such a history.
+    An entry can list cells that fail only in sequence. Once the first of them are among the
+    `earlier` cells, the service is known to be damaged, and only the last of them may follow.
     """
     histories = [name.split(",") for each in entries for name in each.cells if "," in name]
     lasts = {last for *before, last in histories if _has_played(before, earlier)}

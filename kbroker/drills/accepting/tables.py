@@ -69,7 +69,7 @@ def read_accepted(
         if len(names) > 1:
             raise InvalidArgument(f"Give {' and '.join(names)} an entry each.")
         if "id" in names:
-            check_id(names["id"])
+            check_id(names["id"], links)
         frequency = _text(table, "frequency") if "frequency" in table else ""
         if frequency and counts_in(frequency) is None:
             raise InvalidArgument('frequency must count failed repeats, as in "2 of 3".')

@@ -123,9 +123,9 @@ class Confirmer:
         return self._suspicions.rule(suspect, found)
 
     async def _confirm_smallest(self, suspect: Verdict, rerun: Rerunner) -> Rerun:
-        """Reproduce a failure with the smallest trouble sizes that were found to show it.
+        """Rerun a failure with the mildest trouble that showed it, such as the shortest outage.
 
-        If those pass their reruns, the original cell is rerun instead.
+        If that passes its reruns, the original cell is rerun instead.
         """
         least, passed = await self._reduce(suspect, rerun)
         for each in [least, suspect] if least is not suspect else [suspect]:

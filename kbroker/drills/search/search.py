@@ -254,7 +254,7 @@ class Search:
         return cell.wants_cluster == first.wants_cluster or not has_choice
 
     def _needs_to_be_alone(self, cell: Cell) -> bool:
-        """Return True if a missed essential cell is being retried, so no other job may run."""
+        """Return True if other jobs must pause while an essential cell gets another try."""
         is_retry = cell in self._retried and cell in self._essential
         return (is_retry and self._system.options.jobs > 1) or self._is_last_chance(cell)
 
@@ -262,7 +262,7 @@ class Search:
         return ESSENTIAL_RETRIES if cell in self._essential else 1
 
     def _is_last_chance(self, cell: Cell) -> bool:
-        """Return True if this is the last retry of an essential cell whose trouble was missed.
+        """Return True if this is the last try to make an essential cell's trouble happen.
 
         Another miss would fail the run, so this try waits as long as the user allows.
         """

@@ -82,7 +82,7 @@ def _facts_of_service(part: Part) -> Fact:
         Fact.EXACTLY_ONCE: part.promise.is_exactly_once,
         Fact.ORDERED: part.promise.is_ordered,
         Fact.COMMITS_ALL: part.habits.commits_all,
-        Fact.NOT_IDEMPOTENT: part.habits.has_refusable_writes,
+        Fact.MAY_RESEND: part.habits.has_refusable_writes,
     }
     return Fact.of(facts)
 

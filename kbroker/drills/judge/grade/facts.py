@@ -49,7 +49,7 @@ class Fact(Flag):
 
     # What the calm run has shown of the service.
     COMMITS_ALL = auto()  # it has committed its input to the very end
-    NOT_IDEMPOTENT = auto()  # it has a producer without idempotence
+    MAY_RESEND = auto()  # it has a transactional producer, or one with acks but no idempotence
 
     # Facts about a repeat.
     ADDITIONAL = auto()  # unlike any result of the calm run, such as a total that is counted on

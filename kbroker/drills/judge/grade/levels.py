@@ -81,7 +81,12 @@ TABLE: Final = (
     Row(REPEATED, "note", Fact.UNAVOIDABLE),
     Row(REPEATED, "warning"),
     # After a start, a stream processor may need a record of each topic to know its time.
-    Row(STUCK + UNCOMMITTED, "error", Fact.HELD_BACK | Fact.DID_NOT_WAIT_LATER, Fact.HAS_STATE),
+    Row(
+        STUCK + UNCOMMITTED,
+        "error",
+        Fact.HELD_BACK | Fact.DID_NOT_WAIT_LATER,
+        unless=Fact.HAS_STATE,
+    ),
     Row(STUCK + UNCOMMITTED, "excused", Fact.HELD_BACK | Fact.DID_NOT_WAIT_LATER),
     Row(STUCK + UNCOMMITTED, "excused", Fact.HELD_BACK | Fact.SEPARATE_TOPICS),
     Row(STUCK + UNCOMMITTED, "note", Fact.HELD_BACK),
@@ -102,7 +107,7 @@ TABLE: Final = (
     Row(("commit-goes-back",), "unreported", Fact.CHECKER_WARNS | Fact.REQUEST_FAILED),
     Row(("commit-goes-back",), "unreported", Fact.CHECKER_WARNS | Fact.MAY_COMMIT_BACKWARDS),
     Row(CHECKER, "note", Fact.CHECKER_NOTES),
-    Row(("stored-twice",), "note", Fact.NOT_IDEMPOTENT, unless=Fact.EXACTLY_ONCE),
+    Row(("stored-twice",), "note", Fact.MAY_RESEND, unless=Fact.EXACTLY_ONCE),
     Row(RISK_OF_REPEATS, "warning", unless=Fact.EXACTLY_ONCE),
     Row(CHECKER, "warning", Fact.CHECKER_WARNS),
     Row(RISK_OF_DISORDER, "excused", Fact.MAY_REORDER),

@@ -188,7 +188,7 @@ def test_a_mistake_is_named_if_the_trace_shows_it(why, words, facts, text):
     found = mistake(why, words, facts)
     assert text in f"{found.cause} {found.fix}"
     if found.id:
-        check_id(found.id)
+        check_id(found.id, ["db", "cache"])
 
 
 @pytest.mark.parametrize(

@@ -143,13 +143,13 @@ A warning on moved keys stays a plain one, although the trouble would excuse an 
 A service with exactly-once has stored a batch twice.
     stored-twice EXACTLY_ONCE -> error
 A service with exactly-once has stored a batch twice, and its producer is not idempotent.
-    stored-twice EXACTLY_ONCE NOT_IDEMPOTENT -> error
+    stored-twice EXACTLY_ONCE MAY_RESEND -> error
 A batch was stored twice in a topic for which nothing was promised.
     stored-twice EXACTLY_ONCE NO_PROMISE_THERE -> unreported
 With at-least-once, a producer without idempotence has stored a batch twice.
-    stored-twice NOT_IDEMPOTENT -> note
+    stored-twice MAY_RESEND -> note
 Without a promise for its topic that is unreported, although it would be a note elsewhere.
-    stored-twice NOT_IDEMPOTENT NO_PROMISE_THERE -> unreported
+    stored-twice MAY_RESEND NO_PROMISE_THERE -> unreported
 With at-least-once, a batch was stored twice in spite of idempotence.
     stored-twice -> warning
 A note on a risk of repeats stays a note, although an error would become a warning.
