@@ -81,6 +81,8 @@ class Damages:
 
     def remove_invalid(self, node: Node, directory: str) -> None:
         """Delete a partition's directory on a stopped node, as docs/durability.md advises."""
+        if not node.disk.exists(directory):
+            return  # a reassignment has removed the replica
         self._model.remark(f"an operator deletes {directory} on {node.name}")
         with self._replicas.fault(node, Cause.UNNOTICED, directory):
             node.disk.put(directory, None)
