@@ -41,7 +41,9 @@ _VALUES: Final = re.compile(r"""'[^']*'|"[^"]*"|[\w.:/@-]*[\d/@][\w.:/@-]*""")
 
 def bug_of(played: Played, finding: DrillFinding) -> BugKey:
     """Return a key that is equal for all findings of one bug, in any cell and at any level."""
-    cause = (finding.causes or [finding.cause])[0] if finding.rule in OWN_HARMS else ""
+    # `causes` has what earlier releases diagnosed, which may tell two findings of one bug apart.
+    named = finding.diagnoses[0].id if finding.diagnoses else ""
+    cause = (named or (finding.causes or [finding.cause])[0]) if finding.rule in OWN_HARMS else ""
     key = finding.rule, cause, "" if cause else symptom_of(played, finding)
     return (*key, finding.service) if finding.service else key
 

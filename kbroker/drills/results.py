@@ -75,6 +75,7 @@ class Accepted:
     harm: str  # a finding's rule
     service: str = ""  # of a system; empty for any
     id: str = ""  # of a mistake, a symptom or a library's bug; a rule of the checker needs none
+    also: list[str] = field(default_factory=list)  # its further ids, and rules of the checker
     # Earlier releases printed one of these in place of an id. With none, it covers its `cells`.
     cause: str = ""
     symptom: str = ""
@@ -200,6 +201,8 @@ class DrillResult:
     to_keep: str = ""
     # Sentences on entries that nearly accept it, and on what no entry can accept.
     on_accepting: list[str] = field(default_factory=list)
+    # Of the calm run: all fields that differ between its rounds, such as "the field at of out".
+    masked: list[str] = field(default_factory=list)
 
     @property
     def is_untried(self) -> bool:
@@ -248,6 +251,8 @@ class DrillReport:
     services: list[ServiceResult] = field(default_factory=list)  # empty without [services]
     # The groups and transactional producers that no trouble has hit, such as "the group audit".
     never_hit: list[str] = field(default_factory=list)
+    # Harms that are only warnings, such as "repeats at a clean restart".
+    tolerated: list[str] = field(default_factory=list)
     order: int | None = None  # the number for --order, if the run has a search
     shard: str | None = None  # such as "2/8"; `untried` then has only cells of this shard
     interrupted_by: str | None = None  # such as "SIGINT"; also for a test suite

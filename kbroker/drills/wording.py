@@ -186,6 +186,7 @@ def conclusion(report: DrillReport) -> str:
         f"Shard {report.shard}." if report.shard else "",
         _tally(report),
         never_hit_text(report),
+        _tolerated_text(report),
         "" if report.order is None else f"--order {report.order} repeats the search.",
     ]
     return " ".join(filter(None, sentences))
@@ -195,6 +196,12 @@ def never_hit_text(report: DrillReport, names_max: int = NAMES_MAX) -> str:
     """Name the groups and producers that no trouble has hit, or return an empty string."""
     names = names_text([one_line(each) for each in report.never_hit], names_max)
     return f"No trouble hit {names}." if names else ""
+
+
+def _tolerated_text(report: DrillReport) -> str:
+    if not report.tolerated:
+        return ""
+    return f"The warnings include {names_text(report.tolerated)}; --fail-on warning fails on them."
 
 
 def _tally(report: DrillReport) -> str:

@@ -3,7 +3,8 @@
 An entry of `[[accept]]` covers a finding if the harm, the service and the topics fit, and it names
 the finding's bug: by an id or, in older files, by a cause or a symptom. Such an entry holds in any
 cell. An entry that names no bug holds only in its own cells, also with further troubles or larger
-sizes. If an entry or its cell leaves out the service or the aim, any service or aim fits.
+sizes. If an entry or its cell leaves out the service or the aim, any service or aim fits. The key
+`also` has further ids, and rules of the checker, that the same bug has shown.
 """
 
 from __future__ import annotations
@@ -176,7 +177,7 @@ def _covering(
     alike = {
         number: each
         for number, each in enumerate(entries, 1)
-        if each.harm == finding.rule and each.service in ("", finding.service)
+        if each.service in ("", finding.service)
         if _is_of_bug(each, played, finding, diagnosis)
     }
     places, numbers = places_of(finding), set()
@@ -192,11 +193,15 @@ def _is_of_bug(
     entry: Accepted, played: Played, finding: DrillFinding, diagnosis: Diagnosis
 ) -> bool:
     """Return True if an entry names this diagnosis or its symptom, or else the round's cell."""
+    if entry.harm != finding.rule:
+        return finding.rule in entry.also  # a rule of the checker
     if entry.id:
+        ids = {entry.id, *entry.also}
         # If the diagnosis has become more precise, its `cause` is that of the former mistake.
-        if entry.id == diagnosis.id or former_text(entry.id) == diagnosis.cause:
+        if diagnosis.id in ids or diagnosis.cause in map(former_text, ids):
             return True
-        return not (diagnosis.id and diagnosis.cause) and entry.id in _symptoms(played, finding)
+        is_diagnosed = diagnosis.id and diagnosis.cause
+        return not (is_diagnosed or ids.isdisjoint(_symptoms(played, finding)))
     if entry.cause != diagnosis.cause:
         return False
     if entry.symptom:

@@ -114,5 +114,24 @@ def merged(entries: Iterable[Accepted]) -> list[Accepted]:
     return list(found.values())
 
 
+def joined(entries: Iterable[Accepted]) -> list[Accepted]:
+    """Join the entries for one bug into one for each harm. The first gives the id and the cell.
+
+    The records that one mistake harms can have different ids, and the checker may see it too.
+    """
+    found: list[Accepted] = []
+    for each in sorted(merged(entries), key=lambda each: each.harm not in wording.OWN_HARMS):
+        name = each.id if each.harm in wording.OWN_HARMS else each.harm
+        for at, first in enumerate(found):
+            is_alike = each.harm in (first.harm, name) and each.service == first.service
+            if name and first.id and is_alike:
+                where = _union(first.where, each.where)
+                found[at] = replace(first, also=_union(first.also, [name]), where=where)
+                break
+        else:
+            found.append(each)
+    return found
+
+
 def _union(ones: Sequence[str], others: Sequence[str]) -> list[str]:
     return list(dict.fromkeys([*ones, *others]))

@@ -37,6 +37,7 @@ _ACCEPT_KEYS: Final = (
     "harm",
     "service",
     "id",
+    "also",
     "cause",
     "symptom",
     "where",
@@ -68,8 +69,11 @@ def read_accepted(
             raise InvalidArgument(f"{harm} is a cause itself. Leave out the key {min(names)}.")
         if len(names) > 1:
             raise InvalidArgument(f"Give {' and '.join(names)} an entry each.")
-        if "id" in names:
-            check_id(names["id"], links)
+        also = _texts(table, "also") if "also" in table else []
+        if also and "id" not in names:
+            raise InvalidArgument("The key also needs the key id.")
+        for each in [names["id"], *also] if "id" in names else []:
+            check_id(each, links)
         frequency = _text(table, "frequency") if "frequency" in table else ""
         if frequency and counts_in(frequency) is None:
             raise InvalidArgument('frequency must count failed repeats, as in "2 of 3".')
@@ -78,6 +82,7 @@ def read_accepted(
             harm=harm,
             service=service,
             id=names.get("id", ""),
+            also=also,
             cause=names.get("cause", ""),
             symptom=names.get("symptom", ""),
             where=_texts(table, "where") if "where" in table else [],
@@ -106,6 +111,11 @@ def accept_text(entries: Iterable[Accepted]) -> str:
     return "".join(
         _table_text("accept", {key: getattr(each, key) for key in _ACCEPT_KEYS}) for each in shown
     )
+
+
+def tables_in(text: str) -> list[str]:
+    """Split a text of `accept_text` into its tables."""
+    return [each for each in re.split(r"(?=\n\[\[)", text) if each]
 
 
 def keep_text(name: str) -> str:

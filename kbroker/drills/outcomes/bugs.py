@@ -9,19 +9,21 @@ from kbroker.drills.accepting.rechecking import state_of
 from kbroker.drills.accepting.suggesting import (
     confirmed_error,
     entries_to_accept,
-    merged,
+    joined,
     remarks_on,
     unconfirmed_errors,
 )
-from kbroker.drills.accepting.tables import accept_text, keep_text
+from kbroker.drills.accepting.tables import accept_text, counts_in, keep_text
 from kbroker.drills.listing import bug_from, grouped
 from kbroker.drills.wording import reason_of
 
 from .sightings import sightings_of
+from .tolerated import tolerated_harms
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
+    from kbroker.drills.listing import Sighting
     from kbroker.drills.options import Options
     from kbroker.drills.results import Accepted, DrillBug, DrillReport, DrillResult
     from kbroker.drills.verdicts import FinalVerdicts
@@ -33,7 +35,18 @@ def with_bugs(report: DrillReport, options: Options, verdicts: FinalVerdicts) ->
     rounds = {str(cell): verdicts.on_rounds(cell) for cell in verdicts}
     always = {*options.kept, *(cell for each in report.essential for cell in each.cells)}
     sightings = sightings_of(report, options, rounds)
-    groups = grouped(list(sightings))
+
+    def simplest_first(group: list[Sighting]) -> list[Sighting]:
+        """Make the round that a bug's entry names its example, so that both tell of one cell."""
+
+        def rank(each: Sighting) -> tuple[bool, bool, int]:
+            verdict = sightings[each]
+            count = len(verdict.played.cell.troubles) if verdict and verdict.failures else 0
+            return each.key != group[0].key, not count, count
+
+        return sorted(group, key=rank)
+
+    groups = [simplest_first(each) for each in grouped(list(sightings))]
     errors = [
         [confirmed_error(v, e.finding) for e in group if (v := sightings[e]) and e.finding]
         for group in groups
@@ -53,12 +66,16 @@ def with_bugs(report: DrillReport, options: Options, verdicts: FinalVerdicts) ->
         doubts = doubts_in(each for each in report.drills if each.name in bug.drills)
         first = next((each.verdict.name for each in its_errors), None)
         remarks = [*bug.example.on_accepting, *remarks_on(options, its_errors, its_entries, doubts)]
+        example = replace(bug.example, on_accepting=list(dict.fromkeys(remarks)))
+        # A repeat that has failed only with another harm does not count for this bug.
+        if its_errors and (counts := counts_in(its_errors[0].frequency)):
+            example = replace(example, failures=counts[0])
         bugs.append(
             replace(
                 bug,
-                to_accept=accept_text(merged([*its_entries, *doubts])),
+                to_accept=accept_text(joined([*its_entries, *doubts])),
                 to_keep="" if first is None or first in always else keep_text(first),
-                example=replace(bug.example, on_accepting=list(dict.fromkeys(remarks))),
+                example=example,
             )
         )
 
@@ -80,4 +97,5 @@ def with_bugs(report: DrillReport, options: Options, verdicts: FinalVerdicts) ->
 
     states = [state_of(*each, verdicts) for each in enumerate(options.accepted, 1)]
     drills = [report.drills[0], *map(finished, report.drills[1:])]
-    return replace(report, bugs=bugs, drills=drills, accepted=states)
+    tolerated = tolerated_harms(drills, named)
+    return replace(report, bugs=bugs, drills=drills, accepted=states, tolerated=tolerated)

@@ -11,7 +11,9 @@ from kbroker.drills.catalogue import CALM, NamedDrill
 from kbroker.drills.commands import history_command, repeat_command
 from kbroker.drills.events.proof import why_not_happened, why_not_recovered
 from kbroker.drills.findings import clause_of, worst_first
+from kbroker.drills.judge.calm.unchecked import masked_fields
 from kbroker.drills.judge.compare.outputs import LINES, is_of_lines
+from kbroker.drills.judge.compare.varying import field_text
 from kbroker.drills.judge.explain.story import after_rounds
 from kbroker.drills.judge.grade.levels import failing_warnings, new_warnings
 from kbroker.drills.results import CellResult, DrillResult
@@ -35,7 +37,11 @@ _WORST_FIRST: Final = ("failed", "warning", "ok", "not reached", "untried")
 
 def calm_result(options: Options, reference: Reference | None, verdict: Verdict) -> DrillResult:
     result = _result(options, CALM, [verdict], known=())
-    if result.reason or reference is None:
+    if reference is None:
+        return result
+    masked = [field_text(*each) for each in masked_fields(reference.baseline.expected)]
+    result = replace(result, masked=masked)
+    if result.reason:
         return result
     counts = Counter(each.source for each in reference.baseline.expected.outputs)
     seen = [

@@ -40,6 +40,7 @@ if TYPE_CHECKING:
         StoryLine,
     )
 
+MASKED_MAX: Final = 1000
 LIST_MAX: Final = 50  # findings, troubles and the like in one list
 RESULTS_MAX: Final = 5  # more would push the likely mistake off the screen; the JSON has them
 OUTPUT_LINES_MAX: Final = 200
@@ -302,6 +303,10 @@ def _remarks(report: DrillReport) -> Iterator[Element]:
     if unchecked := [*wording.unchecked_in(drills), *unchecked_promises(report)]:
         yield element("h2", "Not checked")
         yield element("section", _list(first_of(unchecked, LIST_MAX)), class_="card")
+    masked = [field for each in drills for field in each.masked]
+    if masked[wording.NAMES_MAX :]:  # more than "Not checked" lists
+        yield element("h2", "Fields that are not compared")
+        yield element("section", _list(first_of(masked, MASKED_MAX)), class_="card")
 
 
 def _limits(report: DrillReport) -> str:

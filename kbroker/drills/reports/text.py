@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
 from kbroker.common.text import count_text, printable
 from kbroker.drills import wording
+from kbroker.drills.accepting.tables import tables_in
 from kbroker.drills.listing import setup_problem
 from kbroker.drills.wording import first_of, one_line
 
@@ -67,7 +69,8 @@ def details(report: DrillReport) -> str:
     untried = wording.names_text(report.untried)
     advice = "" if report.interrupted_by else " Raise --budget, or choose with --only."
     left = [f"Untried: {one_line(untried)}.{advice}"]
-    blocks += [remark_lines(report.drills), _unconfirmed_lines(report), _unplanned_lines(report)]
+    drills = map(_without_allowed_repeats, report.drills) if report.bugs else report.drills
+    blocks += [remark_lines([*drills]), _unconfirmed_lines(report), _unplanned_lines(report)]
     blocks += [_accepted_lines(report), _missed_lines(report), left if untried else []]
     if report.never_hit[wording.NAMES_MAX :]:  # more than the conclusion names
         blocks.append(_listed("Never hit:", first_of(report.never_hit, NEVER_HIT_MAX)))
@@ -84,6 +87,11 @@ def brief(report: DrillReport) -> str:
         blocks.append(_unconfirmed_lines(report))
     blocks.append([*_summary_lines(report), MORE])
     return "\n\n".join("\n".join(lines) for lines in blocks if lines)
+
+
+def _without_allowed_repeats(drill: DrillResult) -> DrillResult:
+    kept = [each for each in drill.findings if (each.rule, each.level) != ("repeated", "note")]
+    return replace(drill, findings=kept)
 
 
 def _summary_lines(report: DrillReport) -> list[str]:
@@ -104,7 +112,11 @@ def bug_blocks(report: DrillReport, *, is_brief: bool = False) -> list[list[str]
         seen = "" if is_told else f"Seen in {one_line(wording.names_text(places))}."
         lines = _failure_lines(bug.example, facts, seen, is_brief)
         pasted = [one_line(each) for each in bug.example.on_accepting]
-        pasted += _pasted_lines(bug.to_accept, bug.to_keep, is_brief)
+        entry, *others = tables_in(bug.to_accept) or [""]
+        if others:
+            count = count_text(len(others), "more entry", "more entries")
+            pasted.append(f"--report FILE has {count} to accept, for other harm in these rounds.")
+        pasted += _pasted_lines(entry, bug.to_keep, is_brief)
         blocks.append([wording.bug_title(report, number), *lines, *_indented(pasted)])
     return blocks
 

@@ -203,6 +203,8 @@ def test_a_cell_may_name_a_link_of_the_command_line(read):
         (f'{ENTRY}cause = "a"\nsymptom = "b"', "Give cause and symptom an entry each."),
         (ENTRY.replace("lost", "stored-twice") + 'symptom = "b"', "Leave out the key symptom."),
         (f'{ENTRY}frequency = "4 of 3"', 'frequency must count failed repeats, as in "2 of 3".'),
+        (f'{ENTRY}also = ["acks-0"]', "The key also needs the key id."),
+        (f'{ENTRY}id = "acks-1"\nalso = ["acks0"]', "Did you mean acks-0?"),
         (f'{ENTRY}frequency = "often"', "frequency must count failed repeats"),
         (ENTRY.replace("lost", "loss"), "Unknown harm 'loss'. Did you mean lost?"),
         (ENTRY.replace("lost", "command-failed"), "Unknown harm 'command-failed'"),

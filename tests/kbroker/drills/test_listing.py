@@ -73,7 +73,7 @@ def test_each_bug_of_a_round_has_its_own_cells_command_and_lines():
     ]
     assert "--only commit+eviction" in stuck.repeat
     accepted = [[e["harm"] for e in tomllib.loads(each.to_accept)["accept"]] for each in bugs]
-    assert accepted == [["lost", "commit-past-end"], ["stuck"]]
+    assert accepted == [["lost"], ["stuck"]]
     assert tomllib.loads(lost.to_keep) == {"keep": [{"cells": ["commit+eviction"]}]}
 
 

@@ -5,19 +5,22 @@ from __future__ import annotations
 from collections import Counter
 from typing import TYPE_CHECKING, Final
 
-from kbroker.common.text import suggestion
+from kbroker.common.text import count_text, printable, suggestion
 from kbroker.drills.findings import own_finding
-from kbroker.drills.judge.compare.outputs import lines_of
+from kbroker.drills.judge.compare.outputs import lines_of, short_name
 from kbroker.drills.judge.compare.varying import field_text
 from kbroker.drills.troubles.moments import Link, Phase, Site
-from kbroker.drills.wording import COMMAND_FAILED, names_text
+from kbroker.drills.wording import COMMAND_FAILED, NAMES_MAX, names_text
 
 if TYPE_CHECKING:
+    from collections.abc import Sequence
+
     from kbroker.drills.judge.compare.expected import Expected
     from kbroker.drills.judge.inputs import Reference
     from kbroker.drills.options import Options
     from kbroker.drills.results import DrillFinding
 
+MASKED_NAMES_MAX: Final = 6
 TIMED: Final = (
     "The service makes no call that kbroker can hold while it works. So moments within the work "
     "are timed, and can miss work that takes only milliseconds. If the service uses a database or "
@@ -63,9 +66,8 @@ def unchecked_by(reference: Reference) -> list[str]:
     expected = baseline.expected
     few_acks = FEW_ACKS + (_SHOWN_WITH_ACKS_1 if 1 in profile.acks else "")
     found = [few_acks] * (not profile.acks <= {-1})
-    masks = expected.identify.masks.items()
-    if masked := [field_text(source, name) for source, names in masks for name in sorted(names)]:
-        found.append(f"What differs between calm rounds: {', '.join(masked)}.")
+    if masked := masked_fields(expected):
+        found.append(f"What differs between calm rounds: {_fields_text(masked)}.")
     found += alike(expected)
     at_work = (callee for phase, callee in profile.calls if phase is Phase.WORKING)
     if not profile.services and not any(
@@ -75,6 +77,22 @@ def unchecked_by(reference: Reference) -> list[str]:
     if any(each.has_share_group for each in (profile, *profile.services.values())):
         found.append(SHARE_START)
     return found + _unchecked_services(reference)
+
+
+def masked_fields(expected: Expected) -> list[tuple[str, str]]:
+    """Return the source and the name of each field that is left out of all comparisons."""
+    masks = expected.identify.masks.items()
+    return [(source, name) for source, names in masks for name in sorted(names)]
+
+
+def _fields_text(masked: Sequence[tuple[str, str]]) -> str:
+    """List a few masked fields with their places, and sum up many by their names."""
+    if len(masked) <= NAMES_MAX:
+        return ", ".join(field_text(*each) for each in masked)
+    counts = Counter(short_name(name) for _, name in masked)
+    names = names_text([name for name, _ in counts.most_common()], MASKED_NAMES_MAX)
+    places = count_text(len({source for source, _ in masked}), "place")
+    return f"{len(masked):,} fields in {places}, named {printable(names)}"
 
 
 def alike(expected: Expected) -> list[str]:

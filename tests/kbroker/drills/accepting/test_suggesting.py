@@ -13,7 +13,7 @@ from kbroker.drills.outcomes.bugs import with_bugs
 from kbroker.drills.outcomes.drills import calm_result
 from kbroker.drills.reports.files import json_text
 from kbroker.drills.reports.text import details, line
-from kbroker.drills.results import Accepted, DrillReport, EssentialResult
+from kbroker.drills.results import Accepted, Diagnosis, DrillReport, EssentialResult
 from kbroker.drills.search.reproducing import unconfirmed
 from kbroker.drills.verdicts import FinalVerdicts, Verdict
 from tests.kbroker.drills.failures import EARLY, EARLY_CAUSE, EARLY_ID, LOST, failure, report_on
@@ -38,14 +38,42 @@ def test_the_printed_lines_accept_every_failure_of_the_run(fail_on):
         failure("write+sigkill", replace(EARLY, sources=["audit"]), same_as="commit+sigkill"),
     ]
     entries = read_accepted(pasted(report_on(verdicts, fail_on=fail_on))["accept"], ["db"])
-    assert [(e.harm, e.id, e.where, e.cells) for e in entries[:3]] == [
-        ("lost", "harm-after:fault-at-db", ["out"], ["db.2+reset"]),
-        ("commit-past-end", "", ["in"], ["db.2+reset"]),
+    assert entries[0].also == ["commit-past-end"]
+    assert [(e.harm, e.id, e.where, e.cells) for e in entries] == [
+        ("lost", "harm-after:fault-at-db", ["out", "in"], ["db.2+reset"]),
         ("lost", EARLY_ID, ["out", "audit"], ["commit+sigkill"]),
     ]
     again = report_on(verdicts, accepted=entries, fail_on=fail_on)
     assert not again.has_failed
     assert {each.state for each in again.accepted} == {"still fails"}
+
+
+def test_a_bug_whose_records_have_different_ids_prints_one_entry_that_accepts_them_all():
+    verdicts = [failure("db.2+reset", replace(EARLY, diagnoses=[*EARLY.diagnoses, Diagnosis()]))]
+    (entry,) = read_accepted(pasted(report_on(verdicts))["accept"], ["db"])
+    assert (entry.id, entry.also) == (EARLY_ID, ["harm-after:fault-at-db"])
+    assert not report_on(verdicts, accepted=[entry]).has_failed
+    assert report_on(verdicts, accepted=[replace(entry, also=[])]).has_failed
+
+
+def test_a_bug_whose_repeat_had_another_harm_prints_one_entry_and_one_count():
+    rounds = [Verdict(played("commit+sigkill"), [each]) for each in (EARLY, checked("stuck"))]
+    report = report_on([failure("commit+sigkill", EARLY, other_rounds=rounds)])
+
+    (entry,) = pasted(report)["accept"]
+    assert (entry["id"], entry["frequency"]) == (EARLY_ID, "2 of 3")
+    assert "It failed again in 2 of 3 repeats" in details(report)
+    assert "--report FILE has 1 more entry to accept" in details(report)
+    assert json.loads(json_text(report))["bugs"][0]["to_accept"].count("[[accept]]") == 2
+    assert words(page_of(report).find("body")).count("[[accept]]") == 2
+
+
+def test_a_bug_that_was_confirmed_in_two_cells_tells_of_the_one_in_its_entry():
+    rare = replace(failure("commit+sigkill", EARLY), failures=2)
+    report = report_on([failure("db.1+reset+sigkill", EARLY), rare])
+    (entry,) = pasted(report)["accept"]
+    assert (entry["cells"], entry["frequency"]) == (["commit+sigkill"], "2 of 3")
+    assert "It failed again in 2 of 3 repeats" in details(report)
 
 
 def test_harm_that_was_not_confirmed_also_has_the_lines_that_would_accept_it():

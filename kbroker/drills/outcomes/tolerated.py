@@ -1,0 +1,33 @@
+"""Names the harms that are only warnings since correct services do them too. It does no I/O."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from kbroker.drills.troubles.trouble import Does, Excuse
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Mapping, Sequence
+
+    from kbroker.drills.results import DrillResult
+    from kbroker.drills.verdicts import Verdict
+
+
+def tolerated_harms(drills: Sequence[DrillResult], verdicts: Mapping[str, Verdict]) -> list[str]:
+    """Return a noun for each such harm in the drills that have passed with a warning.
+
+    `verdicts` has the verdict on each cell, by the cell's name.
+    """
+    cells = (cell for each in drills if each.has_warning for cell in each.cells)
+    warned = (verdicts[each.name] for each in cells if each.result == "warning")
+    return list(dict.fromkeys(name for each in warned for name in _harms_in(each)))
+
+
+def _harms_in(verdict: Verdict) -> Iterator[str]:
+    cell = verdict.played.cell
+    rules = {each.rule for each in verdict.findings if each.level == "warning"}
+    rules -= {each.rule for each in verdict.suspected}  # these are warnings for another reason
+    if "repeated" in rules and cell.does(Does.STOP_GRACEFULLY) and not cell.excuses(Excuse.REPEATS):
+        yield "repeats at a clean restart"
+    if "stuck" in rules and cell.bad_record is not None:
+        yield "a stop at an unreadable record"

@@ -1,0 +1,57 @@
+"""The terminal shows what the user must act on, and the files of a report have the rest."""
+
+import json
+
+import pytest
+
+from kbroker.drills.judge.calm.unchecked import unchecked_by
+from kbroker.drills.reports.files import json_text
+from kbroker.drills.reports.text import brief, details
+from tests.kbroker.drills.reports.outcomes import page_of, words
+
+from .replay import load, replay
+from .test_replays import report_of
+
+
+def test_notes_on_allowed_repeats_do_not_follow_a_bug_in_the_terminal():
+    failed = report_of("example-system")
+    assert "allowed-repeat" not in details(failed)
+    assert "allowed-repeat" in json_text(failed)
+    assert "allowed-repeat" in words(page_of(failed).find("body"))
+    assert "allowed-repeat" in details(report_of("example-system-fixed"))
+
+
+def test_a_loss_that_the_checker_sees_too_prints_one_entry():
+    assert details(report_of("latest-after-retention")).count("[[accept]]") == 1
+
+
+@pytest.mark.parametrize("form", [brief, details])
+@pytest.mark.parametrize(
+    ("name", "harm"),
+    [
+        ("no-commit", "repeats at a clean restart"),
+        ("exits-at-bad-record", "a stop at an unreadable record"),
+    ],
+)
+def test_the_summary_names_a_tolerated_harm_and_how_to_fail_on_it(form, name, harm):
+    text = form(report_of(name, expect="at-least-once"))
+    assert f"The warnings include {harm}; --fail-on warning fails on them." in text
+    strict = report_of(name, expect="at-least-once", fail_on="warning")
+    assert (strict.has_failed, "The warnings include" in form(strict)) == (True, False)
+
+
+def test_the_summary_names_no_tolerated_harm_for_another_warning():
+    assert "The warnings include" not in details(report_of("two-epochs", fail_on="error"))
+
+
+def test_many_masked_fields_are_summed_up_and_the_files_list_them_all():
+    replayed = replay(load("example"))
+    masks = replayed.reference.baseline.expected.identify.masks
+    masks.clear()
+    masks.update({f"topic{n}": {"value.at", f"value.id{n}"} for n in range(40)})
+
+    summed = "80 fields in 40 places, named at, id0, id1, id2, id3 and 36 more."
+    assert f"What differs between calm rounds: {summed}" in unchecked_by(replayed.reference)
+    report = replayed.report()
+    assert len(json.loads(json_text(report))["drills"][0]["masked"]) == 80
+    assert "the field id39 of topic39" in words(page_of(report).find("body"))
