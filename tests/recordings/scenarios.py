@@ -220,6 +220,9 @@ SCENARIOS: dict[str, Scenario] = {
     ),
     "retry-topic-reorders": shop("retry-topic fixed", "db.1+reset", seed=KEYS_IN_IDS, ordered=True),
     "library-bug": service("billing", "start.offsets+old-coordinator"),
+    "library-bug-and-own-hang": service(
+        "billing hangs-after-failed-commit", "offsets+old-coordinator commit+eviction"
+    ),
     # The catalogue of mistakes
     "handler-not-idempotent": mistake("handler-not-idempotent", f"commit+refused {CRASH}"),
     "dual-write": mistake("dual-write", "write+lost-response write+delayed+sigkill"),

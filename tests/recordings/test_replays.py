@@ -121,6 +121,10 @@ VERDICTS = {
     "library-bug": {
         "start.offsets+old-coordinator": ["error stuck: librdkafka-stalls-after-offset-fetch"]
     },
+    "library-bug-and-own-hang": {
+        "offsets+old-coordinator": ["error stuck: librdkafka-stalls-after-offset-fetch"],
+        "commit+eviction": ["error stuck: left-group"],
+    },
     # The catalogue of mistakes
     "handler-not-idempotent": {"commit+refused": [], CRASH: ["error repeated: redelivery:result"]},
     "dual-write": {
@@ -295,6 +299,21 @@ def test_the_printed_lines_of_a_failure_accept_it_in_another_cell_too():
     assert drill_in(report, "db.1+reset").outcome == "accepted"
     (entry,) = report.accepted
     assert (entry.state, sorted(entry.seen_in)) == ("still fails", ["db.1+reset", "db.2+reset"])
+
+
+def entries_in(lines):
+    return read_accepted(tomllib.loads(lines.replace(REASON, "known"))["accept"], ["db"])
+
+
+def test_the_entry_for_a_librarys_stall_does_not_accept_the_services_own_hang():
+    name, stall = "library-bug-and-own-hang", "offsets+old-coordinator"
+    entries = entries_in(drill_in(report_of(name), stall).to_accept)
+    report = report_of(name, accepted=entries)
+    assert drill_in(report, stall).outcome == "accepted"
+    assert [each.cells for each in report.bugs] == [["commit+eviction"]]
+    # This service stays in its group, so its symptom is that of the library's stall.
+    other = report_of("consumer-task-dies", accepted=entries)
+    assert drill_in(other, "commit+eviction").outcome == "failed"
 
 
 def test_a_failed_insert_is_reported_with_its_record_its_trouble_and_a_command():

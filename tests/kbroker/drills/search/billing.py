@@ -81,6 +81,8 @@ def commit(consumer, message):
             consumer.commit(message, asynchronous=False)
         except KafkaException as error:
             print("The record will come again:", error, flush=True)
+            while "hangs-after-failed-commit" in FLAGS and not stopping:
+                time.sleep(0.05)
 
 
 def handle(consumer, producer, message):
