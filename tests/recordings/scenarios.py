@@ -159,6 +159,11 @@ def shipped(folder, which, fix=None):
 
 TOTALS = [sys.executable, str(Path(__file__).with_name("totals.py"))]
 PAYMENTS = [sys.executable, str(Path(__file__).with_name("payments.py"))]
+AIOKAFKA = [
+    sys.executable,
+    str(Path(__file__).parents[1] / "interop/programs/python/with_aiokafka.py"),
+]
+SEEKS_BACK = [sys.executable, str(Path(__file__).with_name("seeks_back.py"))]
 TWO_GROUPS = ["sh", "-c", '"$1" -c "$0" & exec "$@"', AUDIT, *program("billing")]
 CHARGES_BY_ORDER = ("payments.py", 'placed["event"]', 'placed["order"]')
 CRASH = "commit+reset+sigkill"  # just before a commit is stored
@@ -223,6 +228,9 @@ SCENARIOS: dict[str, Scenario] = {
     "library-bug-and-own-hang": service(
         "billing hangs-after-failed-commit", "offsets+old-coordinator commit+eviction"
     ),
+    # Services on aiokafka
+    "aiokafka-unfenced-owner": service(AIOKAFKA, "write+second-instance", **ONCE),
+    "aiokafka-seeks-back": service(SEEKS_BACK, "write+second-instance", **ONCE),
     # The catalogue of mistakes
     "handler-not-idempotent": mistake("handler-not-idempotent", f"commit+refused {CRASH}"),
     "dual-write": mistake("dual-write", "write+lost-response write+delayed+sigkill"),

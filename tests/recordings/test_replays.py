@@ -125,6 +125,13 @@ VERDICTS = {
         "offsets+old-coordinator": ["error stuck: librdkafka-stalls-after-offset-fetch"],
         "commit+eviction": ["error stuck: left-group"],
     },
+    # Services on aiokafka
+    "aiokafka-unfenced-owner": {
+        "write+second-instance": ["error repeated: aiokafka-does-not-fence-owner"]
+    },
+    "aiokafka-seeks-back": {
+        "write+second-instance": ["error repeated: harm-after:second-instance"]
+    },
     # The catalogue of mistakes
     "handler-not-idempotent": {"commit+refused": [], CRASH: ["error repeated: redelivery:result"]},
     "dual-write": {

@@ -6,7 +6,7 @@ import re
 from functools import wraps
 from typing import TYPE_CHECKING, Concatenate, Final, ParamSpec, TypeAlias
 
-from kbroker.drills.troubles.events import Aborted, Committed, ProcessChange, Wrote
+from kbroker.drills.troubles.events import Aborted, Committed, Joined, ProcessChange, Wrote
 from kbroker.drills.troubles.moments import IDLE
 from kbroker.drills.troubles.names import parse_cell
 from kbroker.drills.troubles.trouble import Target
@@ -18,6 +18,7 @@ from .mistakes import ENDS, OF_OFFSETS, Mistake, of_checker
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from kbroker.drills.events.trail import Trail
     from kbroker.drills.judge.attribute.evidence import Evidence
     from kbroker.drills.troubles.cells import Cell
     from kbroker.harness.check.libraries.rows import Fact, KnownBug, Product, Sign
@@ -152,17 +153,27 @@ def _is_committed_despite_failure(evidence: Evidence) -> bool:
 
 
 def _is_committed_twice(evidence: Evidence) -> bool:
-    """Return True if two transactions have each committed a result for one input record.
+    """Return True if a partition's old and new owner have each committed a result for a record.
 
     It is False if the service's own handling of offsets or groups explains that.
     """
     return (
         evidence.habits.has_transactional_offsets
         and len(evidence.stored) > 1
-        and len(evidence.trail.deliveries) > 1
+        and _was_open_at_rebalance(evidence.trail, evidence.stored[1].sent_s)
         and not (evidence.service.has_new_group or evidence.service.shares_no_group)
         and of_checker(evidence, OF_OFFSETS) is None
     )
+
+
+def _was_open_at_rebalance(trail: Trail, rewritten_s: float) -> bool:
+    """Return True if a record came again after a rebalance at which it was not yet committed.
+
+    Otherwise its new owner was told an offset beyond it, and has gone back by itself.
+    """
+    times = [each.time_s for each in trail.deliveries if each.time_s < rewritten_s]
+    joins = trail.of(Joined, times[0], times[-1]) if times else []
+    return bool(joins) and (trail.release is None or joins[-1].time_s < trail.release.time_s)
 
 
 def _is_taken_for_retry(evidence: Evidence) -> bool:

@@ -108,6 +108,9 @@ def test_a_known_bug_is_named_if_library_trouble_and_symptom_fit(why, words, fac
         (why_lost, "fetch refused commit", AIOKAFKA),
         (why_lost, "fetch refused abort end", AIOKAFKA),
         (why_repeated, TWICE, REBALANCED | saw("commit-one-short")),
+        (why_repeated, "fetch write end join fetch write", REBALANCED),
+        (why_repeated, "fetch write join end join fetch write", REBALANCED),
+        (why_repeated, "join fetch write fetch write end", REBALANCED),
         (why_lost, "fetch refused commit", FRANZ),
     ],
 )
