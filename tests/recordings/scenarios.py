@@ -228,6 +228,7 @@ SCENARIOS: dict[str, Scenario] = {
     "library-bug-and-own-hang": service(
         "billing hangs-after-failed-commit", "offsets+old-coordinator commit+eviction"
     ),
+    "unchecked-outbox": shop("unchecked-outbox", "write+rejection", results=None),
     # Services on aiokafka
     "aiokafka-unfenced-owner": service(AIOKAFKA, "write+second-instance", **ONCE),
     "aiokafka-seeks-back": service(SEEKS_BACK, "write+second-instance", **ONCE),

@@ -125,6 +125,9 @@ VERDICTS = {
         "offsets+old-coordinator": ["error stuck: librdkafka-stalls-after-offset-fetch"],
         "commit+eviction": ["error stuck: left-group"],
     },
+    "unchecked-outbox": {
+        "write+rejection": ["error lost: failed-write-done", "warning write-abandoned"]
+    },
     # Services on aiokafka
     "aiokafka-unfenced-owner": {
         "write+second-instance": ["error repeated: aiokafka-does-not-fence-owner"]
@@ -321,6 +324,14 @@ def test_the_entry_for_a_librarys_stall_does_not_accept_the_services_own_hang():
     # This service stays in its group, so its symptom is that of the library's stall.
     other = report_of("consumer-task-dies", accepted=entries)
     assert drill_in(other, "commit+eviction").outcome == "failed"
+
+
+def test_an_outbox_that_drops_a_rejected_row_is_told_to_keep_it_and_not_to_skip_a_commit():
+    (bug,) = report_of("unchecked-outbox").bugs
+    fix = bug.example.findings[0].fix
+    assert ("outbox" in fix, "commit" in fix) == (True, False)
+    (entry,) = entries_in(bug.to_accept)
+    assert not report_of("unchecked-outbox", accepted=[entry]).has_failed
 
 
 def test_a_failed_insert_is_reported_with_its_record_its_trouble_and_a_command():

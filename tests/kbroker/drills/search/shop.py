@@ -123,6 +123,20 @@ def outbox():
     consumer.close()
 
 
+def unchecked_outbox():
+    """Remove the rows of an outbox after a flush, but ignore the delivery reports."""
+    consumer, producer = consumer_of(), Producer(SERVERS | {"enable.idempotence": True})
+    for batch in batches(consumer):
+        for order in ids_in(batch):
+            call(f"put {order}")
+        commit(consumer)
+        for each in filter(None, call("list").split("\t")):
+            with suppress(KafkaException):  # which comes at once if the topic is known to be denied
+                producer.produce("invoices", each, each)
+            producer.flush()
+            call(f"drop {each}")
+
+
 def lost_coordinator():
     """Commit only at the coordinator that was found first, as a faulty client library does."""
     consumer, first = consumer_of(), None

@@ -212,7 +212,8 @@ def _why_unwritten(evidence: Evidence, last: Wrote, got_s: float) -> Mistake:
     if evidence.has_noticed(last) and trail.released_s < last.time_s:
         return _released_early(evidence, got_s)
     if last.failure and evidence.played.cell.does(Does.FAIL_WRITES_FOR_GOOD):
-        return _failed_for_good(evidence, last)
+        found = _failed_for_good(evidence, last)
+        return _for_outbox(found, evidence, last) if _may_have_kept(evidence, got_s) else found
     if evidence.has_noticed(last):
         return _released_after_failure(evidence)
     if _may_have_kept(evidence, got_s):
@@ -258,6 +259,14 @@ def _failed_for_good(evidence: Evidence, write: Wrote) -> Mistake:
         "A write has failed for good, but the record counts as done.",
         _at_failed_write(evidence),
     )
+
+
+def _for_outbox(mistake: Mistake, evidence: Evidence, write: Wrote) -> Mistake:
+    """Adapt the advice on a failed write to a service that may have taken it from an outbox."""
+    keep = "mark its row as published only once the write is acknowledged"
+    if evidence.trail.released_s < write.sent_s:  # it is too late to hold back the commit
+        return mistake._replace(fix=f"if the record comes from an outbox, {keep}")
+    return mistake._replace(fix=f"{mistake.fix}. With an outbox, {keep}")
 
 
 def _released_after_failure(evidence: Evidence) -> Mistake:

@@ -280,6 +280,8 @@ REJECTED = PYTHON | at("write+rejection")
         (why_lost, "fetch refused commit exit", REJECTED, "commit nothing more", "send()"),
         (why_lost, "fetch refused commit exit", PYTHON, "commit nothing more", "send()"),
         (why_lost, "fetch refused commit", REJECTED, "stop without a commit", "retry"),
+        (why_lost, "fetch call commit refused", REJECTED, "from an outbox", "commit"),
+        (why_lost, "fetch call refused commit", REJECTED, "a commit. With an outbox", "retry"),
         (why_lost, "fetch refused refused commit", PYTHON, "for good", "retry"),
         (why_lost, "fetch refused commit", KAFKAJS, "retry it or stop", "await"),
         (why_lost, "fetch refused refused commit", KAFKAJS, "stop without a commit", "await"),
