@@ -35,10 +35,11 @@ class StoryLine:
 
 @dataclass(frozen=True, slots=True)
 class Diagnosis:
-    """The two names by which `[[accept]]` can cover some results of a finding."""
+    """The names by which `[[accept]]` can cover some results of a finding."""
 
     id: str = ""  # of the mistake or the library's bug; empty if only the symptom is known
     cause: str = ""  # the item of the finding's `causes` that belongs to these results
+    service: str = ""  # which earlier releases blamed, if the finding now blames none
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

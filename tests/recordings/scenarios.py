@@ -142,6 +142,16 @@ def beside_billing(folder, command):
 
 
 @scenario
+def calling_stock(folder, words):
+    """Drill a service of shop.py that calls a correct one by its port, and not through a link."""
+    services = {
+        "orders": {"command": program(f"shop {words}"), "env": {"STOCK": "127.0.0.1:{stock.port}"}},
+        "stock": {"command": program("shop early-response fixed"), "env": {"PORT": "{port}"}},
+    }
+    yield {"services": services, **seeded(folder, WITH_IDS)}
+
+
+@scenario
 def shipped(folder, which, fix=None):
     """Drill an example of `kbroker drill --example`. `fix` is a file, a text and its successor."""
     example.write_example(folder, which)
@@ -254,6 +264,7 @@ SCENARIOS: dict[str, Scenario] = {
     "fan-out-hangs": system("fan_out", "billing:commit+eviction", bug="billing"),
     "join-in-memory": system("join", "shipping:commit+sigkill", bug="shipping"),
     "saga-without-refund": system("saga", "shipping:orders.1+reset", bug="shipping"),
+    "call-without-link": calling_stock("ignored-call", "stock:write+sigkill stock:write+sigterm"),
     # The saga is a circle, so the repeats of its services could excuse each other.
     "saga-promises-in-circle": system(
         "saga", f"orders:{CRASH}", exactly_once=["payment-requests", "shipping-requests", "replies"]

@@ -8,6 +8,7 @@ import tomllib
 import pytest
 
 from kbroker.drills.accepting.tables import REASON, read_accepted
+from kbroker.drills.results import Accepted
 
 from .replay import FOLDER, SUFFIX, load, names, replay
 from .scenarios import CRASH, SCENARIOS
@@ -186,6 +187,11 @@ VERDICTS = {
     "join-in-memory": {"shipping:commit+sigkill": ["error lost in shipping: harm-after:sigkill"]},
     # Only --invariant shows this harm, and that belongs to no service.
     "saga-without-refund": {"shipping:orders.1+reset": ["error wrong: harm-after:fault-at-orders"]},
+    # orders ignores its failed calls to stock, which kbroker does not see.
+    "call-without-link": {
+        "stock:write+sigkill": ["error lost: lost-on-the-way:stock"],
+        "stock:write+sigterm": ["error lost: lost-on-the-way:stock"],
+    },
     # Disputable: orders broke its promise first, and payments and shipping relied on it. But in a
     # circle each service is upstream of the others, so none is excused.
     "saga-promises-in-circle": {
@@ -312,7 +318,8 @@ def test_the_printed_lines_of_a_failure_accept_it_in_another_cell_too():
 
 
 def entries_in(lines):
-    return read_accepted(tomllib.loads(lines.replace(REASON, "known"))["accept"], ["db"])
+    tables = tomllib.loads(lines.replace(REASON, "known"))["accept"]
+    return read_accepted(tables, ["db"], ["stock"])
 
 
 def test_the_entry_for_a_librarys_stall_does_not_accept_the_services_own_hang():
@@ -332,6 +339,20 @@ def test_an_outbox_that_drops_a_rejected_row_is_told_to_keep_it_and_not_to_skip_
     assert ("outbox" in fix, "commit" in fix) == (True, False)
     (entry,) = entries_in(bug.to_accept)
     assert not report_of("unchecked-outbox", accepted=[entry]).has_failed
+
+
+def test_records_that_were_not_seen_to_reach_a_service_are_one_bug_of_no_service():
+    (bug,) = report_of("call-without-link").bugs
+    (entry,) = entries_in(bug.to_accept)
+    assert (bug.cells, entry.service) == (["stock:write+sigkill", "stock:write+sigterm"], "")
+    assert not report_of("call-without-link", accepted=[entry]).has_failed
+
+
+@pytest.mark.parametrize(("service", "outcome"), [("stock", "accepted"), ("orders", "failed")])
+def test_an_entry_from_when_such_a_loss_was_blamed_on_a_service_still_holds(service, outcome):
+    cell = "stock:write+sigkill"
+    old = Accepted(reason="r", harm="lost", service=service, id="harm-after:sigkill", cells=[cell])
+    assert drill_in(report_of("call-without-link", accepted=[old]), cell).outcome == outcome
 
 
 def test_a_failed_insert_is_reported_with_its_record_its_trouble_and_a_command():

@@ -177,7 +177,7 @@ def _covering(
     alike = {
         number: each
         for number, each in enumerate(entries, 1)
-        if each.service in ("", finding.service)
+        if each.service in ("", finding.service, diagnosis.service)
         if _is_of_bug(each, played, finding, diagnosis)
     }
     places, numbers = places_of(finding), set()

@@ -115,7 +115,28 @@ class Blame:
             # A later service may have promised the order that this service has broken.
             promise=promise._replace(is_ordered=promise.is_ordered or bool(overtakings)),
             allowed_repeats=[each for each in surplus if each in allowed],
+            unseen=self._unseen(service, missing),
         )
+
+    def _unseen(self, service: str, missing: Sequence[Output]) -> set[Output]:
+        """Return the missing results whose records may never have reached a service.
+
+        That is possible if it gets its input only by calls to its port that pass through no link.
+        """
+        topology, handovers = self._topology, self.handovers
+        profile = self._reference.profile.of(service)
+        if not (missing and profile.is_downstream and profile.listens):
+            return set()
+        has_input_topic = not self._baseline.sources.isdisjoint(topology.services[service].reads)
+        if has_input_topic or topology.callers_of(service):
+            return set()
+        shown, records = handovers.marks_shown_by(service), map(handovers.record_of, missing)
+        return {
+            output
+            for output, record in zip(missing, records, strict=True)
+            if record is not None and shown.isdisjoint(handovers.marks_of(record))
+            if all(topology.writers_of(e.source) != [service] for e in handovers.results_of(record))
+        }
 
     def _allowed(
         self,

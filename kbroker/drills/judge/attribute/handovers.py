@@ -10,7 +10,7 @@ from kbroker.drills.events.log import mark_of
 from kbroker.drills.events.trail import EVER, LOCATIONS_MAX, Location, UpstreamRepeat
 from kbroker.drills.judge.compare.outputs import is_of_lines
 from kbroker.drills.judge.topology import Write
-from kbroker.drills.troubles.events import Answered, Called, Wrote
+from kbroker.drills.troubles.events import Answered, Called, Held, Wrote
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -77,6 +77,13 @@ class Handovers:
         ids, _ = self.baseline.marks_in(self._start.ledger.pages[record.copy], record.position)
         written = (each for each in self.results_of(record) if not is_of_lines(each.source))
         return {*ids, *(mark_of(each.key, each.value) for each in written)}
+
+    def marks_shown_by(self, service: str) -> set[int]:
+        """Return the marks in all writes and calls of a service, whether or not they succeeded."""
+        steps = (
+            e for e in self._start.steps[service].steps if isinstance(e, Wrote | Called | Held)
+        )
+        return {mark for each in steps for mark in each.marks}
 
     def is_usual(self, output: Output) -> bool:
         """Return True if the calm run has this result too."""

@@ -48,8 +48,11 @@ def unfinished_work(part: Part) -> list[Case]:
 
 
 def _lost(part: Part, missing: Sequence[Output]) -> list[Case]:
+    """Return a case for the service's own losses, and one for those on the way to it."""
     hit = hit_by_trouble(part, Excuse.LOSS, missing)
-    return [Case(Kind.LOST, missing, hit=hit)] if missing else []
+    own = [each for each in missing if each not in part.unseen]
+    unseen = [each for each in missing if each in part.unseen]
+    return [Case(Kind.LOST, each, hit=hit.intersection(each)) for each in (own, unseen) if each]
 
 
 def _behind_wrong_results(part: Part) -> list[Output]:

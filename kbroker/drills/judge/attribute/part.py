@@ -14,7 +14,7 @@ from .evidence import Evidence
 from .habits import Habits
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Collection, Sequence
 
     from kbroker.drills.events.played import Played, ServiceRound
     from kbroker.drills.judge.compare.outputs import Output
@@ -37,6 +37,8 @@ class Part:
     trails: Trails | None = None  # the calm run has none, so its findings have no story
     allowed_repeats: Sequence[Output] = ()  # repeats for which the service is not to blame
     repeated_in: Sequence[str] = ()  # the topics in which earlier services have repeated records
+    # The missing results whose records were never seen to reach the service.
+    unseen: Collection[Output] = ()
 
     @property
     def rereads_all(self) -> bool:

@@ -17,7 +17,7 @@ from kbroker.drills.judge.grade.facts import Fact
 from kbroker.drills.results import Diagnosis
 from kbroker.drills.wording import COMMAND_FAILED
 
-from .diagnosis.losses import why_lost
+from .diagnosis.losses import lost_on_the_way, why_lost
 from .diagnosis.mistakes import Mistake
 from .diagnosis.order import KEYLESS, REKEYED, why_reordered
 from .diagnosis.repeats import why_repeated, why_wrong
@@ -59,6 +59,10 @@ def explain(part: Part, case: Case, level: Level) -> DrillFinding:
         found = _WRITERS[case.subject](part, case.outputs)
     else:
         found = case.subject
+    if case.subject is Kind.LOST and case.outputs[0] in part.unseen:
+        # Earlier releases blamed this service, so entries of [[accept]] may name it.
+        diagnoses = [replace(each, service=part.service.name) for each in found.diagnoses]
+        return with_id(part.played, replace(found, level=level, diagnoses=diagnoses))
     return with_id(part.played, replace(found, level=level, service=part.service.name))
 
 
@@ -80,7 +84,10 @@ def _lost(part: Part, missing: Sequence[Output]) -> DrillFinding:
     evidence = part.evidence(missing)
     story = story_fields(evidence, "was lost", [silence_text(evidence.trail)])
     message = f"{_are(missing)} missing: {_some(missing)}"
-    return finding_of("lost", message, why_lost(evidence), missing, **story, **_of(missing))
+    mistake = why_lost(evidence)
+    if missing[0] in part.unseen:
+        mistake = lost_on_the_way(part.service.name).in_place_of(mistake)
+    return finding_of("lost", message, mistake, missing, **story, **_of(missing))
 
 
 def _given_up(_: Part, records: Sequence[Output]) -> DrillFinding:

@@ -7,6 +7,7 @@ import http.client
 import json
 import os
 import signal
+import socket
 import sys
 import threading
 import time
@@ -268,9 +269,22 @@ def permanent_errors():
         commit(consumer)
 
 
-def post(order):
-    """Return the status of a POST to the store, or 599 if there is none."""
-    api = http.client.HTTPConnection(os.environ["KBROKER_LINK_DB"], timeout=2)
+def ignored_call():
+    """Post each order to another service, and commit whatever has become of that."""
+    host, _, port = os.environ["STOCK"].partition(":")
+    while not stopping.wait(0.05):  # or the calm run would lose orders too
+        with suppress(OSError), socket.create_connection((host, int(port))):
+            break
+    consumer = consumer_of()
+    for batch in batches(consumer):
+        for order in ids_in(batch):
+            post(order, os.environ["STOCK"])
+        commit(consumer)
+
+
+def post(order, address=None):
+    """Return the status of a POST to an address or else the store, or 599 if there is none."""
+    api = http.client.HTTPConnection(address or os.environ["KBROKER_LINK_DB"], timeout=2)
     try:
         api.request("POST", "/", f"put {order}\n")
         return api.getresponse().status

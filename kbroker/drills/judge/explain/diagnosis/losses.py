@@ -73,6 +73,15 @@ def why_lost(evidence: Evidence) -> Mistake:
     return mistake
 
 
+def lost_on_the_way(service: str) -> Mistake:
+    return Mistake(
+        f"lost-on-the-way:{service}",
+        f"The record was never seen to reach {service}. A caller may have ignored a failed call, "
+        f"or {service} may have responded before its work was done.",
+        f"to see which, let each caller reach {service} through a link",
+    )
+
+
 def _why_lost(evidence: Evidence) -> Mistake:
     trail = evidence.trail
     if trail.of(Skipped) and _OUT_OF_RANGE in evidence.service.errors:
