@@ -15,6 +15,7 @@ _CONCERNED = {
     Concerns.CALL: "that call's records",
     Concerns.GIVEN: "the records so far",
     Concerns.ALL: "any record",
+    Concerns.UNREAD: "any record, except the loss of one that the service fetched and committed",
 }
 _HEADS = {
     Target.CALL: "the call",

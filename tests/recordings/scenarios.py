@@ -239,6 +239,7 @@ SCENARIOS: dict[str, Scenario] = {
         "billing hangs-after-failed-commit", "offsets+old-coordinator commit+eviction"
     ),
     "unchecked-outbox": shop("unchecked-outbox", "write+rejection", results=None),
+    "skips-seen-offsets": service("copier skips-seen", "idle+recreated-input"),
     # Services on aiokafka
     "aiokafka-unfenced-owner": service(AIOKAFKA, "write+second-instance", **ONCE),
     "aiokafka-seeks-back": service(SEEKS_BACK, "write+second-instance", **ONCE),

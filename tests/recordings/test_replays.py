@@ -129,6 +129,7 @@ VERDICTS = {
     "unchecked-outbox": {
         "write+rejection": ["error lost: failed-write-done", "warning write-abandoned"]
     },
+    "skips-seen-offsets": {"idle+recreated-input": ["error lost: harm-after:recreated-input"]},
     # Services on aiokafka
     "aiokafka-unfenced-owner": {
         "write+second-instance": ["error repeated: aiokafka-does-not-fence-owner"]

@@ -113,6 +113,7 @@ class Concerns(Enum):
     CALL = auto()  # those of the call that it has hit; as GIVEN if that shows no ids
     GIVEN = auto()  # those that the service was given until the trouble was over
     ALL = auto()  # also later ones, since the trouble has changed their offsets or their meaning
+    UNREAD = auto()  # as ALL, but it has not lost a record that the service fetched and committed
 
 
 # After an error that clients do not retry, a correct service may exit or write a dead letter. It

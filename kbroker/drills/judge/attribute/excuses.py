@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from kbroker.drills.judge.grade.facts import Fact
-from kbroker.drills.troubles.events import Called
+from kbroker.drills.troubles.events import Called, Joined, ProcessChanged, Skipped
 from kbroker.drills.troubles.trouble import Concerns, Excuse
 
 if TYPE_CHECKING:
@@ -50,17 +50,22 @@ def hit_by_trouble(part: Part, excuse: Excuse, outputs: Sequence[Output]) -> set
     `excuse` says which of the two is asked for: `Excuse.LOSS` or `Excuse.REPLAYS`.
     """
     tests = [
-        _test_of(part, each.concerns, outputs)
+        _test_of(part, excuse, each.concerns, outputs)
         for each in part.played.cell.troubles
         if outputs and excuse in each.excuses
     ]
     return {each for each in outputs if any(is_hit(each) for is_hit in tests)}
 
 
-def _test_of(part: Part, concerns: Concerns, outputs: Sequence[Output]) -> Callable[[Output], bool]:
+def _test_of(
+    part: Part, excuse: Excuse, concerns: Concerns, outputs: Sequence[Output]
+) -> Callable[[Output], bool]:
     """Return a predicate that is true for a result whose input the trouble may have hit."""
     played, trails = part.played, part.trails
-    if concerns is Concerns.ALL or trails is None:
+    if concerns is Concerns.UNREAD and excuse is Excuse.LOSS:
+        dropped = {each for each in outputs[:TRACED_MAX] if _was_dropped(part, each)}
+        return lambda output: output not in dropped
+    if concerns in (Concerns.ALL, Concerns.UNREAD) or trails is None:
         return lambda _: True
     if concerns is Concerns.CALL and (hit := _of_hit_calls(part, outputs)):
         return hit.__contains__
@@ -72,6 +77,24 @@ def _test_of(part: Part, concerns: Concerns, outputs: Sequence[Output]) -> Calla
         return not records or any(at in positions.get(copy, ()) for copy, at in records)
 
     return is_hit
+
+
+def _was_dropped(part: Part, output: Output) -> bool:
+    """Return True if the service surely got a missing result's input, and then committed it.
+
+    A client may discard what it has fetched at a restart, a rebalance or a reset, and may send a
+    commit that was meant for the old topic. So the record must have met none of the first three,
+    and the service must have gone on with its work.
+    """
+    evidence, played = part.evidence([output]), part.played
+    trail, got_s = evidence.trail, evidence.trail.delivered_s
+    if got_s is None or trail.release is None or not evidence.is_of_one_input:
+        return False
+    if part.habits.has_state or trail.is_in_share_group or trail.of(Skipped):
+        return False
+    if any((trail.of(ProcessChanged, got_s), trail.of(Joined, got_s))):
+        return False
+    return part.is_overtaken(output) or (played.end == "finished" and part.service.is_polling)
 
 
 def _of_hit_calls(part: Part, outputs: Sequence[Output]) -> set[Output]:

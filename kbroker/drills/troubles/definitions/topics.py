@@ -218,12 +218,11 @@ RECREATED_INPUT: Final = replace(
     name="recreated-input",
     clause="the input topic is deleted and created again",
     manual="The input topics are deleted and created again, so offsets begin anew.",
-    in_production="",
     needs=(FROM_A_TOPIC,),
     singles_out=False,
     action=_recreate_input,
     excuses=MAY_STOP | MAY_DROP | MAY_REPLAY,
-    concerns=Concerns.ALL,
+    concerns=Concerns.UNREAD,
 )
 
 

@@ -3,7 +3,8 @@
 With the argument `transactional` it does so exactly once, and with `latest` or `counting` it has a
 bug. With `modern` it uses the consumer protocol, and with `pattern` it subscribes by one. With
 `one-address` it takes no list of servers, and with `periodic` it repeats a result now and then.
-With `forward-only` it stops its work once it gets an offset that is not higher than the last.
+With `forward-only` it stops its work once it gets an offset that is not higher than the last,
+and with `skips-seen` it skips and commits such records.
 """
 
 import os
@@ -88,6 +89,9 @@ def main():
                 if any(e.offset() <= last_offsets.get(e.partition(), -1) for e in batch):
                     stopping.wait()
                     break
+                last_offsets |= {each.partition(): each.offset() for each in batch}
+            if "skips-seen" in sys.argv:
+                batch = [e for e in batch if e.offset() > last_offsets.get(e.partition(), -1)]
                 last_offsets |= {each.partition(): each.offset() for each in batch}
             if "periodic" in sys.argv and (count := count + len(batch)) > PERIOD:
                 batch, count = [batch[0], *batch], 0

@@ -5,7 +5,15 @@ import pytest
 from kbroker.drills.events.trail import Location
 from kbroker.drills.judge.compare.differences import Differences
 from kbroker.drills.troubles.definitions import TROUBLES
-from kbroker.drills.troubles.events import Called, Committed, Fetched
+from kbroker.drills.troubles.events import (
+    Called,
+    Committed,
+    Fetched,
+    Joined,
+    ProcessChange,
+    ProcessChanged,
+    Skipped,
+)
 from kbroker.drills.troubles.trouble import AFTER_FATAL, OTHER_RESULTS, Excuse
 from tests.kbroker.drills.judge.judged import excusing, judged, outcome, summary
 from tests.kbroker.drills.samples import (
@@ -84,6 +92,24 @@ def test_a_wrong_result_that_is_excused_hides_no_loss():
 )
 def test_a_loss_only_warns_for_the_records_that_the_trouble_concerns(name, done, found):
     assert found_in(name, done) == found
+
+
+@pytest.mark.parametrize(
+    ("steps", "seen", "found"),
+    [
+        ([commit(3)], {}, LOST),
+        ([], {}, MAY_LOSE),
+        ([commit(3, time_s=0.5)], {}, MAY_LOSE),  # a commit for the old topic
+        ([Joined(1.5, "g"), commit(3)], {}, MAY_LOSE),
+        ([Skipped(1.5, IN, 3), commit(3)], {}, MAY_LOSE),
+        ([commit(3), ProcessChanged(3, 1, ProcessChange.EXIT)], {}, MAY_LOSE),
+        ([commit(3)], {"has_state": True}, MAY_LOSE),
+    ],
+)
+def test_a_recreated_input_excuses_any_loss_but_that_of_a_record_which_was_surely_read(
+    steps, seen, found
+):
+    assert found_in("idle+recreated-input", [0, 2], lambda _: steps, seen) == [found]
 
 
 def test_with_fail_on_warning_an_excused_loss_is_an_error():
