@@ -89,8 +89,7 @@ VERDICTS = {
     "failed-insert": {
         "db.2+reset": ["error lost: failed-call-committed:db"],
         "db.1+reset": ["error lost: failed-call-committed:db"],
-        # Disputable: the bug is the same failed call, and the service finishes its batch at a stop.
-        "db.2+reset+sigterm": ["error lost: commit-unfinished-at-stop"],
+        "db.2+reset+sigterm": ["error lost: failed-call-committed:db"],
     },
     "unchecked-dead-letter": {
         "db.2+reset": [SET_ASIDE, NOT_IDEMPOTENT],
@@ -315,7 +314,8 @@ def test_the_printed_lines_of_a_failure_accept_it_in_another_cell_too():
     assert drill_in(report, "db.2+reset").outcome == "accepted"
     assert drill_in(report, "db.1+reset").outcome == "accepted"
     (entry,) = report.accepted
-    assert (entry.state, sorted(entry.seen_in)) == ("still fails", ["db.1+reset", "db.2+reset"])
+    assert entry.state == "still fails"
+    assert sorted(entry.seen_in) == ["db.1+reset", "db.2+reset", "db.2+reset+sigterm"]
 
 
 def entries_in(lines):
@@ -354,6 +354,13 @@ def test_an_entry_from_when_such_a_loss_was_blamed_on_a_service_still_holds(serv
     cell = "stock:write+sigkill"
     old = Accepted(reason="r", harm="lost", service=service, id="harm-after:sigkill", cells=[cell])
     assert drill_in(report_of("call-without-link", accepted=[old]), cell).outcome == outcome
+
+
+def test_a_failed_call_is_one_bug_with_or_without_a_stop_and_its_former_entry_still_holds():
+    assert len(report_of("failed-insert").bugs) == 1
+    cell = "db.2+reset+sigterm"
+    old = Accepted(reason="r", harm="lost", id="commit-unfinished-at-stop", cells=[cell])
+    assert drill_in(report_of("failed-insert", accepted=[old]), cell).outcome == "accepted"
 
 
 def test_a_failed_insert_is_reported_with_its_record_its_trouble_and_a_command():

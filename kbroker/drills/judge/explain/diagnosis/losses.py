@@ -117,12 +117,19 @@ def _why_lost(evidence: Evidence) -> Mistake:
     if trail.changes(ProcessChange.SIGKILL, after_s=got_s):
         return _released_early(evidence, got_s)
     if trail.changes(ProcessChange.SIGTERM, after_s=got_s, before_s=released_s) and trail.locations:
-        return Mistake(
+        at_stop = Mistake(
             "commit-unfinished-at-stop",
             "When it stops, the service commits offsets of records that it has polled but not "
             "finished.",
             fix_for(evidence, "orderly_stop"),
         )
+        # If the record's last call has failed, it was not the stop that kept it from its work.
+        calls = trail.own_calls(got_s, released_s)
+        if calls and calls[-1].has_failed:
+            return _failure_ignored(evidence, [e for e in calls if e.has_failed]).in_place_of(
+                at_stop
+            )
+        return at_stop
     if failed:
         is_retried = any(not e.has_failed for e in trail.own_calls(failed[-1].time_s, released_s))
         if is_retried:
