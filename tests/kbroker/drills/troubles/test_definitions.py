@@ -17,11 +17,13 @@ from tests.kbroker.drills.samples import cell, legal_cells
 ROOT = Path(kbroker.__file__).parent
 DEFINITIONS = Path(definitions.__file__).parent
 # The named drills and the essential troubles are lists of cells, by the names that users give.
+# former.py has the frozen words with which earlier releases printed some troubles.
+LISTS = ("catalogue.py", "plans.py", "essentials.py", "former.py")
 OTHER_CODE = [
     each
     for folder in ("harness/control/triggers", "drills")
     for each in sorted((ROOT / folder).rglob("*.py"))
-    if each.parent != DEFINITIONS and each.name not in ("catalogue.py", "plans.py", "essentials.py")
+    if each.parent != DEFINITIONS and each.name not in LISTS
 ]
 # Words that also have another meaning: a question or a lane of the report, or a need of a suite.
 HOMONYMS = {
