@@ -68,7 +68,7 @@ def plantings(recording, reference, rng):
 
     for harm, promise in PROMISES.items():
         if places := sorted(promised_places(options, reference)[promise]):
-            harmed = planted(harm, reference.baseline, right, rng.choice(places))
+            harmed = planted(harm, reference, right, rng.choice(places))
             if after := [held(each, promise) for each in harmed]:
                 yield harm, held(right, promise), after
 

@@ -1,14 +1,19 @@
 """What the account and the self-test say about the promises in recorded drills."""
 
+import re
+import tomllib
 from dataclasses import replace
 
 import pytest
 
-from kbroker.drills.judge.account import EXCUSED, HIDDEN, NOT_COMPARED, NOT_JUDGED
+from kbroker.drills.judge.account import EXCUSED, HIDDEN, NOT_COMPARED, NOT_JUDGED, promised_places
 from kbroker.drills.judge.attribute.blame import Blame
 from kbroker.drills.judge.compare.differences import Differences, Exemption
+from kbroker.drills.judge.topology import Connections, Topology
 from kbroker.drills.reports import text
 from kbroker.drills.reports.page import html_text
+from kbroker.drills.results import Accepted
+from tests.kbroker.drills.samples import Books, invoice
 
 from .replay import load, replay
 
@@ -151,3 +156,110 @@ def test_the_same_unusual_result_twice_is_a_repeat_although_an_invariant_allows_
 
     assert (once.repeated, once.missing, once.other_extra) == ([], [], [unusual])
     assert (twice.repeated, twice.missing, twice.other_extra) == ([unusual], [], [unusual])
+
+
+def with_calm_values(name, change, **options):
+    """Return a recording whose calm results are made by `change` from each result and its id."""
+    recording = load(name).with_options(**options)
+
+    def changed(output):
+        return change(output, re.search(rb"\d{9}", output.value)[0].decode())
+
+    rounds = [
+        replace(each, page=replace(each.page, records=[*map(changed, each.page.records)]))
+        for each in recording.calm.rounds
+    ]
+    return recording._replace(calm=replace(recording.calm, rounds=rounds), starts=[])
+
+
+@pytest.mark.parametrize("invariant", [None, "true"])
+@pytest.mark.parametrize(
+    ("value", "decoded"),
+    [
+        (None, None),
+        ("", None),
+        ("|ID|paid|", None),
+        (r'{"name": "\ud83d", "id": ID}', None),
+        ("\0\0\0\0\1", '{"sep": ", ", "id": "ID"}'),
+        ("\0\0\0\0\1", '{"paid": true, "balance": -5, "note": null, "parts": [], "of": {}}'),
+        ("\0\0\0\0\1", "0.5"),
+    ],
+)
+def test_a_changed_value_can_be_planted_in_any_kind_of_value(value, decoded, invariant):
+    def change(output, order):
+        content = None if value is None else value.replace("ID", order).encode()
+        text = decoded and decoded.replace("ID", order)
+        return output._replace(key=order.encode(), value=content, value_json=text)
+
+    found = replay(with_calm_values("transactions", change, invariant=invariant))
+
+    assert (found.calm.errors, len(found.reference.blind_spots)) == ([], bool(invariant))
+
+
+@pytest.mark.parametrize("promising", ["orders", "payments"])
+def test_exactly_once_can_be_checked_for_either_of_two_services_that_write_one_topic(promising):
+    recording = load("example-system-fixed")
+
+    def shared(output):
+        return output._replace(source="audit") if output.source in ("placed", "paid") else output
+
+    calm, topology = recording.calm, recording.calm.topology
+    rounds = [
+        replace(each, page=replace(each.page, records=[*map(shared, each.page.records)], lines=[]))
+        for each in calm.rounds
+    ]
+    writing = {name: Connections(writes={"audit"}) for name in ("orders", "payments")}
+    writes = {shared(output): write for output, write in topology.writes.items()}
+    topology = Topology({**writing, "shipping": Connections()}, writes)
+    services = [
+        replace(each, results=None, expect="exactly-once" if each.name == promising else None)
+        for each in recording.options.named_services
+    ]
+    recording = recording._replace(calm=replace(calm, rounds=rounds, topology=topology), starts=[])
+
+    found = replay(recording.with_options(named_services=services, expect="at-least-once"))
+
+    assert (found.calm.errors, found.reference.blind_spots) == ([], [])
+
+
+def test_an_accepted_failure_does_not_blind_the_self_test():
+    entry = Accepted(reason="known", harm="repeated", id="harm-after:calm", cells=["idle+sigkill"])
+    assert not calm_of("transactions", accepted=[entry]).errors
+
+
+def test_another_outcome_with_two_equal_results_does_not_fail_the_calm_run():
+    recording = load("failed-insert-fixed").with_options(invariant="true")
+    first, second = recording.calm.rounds
+    line, *others = second.page.lines
+    lines = [*[line._replace(value=line.value + b" failed")] * 2, *others]
+    second = replace(second, page=replace(second.page, lines=lines))
+    calm = replace(recording.calm, rounds=[first, second])
+    assert not replay(recording._replace(calm=calm, starts=[])).calm.errors
+
+
+def test_another_outcome_may_have_as_many_equal_results_as_the_usual_one():
+    books = Books(lambda orders: [invoice(each, item="reserved") for each in orders * 2])
+    books.baseline.may_differ = True
+    page, (first, *others) = books.open()
+    usual = [invoice(each, item="reserved") for each in others * 2]
+    refused = invoice(first, item="refused")
+
+    twice, thrice = (books.baseline.differences_in(page, [refused] * n + usual) for n in (2, 3))
+
+    assert (twice.repeated, thrice.repeated) == ([], [refused])
+
+
+def test_a_topic_that_no_service_writes_is_in_the_account_if_it_is_named_as_exactly_once():
+    recording = load("example-system-fixed").with_options(exactly_once=["paid"])
+    topology = recording.calm.topology
+    services = {**topology.services, "payments": topology.services["payments"]._replace(writes=())}
+    reference = replace(replay(recording).reference, topology=replace(topology, services=services))
+    assert "paid" in promised_places(recording.options, reference)["exactly-once"]
+
+
+def test_the_entry_for_a_librarys_bug_does_not_accept_a_hang_that_one_repeat_has_shown():
+    found = replay(load("library-bug-and-own-hang"))
+    stall, hang = (each for each in found.verdicts if each.errors)
+    (bug,) = found._replace(verdicts=[replace(stall, other_rounds=[hang])]).report().bugs
+    first, second = tomllib.loads(bug.to_accept)["accept"]
+    assert (first.get("also"), second["id"]) == (None, hang.errors[0].id)

@@ -17,7 +17,8 @@ if TYPE_CHECKING:
 
 # Add the id of a new mistake or symptom here. A star stands for its variable part.
 OWN_IDS: Final = (*SENTENCES, "acks-1", "missing-topic:*", "lost-on-the-way:*")
-_IDS: Final = (*OWN_IDS, *(each.id for each in KNOWN_BUGS if each.id), *RULE_NAMES)
+LIBRARY_IDS: Final = frozenset(each.id for each in KNOWN_BUGS if each.id)
+_IDS: Final = (*OWN_IDS, *sorted(LIBRARY_IDS), *RULE_NAMES)
 # By the beginnings of their ids, the mistakes and symptoms whose variable part is known in advance.
 _OF_LINKS: Final = ("call-made-again", "failed-call-")
 _OF_BAD_RECORDS: Final = ("bad-record-",)

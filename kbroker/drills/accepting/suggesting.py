@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.drills import wording
 
+from .ids import LIBRARY_IDS
 from .matching import entries_covering, entries_for, is_named
 from .near_misses import near_misses
 from .tables import HARMS
@@ -124,7 +125,9 @@ def joined(entries: Iterable[Accepted]) -> list[Accepted]:
         name = each.id if each.harm in wording.OWN_HARMS else each.harm
         for at, first in enumerate(found):
             is_alike = each.harm in (first.harm, name) and each.service == first.service
-            if name and first.id and is_alike:
+            # An entry for a library's bug must not accept a mistake of the service too.
+            is_mixed = name != each.harm and not LIBRARY_IDS.isdisjoint((first.id, name))
+            if name and first.id and is_alike and not is_mixed:
                 where = _union(first.where, each.where)
                 found[at] = replace(first, also=_union(first.also, [name]), where=where)
                 break

@@ -12,11 +12,11 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.drills.verdicts import BROKEN, HELD
 
-from .compare.differences import Exemption
+from .compare.differences import Differences, Exemption
 from .grade.cases import Kind
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Sequence
+    from collections.abc import Collection, Iterable, Iterator, Sequence
 
     from kbroker.drills.events.played import Played
     from kbroker.drills.options import Options
@@ -24,7 +24,6 @@ if TYPE_CHECKING:
     from kbroker.drills.verdicts import Account
     from kbroker.harness.check.findings import Level
 
-    from .compare.differences import Differences
     from .compare.ledger import Page
     from .compare.outputs import Output
     from .grade.cases import Case
@@ -36,6 +35,7 @@ NOT_COMPARED: Final = "these copies of the seed only kept the service at work"
 IN_TABLE: Final = "only the last record of each key counts there"
 NO_NEIGHBOUR: Final = "no other result of the same key lies in the same partition"
 EXCUSED: Final = "the harm is only a warning after that trouble"
+NOT_ITS_REPEAT: Final = "the repeat is due to an earlier service, or to one without that promise"
 BAD_RECORD: Final = "a further result may be that of the bad record"
 HIDDEN: Final = "another harm in the same round hides what became of them"
 # With these reasons the judge has seen a difference, and no finding tells the user of it.
@@ -58,9 +58,10 @@ def promised_places(options: Options, reference: Reference) -> dict[PromiseName,
     """Return the places with results to which each promise applies."""
     topology, places = reference.topology, reference.baseline.sources
     written = [(each, writer) for each in places for writer in topology.writers_of(each)]
+    once = {each for each, by in written if topology.is_once(options, each, by)}
     return {
         "at-least-once": places,
-        "exactly-once": {each for each, by in written if topology.is_once(options, each, by)},
+        "exactly-once": once | places.intersection(options.exactly_once),
         "ordered": {each for each, by in written if topology.is_ordered(options, each, by)},
     }
 
@@ -71,6 +72,7 @@ class Accountant:
     def __init__(self, options: Options, reference: Reference, start: Start) -> None:
         self._baseline, self._ledger = reference.baseline, start.ledger
         self._places = promised_places(options, reference)
+        self._orders: dict[object, set[tuple[int | None, str]]] = {}
         self._pages: dict[int, list[Page]] = {}  # by the round that has written their input
         for each in start.ledger.pages.values():
             if each.history and not each.is_aborted:
@@ -104,7 +106,7 @@ class Accountant:
         note("ordered", disordered, HIDDEN)
         for output, is_missing, reason in differences.exempt:
             note("at-least-once" if is_missing else "exactly-once", [output], reason)
-        for level, state in (("warning", EXCUSED), ("error", BROKEN)):
+        for level, state in (("note", NOT_ITS_REPEAT), ("warning", EXCUSED), ("error", BROKEN)):
             for case in (case for case, its in cases if its == level):
                 if isinstance(case.subject, Kind) and case.subject in _PROMISES:
                     note(_PROMISES[case.subject], case.outputs, state)
@@ -118,19 +120,29 @@ class Accountant:
 
     def _without_harm(self, page: Page) -> Iterator[tuple[_Entry, str]]:
         """Yield each entry of a page with the state that it has unless its results differ."""
-        baseline, comparable = self._baseline, set[_Entry]()
-        if page.is_judged and self._places["ordered"]:
-            ordered = (each for pair in baseline.neighbours_in(page) for each in pair)
-            comparable.update(self._entries_for("ordered", ordered))
+        baseline = self._baseline
+        has_order = self._with_order(page) if page.is_judged and self._places["ordered"] else ()
         for each in self._entries_of(page):
             if not page.is_judged:
                 yield each, NOT_COMPARED
             elif each.promise != "at-least-once" and each.place in baseline.expected.tables:
                 yield each, IN_TABLE
-            elif each.promise == "ordered" and each not in comparable:
+            elif each.promise == "ordered" and (each.position, each.place) not in has_order:
                 yield each, NO_NEIGHBOUR
             else:
                 yield each, HELD
+
+    def _with_order(self, page: Page) -> Collection[tuple[int | None, str]]:
+        """Return the positions and places of those results of a page whose order can be checked."""
+        baseline, outputs = self._baseline, page.outputs
+        # The pages of a backlog have the same results in the same partitions, so one will do.
+        is_right = baseline.differences_in(page, outputs) == Differences()
+        partitions = Counter((each.source, each.partition) for each in outputs)
+        key = frozenset(partitions.items()) if is_right else page
+        if key not in self._orders:
+            ordered = (each for pair in baseline.neighbours_in(page) for each in pair)
+            self._orders[key] = {(baseline.owner_in(page, each), each.source) for each in ordered}
+        return self._orders[key]
 
     def _entries_for(self, promise: PromiseName, outputs: Iterable[Output]) -> Iterator[_Entry]:
         for each in outputs:

@@ -6,6 +6,7 @@ place, and judges each copy with the user's options.
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
 
 from kbroker.drills.events.log import Steps
@@ -54,11 +55,12 @@ class _Stated(NamedTuple):
 
 def unnoticed_harm(options: Options, run: CalmRun, reference: Reference) -> Unnoticed:
     """Return the places in which a harm would break a promise, and the drill would still pass."""
-    baseline, page = reference.baseline, run.rounds[0].page
+    # An accepted failure is noticed all the same, and the account counts it as broken.
+    options, page = replace(options, accepted=()), run.rounds[0].page
     places = promised_places(options, reference)
 
     def is_noticed(harm: Planted, place: str) -> bool:
-        copies = planted(harm, baseline, page, place)
+        copies = planted(harm, reference, page, place)
         return any(_fails(options, run, reference, each) for each in copies)
 
     return {

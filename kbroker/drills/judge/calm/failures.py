@@ -250,7 +250,10 @@ def _calm_harm(rule: str, what: str, outputs: Sequence[Output]) -> DrillFinding:
 
 def _has_harm(baseline: Baseline, page: Page) -> bool:
     differences = baseline.differences_in(page, page.outputs)
-    return bool(differences.missing or differences.repeated)
+    # Without any trouble, equal results of a record with another outcome belong to that outcome.
+    unusual = {baseline.owner_in(page, each) for each in differences.other_extra}
+    repeated = [e for e in differences.repeated if baseline.owner_in(page, e) not in unusual]
+    return bool(differences.missing or repeated)
 
 
 def _never_read(calm: CalmRound, topic: str) -> DrillFinding:

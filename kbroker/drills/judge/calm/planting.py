@@ -2,59 +2,83 @@
 
 from __future__ import annotations
 
+import json
+import re
 from dataclasses import replace
+from itertools import islice
 from typing import TYPE_CHECKING, Final, Literal, TypeAlias
 
-from kbroker.drills.judge.compare.outputs import KEY, fields_of, is_of_lines
+from kbroker.drills.judge.compare.outputs import is_of_lines
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from kbroker.drills.judge.compare.baseline import Baseline
     from kbroker.drills.judge.compare.ledger import Page
     from kbroker.drills.judge.compare.outputs import Output
+    from kbroker.drills.judge.inputs import Reference
 
 Planted: TypeAlias = Literal["loss", "changed value", "repeat", "swap"]
 FIELDS_MAX: Final = 20  # of one result, that are changed in turn
+_COLUMN: Final = re.compile(rb"[^\s|,;]+")
 
 
-def planted(harm: Planted, baseline: Baseline, page: Page, place: str) -> Iterator[Page]:
+def planted(harm: Planted, reference: Reference, page: Page, place: str) -> Iterator[Page]:
     """Yield copies of a page, each with one instance of the harm among its results in a place.
 
-    A changed value is planted in each field in turn. Yields nothing if the harm cannot happen
-    there, as with a swap where no two results belong to one key.
+    The harm is planted for each service that writes there, and a changed value in each field in
+    turn. Yields nothing if the harm cannot happen, as with a swap where no key has two results.
     """
-    outputs = page.outputs
-    candidates = [each for each in baseline.expected.judged(outputs) if each.source == place]
+    baseline, outputs = reference.baseline, page.outputs
+
+    def writer_of(output: Output) -> str | None:
+        write = reference.topology.writes.get(output)
+        return None if write is None else write.service
+
     if harm == "swap":
-        for first, second in [e for e in baseline.neighbours_in(page) if e[0].source == place][:1]:
+        pairs = (each for each in baseline.neighbours_in(page) if each[0].source == place)
+        for first, second in {writer_of(each[0]): each for each in pairs}.values():
             swapped = {first: second, second: first}
             yield _with_outputs(page, [swapped.get(each, each) for each in outputs])
-    elif candidates:
-        # The first and the last result would also look like a restart or a hang.
-        chosen = candidates[len(candidates) // 2]
+        return
+    by_writer: dict[str | None, list[Output]] = {}
+    for each in baseline.expected.judged(e for e in outputs if e.source == place):
+        by_writer.setdefault(writer_of(each), []).append(each)
+    # The first and the last result would also look like a restart or a hang.
+    for chosen in (own[len(own) // 2] for own in by_writer.values()):
         if harm == "repeat":
             yield _with_outputs(page, [*outputs, chosen])
         elif harm == "loss":
             yield _with_outputs(page, [each for each in outputs if each != chosen])
         else:
-            for changed in _changes_of(chosen):
+            for changed in islice(_changes_of(chosen), FIELDS_MAX):
                 yield _with_outputs(page, [changed if e == chosen else e for e in outputs])
 
 
 def _changes_of(output: Output) -> Iterator[Output]:
     """Yield a result with each field of its value changed in turn. Any id in it stays legible."""
-    fields = [text for name, text in fields_of(output).items() if name.partition(".")[0] != KEY]
-    content = output.contents[1]
-    for text in (each.encode() for each in fields[:FIELDS_MAX]):
-        # Quoted text gets a letter and anything else a digit, so that JSON stays valid.
-        other = text[:-1] + b'x"' if text.endswith(b'"') else b"1" + text
-        before, found, after = content.rpartition(text)
-        changed = before + other + after if found else content + b"1"
-        if output.value_json is None:
-            yield output._replace(value=changed)
-        elif found and (text.endswith(b'"') or text[:1] in b"123456789"):
-            yield output._replace(value_json=changed.decode())
+    if output.value_json is not None:
+        for each in _with_one_member_changed(json.loads(output.value_json)):
+            yield output._replace(value_json=json.dumps(each))
+        return
+    value = output.value or b""
+    before, brace, rest = value.partition(b"{")  # a schema's id may come before the JSON
+    try:
+        members = json.loads(brace + rest)
+    except (ValueError, RecursionError):
+        yield output._replace(value=value + b"x")
+        for column in _COLUMN.finditer(value):
+            yield output._replace(value=value[: column.end()] + b"x" + value[column.end() :])
+    else:
+        for each in _with_one_member_changed(members):
+            yield output._replace(value=before + json.dumps(each).encode())
+
+
+def _with_one_member_changed(value: object) -> Iterator[object]:
+    if isinstance(value, dict) and value:
+        for name, member in value.items():
+            yield from ({**value, name: each} for each in _with_one_member_changed(member))
+    else:
+        yield f"{value}x"
 
 
 def _with_outputs(page: Page, outputs: Sequence[Output]) -> Page:

@@ -163,7 +163,8 @@ class Baseline:
         new = [each for each in new if self._owner(each) not in optional | doubtful]
         replaced = {each.source for each in missing}
         # Another outcome is allowed, but the very same result twice is still a repeat.
-        again = self.expected.repeats_among(e for e in unusual if e.source in self.sources)
+        own_places = (each for each in unusual if each.source in self.sources)
+        again = self.expected.repeats_among(own_places, self._usual_copies)
         uncounted = doubtful | (free & {None})
         repeated = [
             each for each in (*found.repeated, *again) if self._owner(each) not in uncounted
@@ -202,6 +203,11 @@ class Baseline:
             and all(self._last_owner in map(self._owner, each) for each in (dead, found.missing)),
             repeats_start=any(self._owner(each) == self._first_owner for each in found.repeated),
         )
+
+    def _usual_copies(self, output: Output) -> int:
+        """Return the most equal results that the calm run has for a result's record and place."""
+        usual = (e for e in self._results.get(self._owner(output), ()) if e.source == output.source)
+        return max(Counter(map(self.expected.identify, usual)).values(), default=1)
 
     def differences_by_round(
         self, pages: Iterable[Page], read: Collection[str]

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, TypeVar
 from .outputs import COMPARED_MAX, fields_of
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Sequence
+    from collections.abc import Callable, Collection, Iterable, Sequence
 
     from .outputs import Identifier, Identity, Output
 
@@ -47,12 +47,16 @@ class Expected:
         # A key that was deleted is the same as one that was never written.
         return others + [each for each in last.values() if each.value is not None]
 
-    def repeats_among(self, outputs: Iterable[Output]) -> list[Output]:
-        """Return each result that has the same identity as an earlier one in the list."""
-        outputs, firsts = list(outputs), dict["Identity", "Output"]()
+    def repeats_among(
+        self, outputs: Iterable[Output], allowed: Callable[[Output], int] = lambda _: 1
+    ) -> list[Output]:
+        """Return each result that comes after the `allowed` number of results with its identity."""
+        seen, found = Counter["Identity"](), []
         for each in outputs:
-            firsts.setdefault(self.identify(each), each)
-        return without(outputs, firsts.values())
+            seen[identity := self.identify(each)] += 1
+            if seen[identity] > 1 and seen[identity] > allowed(each):
+                found.append(each)
+        return found
 
     def compare(self, outputs: Iterable[Output]) -> Comparison:
         wanted = self.judged(self.outputs)
