@@ -38,7 +38,8 @@ def test_killing_kbroker_and_apache_kafka_leaders_under_load_loses_no_record(
                 load.goes_on()
                 cluster_admin.in_sync(cluster)
                 cluster_admin.elect_preferred(cluster)
-            assert count.all_wrong(cluster, load) == []
+            # A leader that is still taking over refuses some of librdkafka's batches in flight.
+            assert count.all_wrong(cluster, load, resending={"librdkafka"}) == []
 
 
 @pytest.mark.full
