@@ -96,3 +96,7 @@ def replay(recording):
             reference.baseline.learn(page)
         verdicts += judge_start(options, reference, start)
     return Replay(options, calm, reference, verdicts)
+
+
+def report_of(name, **options):
+    return replay(load(name).with_options(**options)).report()

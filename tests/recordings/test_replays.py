@@ -10,7 +10,7 @@ import pytest
 from kbroker.drills.accepting.tables import REASON, read_accepted
 from kbroker.drills.results import Accepted
 
-from .replay import FOLDER, SUFFIX, load, names, replay
+from .replay import FOLDER, SUFFIX, load, names, replay, report_of
 from .scenarios import CRASH, SCENARIOS
 
 REPEATS = "note repeated: allowed-repeat"  # which at-least-once delivery allows
@@ -233,10 +233,6 @@ def verdicts_of(name, **options):
     rounds = [(str(each.played.cell), described(each)) for each in replayed.verdicts]
     assert len(dict(rounds)) == len(rounds), "a cell was played twice, so record it again"
     return {"calm": described(replayed.calm), **dict(rounds)}
-
-
-def report_of(name, **options):
-    return replay(load(name).with_options(**options)).report()
 
 
 def drill_in(report, name):

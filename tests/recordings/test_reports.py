@@ -9,8 +9,7 @@ from kbroker.drills.reports.files import json_text
 from kbroker.drills.reports.text import brief, details
 from tests.kbroker.drills.reports.outcomes import page_of, words
 
-from .replay import load, replay
-from .test_replays import report_of
+from .replay import load, replay, report_of
 
 
 def test_notes_on_allowed_repeats_do_not_follow_a_bug_in_the_terminal():
