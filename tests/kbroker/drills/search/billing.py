@@ -81,6 +81,7 @@ def commit(consumer, message):
             consumer.commit(message, asynchronous=False)
         except KafkaException as error:
             print("The record will come again:", error, flush=True)
+            # The planted bug: it stops polling, but its process lives on until SIGTERM.
             while "hangs-after-failed-commit" in FLAGS and not stopping:
                 time.sleep(0.05)
 

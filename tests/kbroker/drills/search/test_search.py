@@ -272,7 +272,7 @@ async def test_only_the_rounds_that_a_report_shows_keep_their_output(autojump_cl
     assert [each.played.hit.output for each in verdicts.values()] == ["printed", "printed", ""]
 
 
-async def test_of_two_troubles_the_one_that_does_the_same_harm_alone_is_blamed(
+async def test_a_failing_pair_of_troubles_is_blamed_on_the_one_that_does_that_harm_alone(
     autojump_clock, world
 ):
     world.findings = lambda name: [checked("lost", fix=name)]
