@@ -5,23 +5,32 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
+from kbroker.broker.node import strictness
+from kbroker.broker.server import address_quotas, tls
 from kbroker.client.json_input import VALUE_CHARACTERS_MAX
 from kbroker.common.text import count_text
 from kbroker.common.text_files import FILE_BYTES_MAX
+from kbroker.controller.quota_entities import ACCOUNT_NAME_LENGTH_MAX, ACCOUNTS_MAX
 from kbroker.controller.state.assignments import RECORDS_A_REQUEST_MAX
+from kbroker.drills import timeline
+from kbroker.drills.events import log
+from kbroker.drills.judge.explain import findings
 from kbroker.drills.links import relay
-from kbroker.drills.plan import ranking, waiting
+from kbroker.drills.plan import planning, ranking, waiting
+from kbroker.drills.reports import page, text
 from kbroker.drills.run import feeding, lines, opening, progress, supervisor
-from kbroker.drills.run.scene import load
+from kbroker.drills.run.scene import load, processes
 from kbroker.drills.search import suspicions
-from kbroker.drills.suite import command, runs
+from kbroker.drills.suite import command, plans, runs
 from kbroker.drills.troubles import trouble
 from kbroker.drills.troubles.definitions import loads
 from kbroker.harness.control import journal, rules, seed
+from kbroker.harness.control.chaos import cautions, director
 from kbroker.harness.control.operations import clock, parameters, records, state
 from kbroker.security.authentication import settings
-from kbroker.security.authentication.sasl import endpoint, exchange
-from kbroker.security.authentication.tls import trust
+from kbroker.security.authentication.sasl import endpoint, exchange, signed_tokens
+from kbroker.security.authentication.tls import contexts, trust
+from kbroker.security.authorization import authorizer
 from kbroker.services.registry import formats, schema
 from kbroker.services.registry.api import app, call
 from kbroker.services.registry.formats import protobuf_parser
@@ -34,16 +43,73 @@ _PREFIXES = {"Gi": 1 << 30, "Mi": 1 << 20, "Ki": 1 << 10}
 _PERIODS_S = {"year": 365 * 86_400, "hour": 3600}
 
 
-def tables() -> dict[str, str]:
-    """Return the tables by the names of their pages."""
-    pages = {
-        "console.md": _console(),
-        "control.md": _control(),
-        "drill-reference.md": _drills(),
-        "registry.md": _registry(),
-        "security.md": _security(),
+def tables() -> dict[tuple[str, str], str]:
+    """Return the tables by the names of their pages and markers."""
+    places = {
+        ("checker.md", "chaos limits"): _chaos(),
+        ("checker.md", "report limits"): _drill_reports(),
+        ("console.md", "limits"): _console(),
+        ("control.md", "limits"): _control(),
+        ("drill-reference.md", "limits"): _drills(),
+        ("fidelity.md", "limits"): _security_internals(),
+        ("registry.md", "limits"): _registry(),
+        ("security.md", "limits"): _security(),
     }
-    return {page: _table(limits) for page, limits in pages.items()}
+    return {place: _table(limits) for place, limits in places.items()}
+
+
+def _chaos() -> dict[str, str]:
+    return {
+        "`commands`": f"the first {rules.RULES_MAX:,} hits",
+        "topics that a strict node is creating automatically": (
+            f"{strictness.CREATING_MAX:,} at a time; a further request waits for its topics and "
+            "gets them"
+        ),
+        "pairs of an API and a topic or group": f"{director.SERIES_MAX:,}; later ones are not hit",
+        "clients, topics and partitions that chaos keeps track of": (
+            f"{cautions.NOTES_MAX:,}; after that there are no evictions, moves or disconnects"
+        ),
+    }
+
+
+def _drill_reports() -> dict[str, str]:
+    return {
+        "errors and troubles shown for a drill": (
+            f"{_shared(text.FINDINGS_MAX, text.TROUBLES_MAX):,} of each in the terminal, and "
+            f"{page.LIST_MAX:,} in the HTML report"
+        ),
+        "lines of output shown for a drill": (
+            f"{text.OUTPUT_LINES_MAX:,} in the terminal, and {page.OUTPUT_LINES_MAX:,} in the HTML "
+            "report"
+        ),
+        "results that a finding lists": (
+            f"{_shared(text.RESULTS_MAX, page.RESULTS_MAX):,} in the terminal and the HTML report, "
+            f"and {findings.RESULTS_MAX:,} in JSON"
+        ),
+        "timeline": (
+            f"{timeline.MOMENTS_MAX:,} moments: the first {timeline.AFTER_MAX:,}, and "
+            f"{timeline.BEFORE_MAX:,} before and {timeline.AFTER_MAX:,} after each hit. It has no "
+            "keys or values."
+        ),
+        "hits on one topic or group of a test suite, for each API": (
+            f"{plans.OFTEN:,}, or {plans.SELDOM:,} in the drills that cost seconds"
+        ),
+        "topics and groups that are hit": (
+            f"{director.SERIES_MAX:,} for each broker, counted for each API"
+        ),
+        "hits that extend the time limit": f"{runs.HITS_MAX:,}",
+        "calls of a link that become moments": (
+            f"the last {planning.MOMENTS_MAX:,} of one record or batch"
+        ),
+        "steps from which stories are told": f"the last {log.STEPS_MAX:,} of one start",
+        "the wait for a second instance": (
+            f"{_time(processes.JOIN_S)}, plus {waiting.GAPS:,} times the start of the first"
+        ),
+        "memory": (
+            "the results of one start of the service, and the timelines of named drills and of "
+            "findings"
+        ),
+    }
 
 
 def _console() -> dict[str, str]:
@@ -176,6 +242,25 @@ def _security() -> dict[str, str]:
         "a peer's chain": f"{trust.CHAIN_MAX:,} certificates",
         "the wait for an identity provider": _time(endpoint.TIMEOUT_S),
         "ACLs that one request creates or deletes": f"{RECORDS_A_REQUEST_MAX:,}",
+    }
+
+
+def _security_internals() -> dict[str, str]:
+    return {
+        "a TLS handshake": _time(tls.HANDSHAKE_TIMEOUT_S),
+        "the names of CAs that a listener sends": (
+            f"{_size(contexts.AUTHORITY_BYTES_MAX)}; above that it sends none, and warns"
+        ),
+        "a request during a login": "`sasl.server.max.receive.size`",
+        "refreshes of the JWKS": f"at least {_time(signed_tokens.REFRESH_INTERVAL_S_MIN)} apart",
+        "cached decisions on ACLs": (
+            f"{authorizer.CACHED_MAX:,} for a node's broker, and as many for its controller"
+        ),
+        "rates that a broker tracks for quotas": (
+            f"{ACCOUNTS_MAX:,}; the least recently used are forgotten"
+        ),
+        "a client id in a quota": f"its first {ACCOUNT_NAME_LENGTH_MAX:,} characters count",
+        "throttled connections that wait to be closed": f"{address_quotas.HELD_MAX:,}",
     }
 
 

@@ -135,35 +135,27 @@ def documents() -> Iterator[tuple[Path, str]]:
     """Yield the path and up-to-date text of each document that has generated parts."""
     from kbroker.config.reference import reference
 
-    apis = ROOT / "docs" / "apis.md"
-    yield apis, replaced(apis.read_text("utf-8"), "api table", api_table())
-    configuration = ROOT / "docs" / "configuration.md"
-    yield configuration, replaced(configuration.read_text("utf-8"), "keys", reference())
-    checker = ROOT / "docs" / "checker.md"
-    yield checker, replaced(checker.read_text("utf-8"), "clients", client_table())
-    chaos = ROOT / "docs" / "chaos.md"
-    yield chaos, replaced(chaos.read_text("utf-8"), "hits", chaos_table())
-    cli = ROOT / "docs" / "cli.md"
-    text = replaced(cli.read_text("utf-8"), "overview", command_reference.overview())
-    yield cli, replaced(text, "commands", command_reference.commands())
-    metrics = ROOT / "docs" / "metrics.md"
-    text = metrics.read_text("utf-8")
-    for marker, table in metric_tables().items():
-        text = replaced(text, marker, table)
-    yield metrics, text
-    drills = ROOT / "docs" / "troubles.md"
-    text = drills.read_text("utf-8")
-    for marker, table in drill_reference.tables().items():
-        text = replaced(text, marker, table)
-    yield drills, text
-    found = ROOT / "docs" / "found.md"
-    text = found.read_text("utf-8")
-    for marker, entries in found_reference.lists().items():
-        text = replaced(text, marker, entries)
-    yield found, text
-    for name, table in limits_reference.tables().items():
-        page = ROOT / "docs" / name
-        yield page, replaced(page.read_text("utf-8"), "limits", table)
+    pages = {
+        "apis.md": {"api table": api_table()},
+        "chaos.md": {"hits": chaos_table()},
+        "checker.md": {"clients": client_table()},
+        "cli.md": {
+            "overview": command_reference.overview(),
+            "commands": command_reference.commands(),
+        },
+        "configuration.md": {"keys": reference()},
+        "found.md": found_reference.lists(),
+        "metrics.md": metric_tables(),
+        "troubles.md": drill_reference.tables(),
+    }
+    for (name, marker), table in limits_reference.tables().items():
+        pages.setdefault(name, {})[marker] = table
+    for name, contents in pages.items():
+        path = ROOT / "docs" / name
+        text = path.read_text("utf-8")
+        for marker, content in contents.items():
+            text = replaced(text, marker, content)
+        yield path, text
 
 
 def main() -> int:
