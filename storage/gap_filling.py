@@ -14,6 +14,8 @@ from typing import TYPE_CHECKING, Final
 
 from .batch import INT64_MAX
 from .disk import TEMPORARY_SUFFIX
+from .errors import CorruptBatch
+from .flipped_bits import as_written
 from .flush_plan import FlushPlan
 from .formats import first_offset, header_of, key_values
 from .lost_records import write_gaps
@@ -193,7 +195,7 @@ class Filling:
             aborted: list[AbortedTransaction] = []
             done = 0
             for _, batch in segment.batches(0):
-                self._replay(batch, aborted)
+                self._replay(self._verified(batch), aborted)
                 done += max(len(batch), STEP_BYTES // STEP_BATCHES)
                 if done >= STEP_BYTES:
                     done = 0
@@ -211,6 +213,18 @@ class Filling:
         if not later:
             producers.map_end_offset = end_offset
             log.loaded_producers = producers
+
+    def _verified(self, batch: memoryview) -> memoryview:
+        """Return one of the log's own batches for a replay. Raises CorruptBatch for a marker."""
+        if (written := as_written(batch)) is not None:
+            return written
+        header = header_of(batch)
+        if header.is_control:  # taking an abort for a commit would show its records to readers
+            raise CorruptBatch(
+                f"this broker's {self._log.directory.path} has an invalid marker at offset "
+                f"{header.base_offset}. To copy it anew, stop this broker and delete that directory"
+            )
+        return batch  # only its header is needed, which every start trusts too
 
     def _open_before(self, producers: ProducerState) -> set[int]:
         """Return the first offsets of the open transactions that began before the gap."""
@@ -264,6 +278,9 @@ class MissedDeletions:
         own: set[int] = set()
         if (found := log.read(max(start_offset, log.log_start_offset), 0).records) is not None:
             content = memoryview(found.read())
+            stored = header_of(content)
+            if (stored.base_offset, stored.crc) == (header.base_offset, header.crc):
+                content = batch  # the same one, but verified
             own = {offset for offset, _, _ in key_values(content, header_of(content), bytes_max)}
         for offset, key, value in key_values(batch, header, bytes_max):
             if offset in own:

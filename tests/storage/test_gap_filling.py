@@ -1,14 +1,17 @@
 """A filled gap restores aborts and leader epochs, also if the process ends or loses power."""
 
+from dataclasses import replace
 from itertools import count
 from random import Random
 
 import pytest
 
 from kbroker.storage import names
+from kbroker.storage.batch import CRC_AT, HEADER
 from kbroker.storage.checkpoints import LEADER_EPOCH_CHECKPOINT
+from kbroker.storage.errors import CorruptBatch
 from kbroker.storage.formats import header_of
-from kbroker.storage.gap_filling import Filling
+from kbroker.storage.gap_filling import Filling, MissedDeletions
 from kbroker.storage.origin import Origin
 from tests.sim.disk import PowerLoss
 from tests.storage.log_dirs import ID, PAIRS, start
@@ -77,8 +80,7 @@ def test_a_filling_that_ends_at_any_call_is_completed_with_all_aborts_after_a_st
         log = open_in(start(disk))
         fill(log, batches)
         assert list(map(bytes, log.batches(0))) == batches, calls
-        aborted = {each[:3] for segment in log.segments for each in segment.txn_index.records()}
-        assert (sorted(aborted), log.first_unstable_offset(8), log.gaps) == (ABORTED, None, ()), (
+        assert (aborted_in(log), log.first_unstable_offset(8), log.gaps) == (ABORTED, None, ()), (
             calls
         )
     assert calls > 40
@@ -99,3 +101,64 @@ def test_an_epoch_that_was_rebuilt_without_the_gap_begins_at_its_first_record_af
     assert log.epochs.entries == [(0, 0), (1, 4)]
     fill(log, batches)
     assert log.epochs.entries == [(0, 0), (1, 3)]
+
+
+def with_invalid_batch(offset, bits):
+    """Return a log with a gap at 3 and 4 and flipped bits in a batch, and its intact batches."""
+    disk = new_disk()
+    log_dir = start(disk)
+    config = replace(PAIRS, segment_bytes=1 << 20)
+    log = log_dir.open_log("t", 0, config, now_ms=NOW_MS, topic_id=ID, is_copy=True)
+    append(log)
+    for sequence in range(3):
+        if sequence == 2:
+            log.roll(NOW_MS)
+        batch = batch_of(producer_id=7, sequence=sequence, is_transactional=True)
+        for each in (batch, abort_of(7)):
+            log.append(each, leader_epoch=0, now_ms=NOW_MS, origin=Origin.COORDINATOR)
+    append(log)
+    batches = list(map(bytes, log.batches(0)))
+    log_dir.close(broker_epoch=1)
+    stored = list(map(bytearray, batches))
+    for bit in bits:
+        stored[offset][bit // 8] ^= 1 << bit % 8
+    for base, end in ((0, 3), (5, 8)):
+        disk.put(f"{DIRECTORY}/{names.file_name(base, names.LOG)}", b"".join(stored[base:end]))
+    log = open_in(start(disk))
+    assert log.gaps == ((3, 5, True),)
+    return log, batches
+
+
+def aborted_in(log):
+    return sorted({each[:3] for segment in log.segments for each in segment.txn_index.records()})
+
+
+@pytest.mark.parametrize(
+    ("offset", "first_byte"),
+    [(2, HEADER), (5, CRC_AT), (6, CRC_AT)],
+    ids=["an earlier marker", "a later record", "a later marker"],
+)
+def test_a_gap_is_filled_with_all_aborts_despite_a_flipped_bit_in_the_log(offset, first_byte):
+    _, batches = with_invalid_batch(offset, [])
+    for at in range(first_byte, len(batches[offset])):
+        log, _ = with_invalid_batch(offset, [8 * at])
+        fill(log, batches)
+        assert (aborted_in(log), log.first_unstable_offset(8), log.gaps) == (ABORTED, None, ()), at
+
+
+def test_a_marker_that_is_damaged_beyond_one_bit_stops_the_filling_and_keeps_its_abort():
+    type_at = HEADER + 8
+    log, batches = with_invalid_batch(6, [8 * type_at, 8 * (type_at + 7)])
+    with pytest.raises(CorruptBatch, match=r"t-0 has an invalid marker at offset 6"):
+        fill(log, batches)
+    assert ABORTED[-1] in aborted_in(log)
+    assert log.gaps
+
+
+@pytest.mark.parametrize("offset", [5, 6])
+def test_a_batch_with_a_flipped_bit_is_no_missed_deletion(offset):
+    log, batches = with_invalid_batch(offset, [8 * HEADER + 2])
+    missed = MissedDeletions(log)
+    for batch in map(memoryview, batches[5:]):
+        missed.compare(header_of(batch), batch)
+    assert not missed
