@@ -77,8 +77,8 @@ def checkout(tmp_path):
         ("echo >>tests/disk/test_log.py", {"disk": "tests/disk/test_log.py"}),
         ("echo >>tests/disk/test_wire.py", {"network": "tests/disk/test_wire.py"}),
         (
-            "cd tests/disk; echo 'from . import a, b' >test_wire.py; touch c.py; "
-            "echo 'from tests.disk.c import d' >b.py; git add .; git commit -qm b; "
+            "cd tests/disk; echo 'from . import (\n a,\n b,\n)' >test_wire.py; touch c.py; "
+            "echo 'def f():\n from tests.disk.c import d' >b.py; git add .; git commit -qm b; "
             "echo >>c.py; cd ../..",
             {
                 "disk": "tests/disk/c.py and 1 more",

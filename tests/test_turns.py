@@ -66,6 +66,11 @@ async def test_in_virtual_time_each_step_of_a_timed_turn_is_measured_by_itself(m
         assert "serve: a turn of " in await found(lambda: compute(TURN_S_MAX * 2), code=code)
 
 
+async def test_in_real_time_the_steps_of_a_timed_turn_add_up():
+    steps = "long = type(turn)(60)\n for _ in range(8): work(); await long.next()"
+    assert "serve: a turn of " in await found(lambda: compute(TURN_S_MAX / 4), code=steps)
+
+
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux has a clock for user mode")
 async def test_time_that_a_turn_spends_in_the_kernel_is_not_reported() -> None:
     assert await found(lambda: keep_the_kernel_busy(TURN_S_MAX * 2)) == ""

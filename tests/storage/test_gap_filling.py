@@ -155,6 +155,11 @@ def test_a_marker_that_is_damaged_beyond_one_bit_stops_the_filling_and_keeps_its
     assert log.gaps
 
 
+def test_producers_are_rebuilt_from_a_marker_that_is_invalid_but_readable():
+    log, _ = with_invalid_batch(2, [8 * CRC_AT, 8 * CRC_AT + 1])
+    assert log.producers_at(3).producers[7].current_transaction_first_offset is None
+
+
 @pytest.mark.parametrize("offset", [5, 6])
 def test_a_batch_with_a_flipped_bit_is_no_missed_deletion(offset):
     log, batches = with_invalid_batch(offset, [8 * HEADER + 2])
