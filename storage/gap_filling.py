@@ -14,8 +14,7 @@ from typing import TYPE_CHECKING, Final
 
 from .batch import INT64_MAX
 from .disk import TEMPORARY_SUFFIX
-from .errors import CorruptBatch
-from .flipped_bits import as_written
+from .flipped_bits import verified_batches
 from .flush_plan import FlushPlan
 from .formats import first_offset, header_of, key_values
 from .lost_records import write_gaps
@@ -57,7 +56,7 @@ class Filling:
                 self._disk, "", expiration_ms=log.config.producer_id_expiration_ms, names=()
             )
         else:
-            self._producers = log.producers_at(gap.start_offset)
+            self._producers = self._producers_at(gap.start_offset)
         self._producers.snapshots = log.producers.snapshots
 
     @property
@@ -97,7 +96,7 @@ class Filling:
             )
             self._segment.create()
         self._segment.append(batch, header.last_offset, header.max_timestamp, header.last_offset)
-        self._replay(batch, self._segment.txn_index)
+        _replay(self._producers, batch, self._segment.txn_index)
         self._end_offset = header.next_offset
         if header.leader_epoch >= 0:
             self._epochs.setdefault(header.leader_epoch, offset)
@@ -181,7 +180,7 @@ class Filling:
         """
         log, from_offset = self._log, self._gap.end_offset
         if log.may_be_compacted:
-            present = log.producers_at(from_offset)
+            present = self._producers_at(from_offset)
             if self._open_before(present) < self._open_before(self._producers):
                 # The leader's compaction has removed a marker that the present state has seen.
                 present.snapshots = self._producers.snapshots
@@ -194,8 +193,10 @@ class Filling:
             self._take_snapshot(segment.base_offset)
             aborted: list[AbortedTransaction] = []
             done = 0
-            for _, batch in segment.batches(0):
-                self._replay(self._verified(batch), aborted)
+            behind = log.segments.after(segment)
+            limit = log.log_end_offset if behind is None else behind.base_offset
+            for batch in verified_batches(segment, 0, limit):
+                _replay(producers, batch, aborted)
                 done += max(len(batch), STEP_BYTES // STEP_BATCHES)
                 if done >= STEP_BYTES:
                     done = 0
@@ -214,17 +215,19 @@ class Filling:
             producers.map_end_offset = end_offset
             log.loaded_producers = producers
 
-    def _verified(self, batch: memoryview) -> memoryview:
-        """Return one of the log's own batches for a replay. Raises CorruptBatch for a marker."""
-        if (written := as_written(batch)) is not None:
-            return written
-        header = header_of(batch)
-        if header.is_control:  # taking an abort for a commit would show its records to readers
-            raise CorruptBatch(
-                f"this broker's {self._log.directory.path} has an invalid marker at offset "
-                f"{header.base_offset}. To copy it anew, stop this broker and delete that directory"
-            )
-        return batch  # only its header is needed, which every start trusts too
+    def _producers_at(self, offset: int) -> ProducerState:
+        """Rebuild the producer state at one end of the gap, from verified batches."""
+        log = self._log
+        earlier = [each for each in log.producers.snapshots.offsets if each <= offset]
+        from_offset = max([log.segments.first.base_offset, *earlier])
+        producers = log.producers_at(min(from_offset, offset))
+        for segment in log.segments.from_offset(from_offset):
+            if segment.base_offset < offset and (found := segment.locate(from_offset)):
+                for batch in verified_batches(segment, found[0], offset):
+                    if header_of(batch).base_offset >= from_offset:  # `locate` trusts headers
+                        _replay(producers, batch, [])
+        producers.map_end_offset = offset
+        return producers
 
     def _open_before(self, producers: ProducerState) -> set[int]:
         """Return the first offsets of the open transactions that began before the gap."""
@@ -235,13 +238,6 @@ class Filling:
         self._producers.map_end_offset = offset
         if (path := self._producers.take_snapshot(sync=False)) is not None:
             self._snapshots.append(path)
-
-    def _replay(
-        self, batch: memoryview, aborted: TransactionIndex | list[AbortedTransaction]
-    ) -> None:
-        completed = self._producers.update(header_of(batch), batch)
-        if completed is not None:
-            self._producers.complete_transaction(completed, aborted)
 
     def _sync(self, paths: list[str]) -> Callable[[], None]:
         """Return a step that syncs the files, the new snapshots and the directory."""
@@ -290,6 +286,16 @@ class MissedDeletions:
                 self._is_hopeless = True
             elif value is None:
                 self._keys.add(key)
+
+
+def _replay(
+    producers: ProducerState,
+    batch: memoryview,
+    aborted: TransactionIndex | list[AbortedTransaction],
+) -> None:
+    completed = producers.update(header_of(batch), batch)
+    if completed is not None:
+        producers.complete_transaction(completed, aborted)
 
 
 def _nothing() -> None:

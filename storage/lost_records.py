@@ -22,6 +22,8 @@ from .aside import Aside
 from .assigned_batches import append_assigned
 from .builder import build_empty_batch
 from .errors import CorruptBatch
+from .flipped_bits import as_written
+from .formats import header_of
 from .origin import Origin
 
 if TYPE_CHECKING:
@@ -158,16 +160,19 @@ def _overlapping(gaps: Sequence[Gap], start_offset: int, end_offset: int) -> lis
 def keep_whole_batches(disk: Disk, segment: LogSegment) -> int:
     """Truncate a segment behind its last whole batch, and return the offset that comes next."""
     file = disk.open(segment.path(names.LOG))  # `segment.file` would check the indexes too early
-    position, next_offset = 0, segment.base_offset
+    at, position, next_offset = 0, 0, segment.base_offset
     try:
-        for at, header in walk.headers(file, 0, file.size, segment.base_offset):
-            position, next_offset = at + header.size_bytes, header.next_offset
-    except CorruptBatch as error:
-        Aside(disk, segment.directory).copy_end(file, position, next_offset, error)
-        disk.fsync_dir(segment.directory)
-        file.truncate(position)
-        file.fsync()
-        segment.forget_size()
+        try:
+            for at, header in walk.headers(file, 0, file.size, segment.base_offset):
+                position, next_offset = at + header.size_bytes, header.next_offset
+        except CorruptBatch as error:
+            Aside(disk, segment.directory).copy_end(file, position, next_offset, error)
+            disk.fsync_dir(segment.directory)
+            file.truncate(position)
+            file.fsync()
+            segment.forget_size()
+        if position and (last := as_written(memoryview(file.read_at(at, position - at)))):
+            next_offset = header_of(last).next_offset  # a flipped bit must not hide a gap
     finally:
         file.close()
     segment.check_indexes()

@@ -8,8 +8,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from .flipped_bits import as_written
-
 if TYPE_CHECKING:
     from .producer_state import ProducerState
     from .segments import Segments
@@ -37,7 +35,6 @@ def replay_producers(
                 batch = None
                 if header.is_control:
                     batch = memoryview(segment.file.read_at(position, header.size_bytes))
-                    batch = as_written(batch) or batch
                 completed = producers.update(header, batch)
                 if completed is not None:
                     producers.complete_transaction(completed)

@@ -1,24 +1,23 @@
-"""One flipped bit is found in a marker, and batches that are shorter than a marker are safe."""
+"""One flipped bit is found in a batch, and two are not taken for one."""
 
 import pytest
 
 from kbroker.compat.kit.old_batches import OldRecord, old_message
-from kbroker.storage.batch import CRC_AT
-from kbroker.storage.flipped_bits import MARKER_BYTES, as_written
+from kbroker.storage.batch import ATTRIBUTES_AT
+from kbroker.storage.flipped_bits import as_written
 from tests.storage.logs import abort_of, batch_of
 
 
-def test_each_bit_of_a_marker_from_its_crc_on_is_restored():
-    written = abort_of(7)
-    for bit in range(8 * CRC_AT, 8 * len(written)):
+@pytest.mark.parametrize("written", [abort_of(7), batch_of()], ids=["a marker", "a record"])
+def test_each_bit_that_the_crc_covers_is_restored(written):
+    for bit in range(8 * ATTRIBUTES_AT, 8 * len(written)):
         stored = bytearray(written)
         stored[bit // 8] ^= 1 << bit % 8
         assert as_written(memoryview(stored)) == written, bit
 
 
-def test_a_short_batch_with_two_flipped_bits_is_not_restored():
+def test_a_batch_with_two_flipped_bits_is_not_restored():
     batch = batch_of(value=b"")
-    assert len(batch) < MARKER_BYTES
     batch[-1] ^= 0b11
     assert as_written(batch) is None
 

@@ -7,7 +7,7 @@ from random import Random
 import pytest
 
 from kbroker.storage import names
-from kbroker.storage.batch import CRC_AT, HEADER
+from kbroker.storage.batch import CRC_AT, HEADER, MAGIC_AT, PRODUCER_ID_AT
 from kbroker.storage.checkpoints import LEADER_EPOCH_CHECKPOINT
 from kbroker.storage.errors import CorruptBatch
 from kbroker.storage.formats import header_of
@@ -133,31 +133,33 @@ def aborted_in(log):
     return sorted({each[:3] for segment in log.segments for each in segment.txn_index.records()})
 
 
-@pytest.mark.parametrize(
-    ("offset", "first_byte"),
-    [(2, HEADER), (5, CRC_AT), (6, CRC_AT)],
-    ids=["an earlier marker", "a later record", "a later marker"],
-)
-def test_a_gap_is_filled_with_all_aborts_despite_a_flipped_bit_in_the_log(offset, first_byte):
+@pytest.mark.parametrize("offset", [1, 2, 5, 6])
+def test_a_gap_is_filled_with_all_aborts_despite_a_flipped_bit_before_or_behind_it(offset):
     _, batches = with_invalid_batch(offset, [])
-    for at in range(first_byte, len(batches[offset])):
-        log, _ = with_invalid_batch(offset, [8 * at])
+    for bit in range(8 * CRC_AT, 8 * min(len(batches[offset]), 80), 8):
+        log, _ = with_invalid_batch(offset, [bit])
         fill(log, batches)
-        assert (aborted_in(log), log.first_unstable_offset(8), log.gaps) == (ABORTED, None, ()), at
+        assert (aborted_in(log), log.first_unstable_offset(8), log.gaps) == (ABORTED, None, ()), bit
 
 
-def test_a_marker_that_is_damaged_beyond_one_bit_stops_the_filling_and_keeps_its_abort():
-    type_at = HEADER + 8
-    log, batches = with_invalid_batch(6, [8 * type_at, 8 * (type_at + 7)])
-    with pytest.raises(CorruptBatch, match=r"t-0 has an invalid marker at offset 6"):
+@pytest.mark.parametrize(
+    ("offset", "bits"),
+    [
+        pytest.param(2, [8 * (HEADER + 8), 8 * (HEADER + 15)], id="two in an earlier marker"),
+        pytest.param(6, [8 * (HEADER + 8), 8 * (HEADER + 15)], id="two in a later marker"),
+        pytest.param(5, [8 * PRODUCER_ID_AT, 8 * PRODUCER_ID_AT + 1], id="two in a producer id"),
+        pytest.param(6, [8 * MAGIC_AT + 1], id="an older format"),
+        pytest.param(5, [8 * 7], id="a lower base offset"),
+        pytest.param(6, [8 * 7], id="a higher base offset"),
+    ],
+)
+def test_damage_that_the_crc_cannot_explain_stops_the_filling_and_keeps_the_aborts(offset, bits):
+    log, batches = with_invalid_batch(offset, bits)
+    before = aborted_in(log)
+    with pytest.raises(CorruptBatch, match=r"this broker's .*t-0/\d+\.log has an invalid batch"):
         fill(log, batches)
-    assert ABORTED[-1] in aborted_in(log)
+    assert aborted_in(log) == before
     assert log.gaps
-
-
-def test_producers_are_rebuilt_from_a_marker_that_is_invalid_but_readable():
-    log, _ = with_invalid_batch(2, [8 * CRC_AT, 8 * CRC_AT + 1])
-    assert log.producers_at(3).producers[7].current_transaction_first_offset is None
 
 
 @pytest.mark.parametrize("offset", [5, 6])
