@@ -11,6 +11,7 @@ import json
 import time
 from contextlib import suppress
 from dataclasses import asdict, dataclass, field
+from statistics import median
 from typing import TYPE_CHECKING
 
 from kbroker.compat.behaviour.topic_requests import make_topic, produce
@@ -45,6 +46,7 @@ class Phase:
     bulk: Figures  # a hundred records in a batch
     peak: Sample
     end: Sample
+    median_mb: float  # the peak also depends on how many large requests happen to overlap
 
 
 @dataclass(slots=True)
@@ -89,8 +91,8 @@ class AbuseReport:
             ),
             Verdict(
                 "a second crowd takes no more than the first",
-                last.peak.rss_mb <= 1.2 * first.peak.rss_mb,
-                f"{first.peak.rss_mb:.0f} MB, then {last.peak.rss_mb:.0f} MB",
+                last.median_mb <= 1.2 * first.median_mb,
+                f"a median of {first.median_mb:.0f} MB, then {last.median_mb:.0f} MB",
             ),
             Verdict(
                 "memory is given back",
@@ -173,7 +175,10 @@ def run(broker: BrokerProcess, connections: int, phase_s: float, seed: int = 1) 
                 time.sleep(seconds)
                 end = sampler.look()
                 peak = max(sampler.samples[start:], key=lambda sample: sample.rss_mb)
-                report.phases.append(Phase(name, probe.figures(), bulk.figures(), peak, end))
+                median_mb = median(sample.rss_mb for sample in sampler.samples[start:])
+                report.phases.append(
+                    Phase(name, probe.figures(), bulk.figures(), peak, end, median_mb)
+                )
 
             time.sleep(1.0)
             phase("before", phase_s / 2)

@@ -28,7 +28,7 @@ from kbroker.compat.behaviour.topic_requests import (
 from kbroker.compat.brokers import Kbroker
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
-from kbroker.compat.kit.waiting import attempts
+from kbroker.compat.kit.waiting import attempts, until
 from kbroker.compat.raw import RawClient
 from kbroker.compat.tool_process import run_tool
 from kbroker.wire.errors import ErrorCode
@@ -99,6 +99,8 @@ def delete_topic(broker: Kbroker, raw: RawClient) -> None:
     request = DeleteTopicsRequest(topics=[DeleteTopicState(name=SPARE)], timeout_ms=10_000)
     response = raw.ask(request, 6, DeleteTopicsResponse)
     assert not response.responses[0].error_code
+    # A record may fit before the files are removed, but a clean stop needs more space.
+    until(lambda: not any(broker.data.glob(f"{SPARE}-*")))
 
 
 @pytest.mark.parametrize("free", [remove_filler, lower_retention, delete_records, delete_topic])
