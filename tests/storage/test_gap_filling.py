@@ -7,12 +7,14 @@ from random import Random
 import pytest
 
 from kbroker.storage import names
-from kbroker.storage.batch import CRC_AT, HEADER, MAGIC_AT, PRODUCER_ID_AT
+from kbroker.storage.batch import ATTRIBUTES_AT, CRC_AT, HEADER, MAGIC_AT, PRODUCER_ID_AT
+from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.storage.checkpoints import LEADER_EPOCH_CHECKPOINT
 from kbroker.storage.errors import CorruptBatch
 from kbroker.storage.formats import header_of
 from kbroker.storage.gap_filling import Filling, MissedDeletions
 from kbroker.storage.origin import Origin
+from kbroker.storage.truncation import increment_log_start_offset
 from tests.sim.disk import PowerLoss
 from tests.storage.log_dirs import ID, PAIRS, start
 from tests.storage.logs import DIRECTORY, NOW_MS, abort_of, append, batch_of, new_disk
@@ -169,3 +171,62 @@ def test_a_batch_with_a_flipped_bit_is_no_missed_deletion(offset):
     for batch in map(memoryview, batches[5:]):
         missed.compare(header_of(batch), batch)
     assert not missed
+
+
+def test_a_tombstone_that_was_compacted_out_of_a_batch_is_a_missed_deletion():
+    log, _ = with_invalid_batch(0, [])
+    records = [NewRecord(NOW_MS, b"k", b"v"), NewRecord(NOW_MS, b"deleted", None)]
+    batch = memoryview(build_batch(records, base_offset=7))
+    missed = MissedDeletions(log)
+    missed.compare(header_of(batch), batch)
+    assert missed
+
+
+def test_a_flipped_sign_of_the_last_offset_delta_does_not_widen_the_gap():
+    log, _ = with_invalid_batch(2, [8 * (ATTRIBUTES_AT + 2) + 7])
+    assert log.gaps == ((3, 5, True),)
+
+
+def test_a_flipped_bit_below_the_log_start_leaves_no_transaction_open():
+    log, batches = with_invalid_batch(1, [8 * PRODUCER_ID_AT])
+    increment_log_start_offset(log, 2)
+    fill(log, batches)
+    assert log.first_unstable_offset(8) is None
+
+
+def test_a_compacted_log_without_a_snapshot_behind_the_gap_is_filled_despite_a_flipped_bit():
+    log, _ = with_invalid_batch(2, [8 * HEADER])
+    log.cleaned_to = 0
+    log.producers.snapshots.delete(5)
+    fill(log, [])  # the leader has compacted the gap's batches away
+    assert (log.first_unstable_offset(8), log.gaps) == (None, ())
+
+
+def flip(disk, base_offset, position, mask):
+    path = f"{DIRECTORY}/{names.file_name(base_offset, names.LOG)}"
+    content = bytearray(disk.read_file(path))
+    content[position] ^= mask
+    disk.put(path, bytes(content))
+
+
+def test_damage_before_a_snapshot_at_the_start_of_the_gap_does_not_stop_the_filling():
+    disk, batches = damaged("emptied")
+    flip(disk, 0, -1, 0b11)
+    log = open_in(start(disk))
+    fill(log, batches)
+    assert (aborted_in(log), log.gaps) == (ABORTED, ())
+
+
+def test_a_base_offset_that_lies_in_the_next_segment_stops_the_filling():
+    disk = new_disk()
+    log_dir = start(disk)
+    log = open_in(log_dir)
+    for _ in range(8):
+        append(log)
+    batches = list(map(bytes, log.batches(0)))
+    log_dir.close(broker_epoch=1)
+    disk.unlink(f"{DIRECTORY}/{names.file_name(2, names.LOG)}")
+    flip(disk, 4, len(batches[4]) + 7, 0b10)  # offset 5 becomes 7
+    log = open_in(start(disk))
+    with pytest.raises(CorruptBatch, match="has an invalid batch"):
+        fill(log, batches)
