@@ -51,7 +51,7 @@ def as_written(batch: memoryview) -> memoryview | None:
 
 
 def _restored(batch: memoryview) -> memoryview | None:
-    """Find one flipped bit in an invalid batch, which takes up to 0.3 s for each MiB.
+    """Find one flipped bit in an invalid batch, which can take half a second for each MiB.
 
     A CRC is linear, so the difference of two depends only on the bit, and on the number of bytes
     behind it. Undoing the CRC's steps, byte by byte, leaves just that bit when its byte is reached.

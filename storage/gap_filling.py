@@ -19,6 +19,7 @@ from .flush_plan import FlushPlan
 from .formats import first_offset, header_of, key_values
 from .lost_records import write_gaps
 from .names import LOG
+from .producer_snapshot import snapshot_name
 from .producer_state import ProducerState
 from .segment import LogSegment
 from .txn_index import TransactionIndex
@@ -219,8 +220,14 @@ class Filling:
         """Rebuild the producer state at one end of the gap, from verified batches."""
         log = self._log
         earlier = [each for each in log.producers.snapshots.offsets if each <= offset]
-        from_offset = max([log.segments.first.base_offset, *earlier])
-        producers = log.producers_at(min(from_offset, offset))
+        producers = ProducerState(
+            self._disk,
+            log.directory.path,
+            expiration_ms=log.config.producer_id_expiration_ms,
+            names=map(snapshot_name, earlier),
+        )
+        producers.truncate_and_reload(log.segments.first.base_offset, offset, log.now_ms)
+        from_offset = producers.map_end_offset
         for segment in log.segments.from_offset(from_offset):
             if segment.base_offset < offset and (found := segment.locate(from_offset)):
                 for batch in verified_batches(segment, found[0], offset):
