@@ -105,7 +105,7 @@ def test_an_epoch_that_was_rebuilt_without_the_gap_begins_at_its_first_record_af
     assert log.epochs.entries == [(0, 0), (1, 3)]
 
 
-def with_invalid_batch(offset, bits, empty_files=()):
+def with_invalid_batch(offset, bits):
     """Return a log with a gap at 3 and 4 and flipped bits in a batch, and its intact batches."""
     disk = new_disk()
     log_dir = start(disk)
@@ -126,8 +126,6 @@ def with_invalid_batch(offset, bits, empty_files=()):
         stored[offset][bit // 8] ^= 1 << bit % 8
     for base, end in ((0, 3), (5, 8)):
         disk.put(f"{DIRECTORY}/{names.file_name(base, names.LOG)}", b"".join(stored[base:end]))
-    for name in empty_files:
-        disk.put(f"{DIRECTORY}/{name}", b"")
     log = open_in(start(disk))
     assert log.gaps == ((3, 5, True),)
     return log, batches
@@ -205,7 +203,8 @@ def test_a_compacted_log_without_a_snapshot_behind_the_gap_is_filled_despite_a_f
 
 
 def test_the_batches_before_an_unreadable_snapshot_are_verified_too():
-    log, batches = with_invalid_batch(2, [8 * PRODUCER_ID_AT], [names.file_name(3, names.SNAPSHOT)])
+    log, batches = with_invalid_batch(2, [8 * PRODUCER_ID_AT])
+    log.producers.snapshots.write(3, [b"garbage"], sync=False)
     fill(log, batches)
     assert aborted_in(log) == ABORTED
 
