@@ -15,12 +15,13 @@ class Loss(NamedTuple):
     """The loss of a node's last connection.
 
     `epoch` is the quorum epoch in which it was noticed. `is_refused` is True if the node's address
-    refuses connections.
+    refuses connections. A loss counts only once it `is_probed`, which takes a busy controller long.
     """
 
     epoch: int
     at_ms: int
     is_refused: bool
+    is_probed: bool
 
     def end_ms(self, suspect_ms: int) -> int:
         """Return the time at which the node counts as gone unless it reconnects."""
@@ -47,7 +48,7 @@ class Contacts:
             _count(self._with_heartbeats, node_id, -1)
         if _count(self._connections, node_id, -1):
             return False
-        self._losses[node_id] = Loss(epoch, now_ms, is_refused=False)
+        self._losses[node_id] = Loss(epoch, now_ms, is_refused=False, is_probed=False)
         return True
 
     def is_connected(self, node_id: int) -> bool:
@@ -62,7 +63,7 @@ class Contacts:
         known = self.loss(node_id, epoch)
         if node_id in self._connections or (known is not None and known.is_refused):
             return False
-        self._losses[node_id] = Loss(epoch, now_ms, is_refused=True)
+        self._losses[node_id] = Loss(epoch, now_ms, is_refused=True, is_probed=True)
         return True
 
     def accepted(self, node_id: int) -> None:
@@ -71,9 +72,13 @@ class Contacts:
         if loss is not None and not loss.is_refused:  # or else a new process listens there
             del self._losses[node_id]
 
-    def renew_loss(self, node_id: int, now_ms: int) -> None:
-        """Count the loss of the node's last connection from `now_ms`."""
-        self._losses[node_id] = self._losses[node_id]._replace(at_ms=now_ms)
+    def probed(self, node_id: int, began_ms: int) -> bool:
+        """Note that a probe has had its time. Return True if that confirms an earlier loss."""
+        loss = self._losses.get(node_id)
+        if loss is None or loss.at_ms > began_ms:
+            return False
+        self._losses[node_id] = loss._replace(is_probed=True)
+        return True
 
     def loss(self, node_id: int, epoch: int) -> Loss | None:
         """Return the loss of the node's last connection in `epoch`, unless it has reconnected.
@@ -85,10 +90,9 @@ class Contacts:
             return None
         return loss
 
-    def losses(self, epoch: int) -> list[tuple[int, Loss]]:
-        """Return (node id, loss) for each node that is lost in `epoch`."""
-        found = ((node_id, self.loss(node_id, epoch)) for node_id in self._losses)
-        return [(node_id, loss) for node_id, loss in found if loss is not None]
+    def lost(self, epoch: int) -> list[int]:
+        """Return the ids of the nodes that are lost in `epoch`."""
+        return [node_id for node_id in self._losses if self.loss(node_id, epoch) is not None]
 
 
 def _count(counts: dict[int, int], node_id: int, change: int) -> int:

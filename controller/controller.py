@@ -277,7 +277,13 @@ class Controller:
                 addresses,
                 accepted=partial(self._contacts.accepted, broker.broker_id),
                 refused=partial(self._on_vacated, broker.broker_id, broker.epoch),
+                tried=partial(self._on_probed, broker.broker_id, self._driver.now_ms()),
+                patience_s=self._settings.broker_suspect_ms / 1000,
             )
+
+    def _on_probed(self, broker_id: int, began_ms: int) -> None:
+        if self._contacts.probed(broker_id, began_ms):
+            self._driver.wake()
 
     def _look_for_predecessor(self, broker_id: int) -> None:
         """Probe a broker's previous incarnation after refusing to register a new one.
@@ -442,9 +448,6 @@ class Controller:
             if now_ms >= self._look_due_ms:
                 self._look_due_ms = NEVER
                 self._look_for_all()
-            for node_id in self._active.sessions.extend_if_late(self._active.image, now_ms):
-                if broker := self.image.brokers.get(node_id):
-                    self._look_for(broker)
             deadline_ms = min(self._active.on_turn(now_ms), self._look_due_ms)
         if now_ms >= self._snapshot_due_ms:
             self._snapshot_wanted.set()

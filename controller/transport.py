@@ -32,10 +32,13 @@ class Lookout(Transport, Protocol):
         *,
         accepted: Callable[[], None],
         refused: Callable[[], None],
+        tried: Callable[[], None],
+        patience_s: float,
     ) -> None:
         """Probe the addresses in the background.
 
         Calls `accepted` for each connection that one accepts, and `refused` if nothing listens at
-        any of them, now or shortly afterwards.
+        any of them, now or shortly afterwards. Otherwise calls `tried` once they have had a fair
+        chance to accept, which takes at most `patience_s` unless this process is busy.
         """
         ...

@@ -10,14 +10,11 @@ Beyond Kafka, the session of a broker that has lost its connections ends early: 
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from kbroker.controller.contacts import Contacts, Loss
+    from kbroker.controller.contacts import Contacts
     from kbroker.controller.image import MetadataImage
-
-# If the controller's turn is this late, it may not have had the CPU to probe a disconnected broker.
-LATE_MS: Final = 50
 
 
 @dataclass(slots=True)
@@ -140,40 +137,28 @@ class BrokerSessions:
 
     def next_expiry_ms(self, image: MetadataImage) -> int | None:
         """Return the time at which the next session may expire, or None if none can."""
-        ends = [loss.end_ms(self._suspect_ms) for _, loss in self._suspects(image)]
+        ends = [
+            self._end_ms(broker_id, self._sessions[broker_id])
+            for broker_id in self._contacts.lost(self._epoch)
+            if broker_id in self._sessions and _is_unfenced(image, broker_id)
+        ]
         for broker_id, session in self._sessions.items():
             if _is_unfenced(image, broker_id):
                 ends.append(session.last_contact_ms + self._timeout_ms)
                 break
         return min(ends, default=None)
 
-    def extend_if_late(self, image: MetadataImage, now_ms: int) -> list[int]:
-        """Begin each suspect's time again if it has been over for LATE_MS. Return those brokers."""
-        late = [
-            broker_id
-            for broker_id, loss in self._suspects(image)
-            if not loss.is_refused and now_ms >= loss.end_ms(self._suspect_ms) + LATE_MS
-        ]
-        for broker_id in late:
-            self._contacts.renew_loss(broker_id, now_ms)
-        return late
-
     def is_gone(self, broker_id: int) -> bool:
-        """Return True if the broker has lost its connections and not reconnected."""
-        return self._contacts.loss(broker_id, self._epoch) is not None
-
-    def _suspects(self, image: MetadataImage) -> list[tuple[int, Loss]]:
-        """Return (broker id, loss) for each disconnected broker that is yet to be fenced."""
-        return [
-            (broker_id, loss)
-            for broker_id, loss in self._contacts.losses(self._epoch)
-            if broker_id in self._sessions and _is_unfenced(image, broker_id)
-        ]
+        """Return True if the broker has lost its connections, and a probe has not reached it."""
+        loss = self._contacts.loss(broker_id, self._epoch)
+        return loss is not None and loss.is_probed
 
     def _end_ms(self, broker_id: int, session: Session) -> int:
         end_ms = session.last_contact_ms + self._timeout_ms
         loss = self._contacts.loss(broker_id, self._epoch)
-        return end_ms if loss is None else min(end_ms, loss.end_ms(self._suspect_ms))
+        if loss is None or not loss.is_probed:
+            return end_ms
+        return min(end_ms, loss.end_ms(self._suspect_ms))
 
 
 def _is_unfenced(image: MetadataImage, broker_id: int) -> bool:

@@ -52,6 +52,8 @@ PATIENCE_S: Final = 1.0
 # connections just before its listeners.
 LOOK_S: Final = 0.2
 LOOK_AGAIN_S: Final = 0.01
+# Connecting takes about ten turns of the event loop, and on a busy node those outlast LOOK_S.
+LOOK_TURNS: Final = 25
 
 
 class _Asker:
@@ -142,9 +144,11 @@ class Peers:
         *,
         accepted: Callable[[], None],
         refused: Callable[[], None],
+        tried: Callable[[], None],
+        patience_s: float,
     ) -> None:
         if self._is_running:
-            self._nursery.start_soon(self._look, addresses, accepted, refused)
+            self._nursery.start_soon(self._look, addresses, accepted, refused, tried, patience_s)
 
     # Incoming requests
 
@@ -166,6 +170,8 @@ class Peers:
         addresses: Sequence[Endpoint],
         accepted: Callable[[], None],
         refused: Callable[[], None],
+        tried: Callable[[], None],
+        patience_s: float,
     ) -> None:
         async def until_refused(address: Endpoint) -> None:
             while (is_accepted := await accepts(*address, self._connect_plain)) is not False:
@@ -173,11 +179,21 @@ class Peers:
                     accepted()
                 await trio.sleep(LOOK_AGAIN_S)
 
-        with trio.move_on_after(LOOK_S):
+        async def until_all_refuse() -> None:
             async with trio.open_nursery() as probes:  # together, since one may be out of reach
                 for each in addresses:
                     probes.start_soon(until_refused, each)
             refused()
+            nursery.cancel_scope.cancel()
+
+        ends_s = trio.current_time() + LOOK_S
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(until_all_refuse)
+            for _ in range(LOOK_TURNS):
+                await trio.sleep(min(patience_s, LOOK_S) / LOOK_TURNS)
+            tried()
+            await trio.sleep_until(ends_s)
+            nursery.cancel_scope.cancel()
 
     async def _exchange(self, lane: Lane, ask: Ask, scope: trio.CancelScope) -> None:
         """Send a request, and deliver its response or an Unanswered event to the driver."""

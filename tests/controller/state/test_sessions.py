@@ -44,6 +44,7 @@ def test_a_broker_that_loses_all_connections_is_fenced_before_its_session_timeou
     assert not cluster.contacts.disconnected(2, EPOCH, 2_000, beats=True)
     assert cluster.sessions.next_expiry_ms(cluster.image) == 10_000
     assert cluster.contacts.disconnected(2, EPOCH, 3_000, beats=False)
+    assert cluster.contacts.probed(2, 3_000)
     assert cluster.sessions.is_gone(2)
     assert fenced_at(cluster) == 3_200
 
@@ -52,6 +53,7 @@ def test_a_broker_that_reconnects_keeps_its_full_session_timeout() -> None:
     cluster = two_brokers()
     lose_both(cluster)
     cluster.contacts.connected(2, beats=False)
+    cluster.contacts.probed(2, 3_000)
     assert not cluster.sessions.is_gone(2)
     assert fenced_at(cluster) == 10_000
 
@@ -60,38 +62,29 @@ def test_a_disconnected_broker_that_still_listens_keeps_its_session_until_it_ref
     cluster = two_brokers()
     lose_both(cluster)
     cluster.contacts.accepted(2)
+    cluster.contacts.probed(2, 3_000)
     assert cluster.sessions.next_expiry_ms(cluster.image) == 10_000
     cluster.contacts.refused(2, EPOCH, 3_050)
     cluster.contacts.accepted(2)
     assert fenced_at(cluster) == 3_050
 
 
-@pytest.mark.parametrize(("turn_ms", "fenced_ms"), [(3_249, 3_200), (3_250, 3_450)])
-def test_a_starved_controller_gives_a_disconnected_broker_its_time_again(
-    turn_ms: int, fenced_ms: int
-) -> None:
+@pytest.mark.parametrize(("began_ms", "fenced_ms"), [(2_999, 10_000), (3_000, 3_200)])
+def test_only_a_probe_that_began_after_the_disconnect_shortens_the_session(began_ms, fenced_ms):
     cluster = two_brokers()
     lose_both(cluster)
-    extended = cluster.sessions.extend_if_late(cluster.image, turn_ms)
-    assert extended == ([2] if fenced_ms > turn_ms else [])
+    assert not cluster.sessions.is_gone(2)
+    cluster.contacts.probed(2, began_ms)
     assert fenced_at(cluster) == fenced_ms
 
 
-def test_a_starved_controller_gives_no_more_time_to_a_broker_that_has_refused_a_connection():
+def test_the_loss_of_a_fenced_broker_or_of_a_controller_sets_no_deadline():
     cluster = two_brokers()
     lose_both(cluster)
-    cluster.contacts.refused(2, EPOCH, 3_050)
-    assert cluster.sessions.extend_if_late(cluster.image, 4_000) == []
-
-
-def test_only_unfenced_brokers_are_given_their_time_again():
-    cluster = two_brokers()
-    lose_both(cluster)
-    cluster.contacts.connected(7, beats=False)  # a controller that is no broker
-    cluster.contacts.disconnected(7, EPOCH, 3_000, beats=False)
-    assert cluster.sessions.extend_if_late(cluster.image, 4_000) == [2]
     cluster.heartbeat(2, want_fence=True)
-    assert cluster.sessions.extend_if_late(cluster.image, 5_000) == []
+    for node_id in (2, 7):
+        cluster.contacts.refused(node_id, EPOCH, 3_000)
+    assert cluster.sessions.next_expiry_ms(cluster.image) == 10_000
 
 
 def test_a_refused_connection_expires_the_session_only_of_a_disconnected_broker() -> None:
@@ -112,6 +105,7 @@ def test_a_broker_that_refuses_new_connections_is_fenced_at_once() -> None:
 def test_disconnects_from_an_earlier_broker_epoch_do_not_shorten_the_session() -> None:
     cluster = two_brokers()
     lose_both(cluster, EPOCH - 1)
+    cluster.contacts.probed(2, 3_000)
     assert fenced_at(cluster) == 10_000
 
 

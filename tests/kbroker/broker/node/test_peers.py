@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING
 
 import pytest
@@ -83,6 +84,8 @@ async def test_a_peer_counts_as_dead_only_if_all_its_listeners_refuse_connection
             [HERE, THERE],
             accepted=accepted.set,
             refused=lambda: refused.append(trio.current_time()),
+            tried=lambda: None,
+            patience_s=0.05,
         )
         began_s = trio.current_time()
         if closes_after_s is not None:
@@ -113,10 +116,37 @@ async def test_an_address_that_is_out_of_reach_does_not_hide_one_that_accepts(
     peers, accepted, refused = peers_on(connect), trio.Event(), trio.Event()
     async with trio.open_nursery() as nursery:
         await nursery.start(peers.run, receive, lambda _where: None)
-        peers.look([HERE, THERE], accepted=accepted.set, refused=refused.set)
+        peers.look(
+            [HERE, THERE],
+            accepted=accepted.set,
+            refused=refused.set,
+            tried=lambda: None,
+            patience_s=0.2,
+        )
         await trio.sleep(1)
         nursery.cancel_scope.cancel()
     assert (accepted.is_set(), refused.is_set()) == (True, False)
+
+
+async def test_a_busy_node_reaches_a_listener_before_its_probe_has_had_its_time(mock_clock):
+    network = MemoryNetwork()
+    network.bind(*HERE)[0].start(1)
+
+    async def connect(host, port):
+        for _ in range(12):  # as many turns as a real connection takes
+            await trio.lowlevel.checkpoint()
+        return await network.open_stream(host, port)
+
+    peers, seen = peers_on(connect), []
+    notes = {name: partial(seen.append, name) for name in ("accepted", "refused", "tried")}
+    async with trio.open_nursery() as nursery:
+        await nursery.start(peers.run, None, None)
+        peers.look([HERE], patience_s=0.2, **notes)
+        for _ in range(100):
+            mock_clock.jump(0.1)
+            await trio.lowlevel.checkpoint()
+        nursery.cancel_scope.cancel()
+    assert seen.index("accepted") < seen.index("tried")
 
 
 @pytest.mark.parametrize(
