@@ -128,6 +128,19 @@ async def test_an_address_that_is_out_of_reach_does_not_hide_one_that_accepts(
     assert (accepted.is_set(), refused.is_set()) == (True, False)
 
 
+async def test_a_long_patience_does_not_prolong_a_probe(autojump_clock):
+    async def connect(_host, _port):
+        await trio.sleep_forever()
+
+    peers, tried = peers_on(connect), trio.Event()
+    async with trio.open_nursery() as nursery:
+        await nursery.start(peers.run, None, None)
+        peers.look([HERE], accepted=pytest.fail, refused=pytest.fail, tried=tried.set, patience_s=5)
+        await trio.sleep(0.21)
+        nursery.cancel_scope.cancel()
+    assert tried.is_set()
+
+
 async def test_a_busy_node_reaches_a_listener_before_its_probe_has_had_its_time(mock_clock):
     network = MemoryNetwork()
     network.bind(*HERE)[0].start(1)

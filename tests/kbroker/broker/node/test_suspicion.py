@@ -95,6 +95,23 @@ def test_a_broker_that_loses_its_connections_is_fenced_only_if_it_is_also_unreac
     simulate(story, nodes=NODES, settings=settings)
 
 
+@pytest.mark.parametrize("suspect_ms", [0, 50, 5_000])
+def test_an_unreachable_broker_is_fenced_after_the_configured_time(suspect_ms: int) -> None:
+    async def story(cluster: SimCluster) -> None:
+        await cluster.ready()
+        controller, second, third = cluster.nodes
+        await trio.sleep(6)  # past the probes of a new controller
+        cluster.network.cut([second.id], [controller.id])
+        cluster.network.reset(second.id)
+        await trio.sleep(suspect_ms / 1000 * 0.9)
+        assert not suspect_ms or not await fenced(cluster, third.id)
+        await trio.sleep(suspect_ms / 1000 * 0.1 + 0.05)
+        assert await fenced(cluster, third.id) == {second.id}
+
+    own = {"kbroker.broker.suspect.ms": str(suspect_ms)}
+    simulate(story, nodes=NODES, settings=lambda node_id: brokers_of(1)(node_id) | own)
+
+
 @pytest.mark.parametrize(("is_reached", "after_s"), [(False, (0.2, 0.3)), (True, (5, 10))])
 def test_a_controller_that_was_paused_probes_a_disconnected_broker_again(
     is_reached: bool, after_s: tuple[float, float]
