@@ -148,6 +148,7 @@ class History:
         self._rewinds: list[tuple[int, int]] = []  # epochs that began below the committed end
         self._used: set[tuple[Limit, object]] = set()
         self._checked: object = None
+        self._copies = 0  # that the last committed record must have; a new replica has none yet
 
     def replica_on(self, node: Node) -> Replica:
         """Return the node's replica, which is new if it had none."""
@@ -234,6 +235,7 @@ class History:
         members = map(frozenset, (image.replicas, image.isr, image.elr))
         new = self.state = State(image.partition_epoch, image.leader_epoch, image.leader, *members)
         self._eligible[new.leader_epoch] = new.eligible
+        self._copies = max(self._copies, len(new.isr))
         for node_id, replica in self.replicas.items():
             replica.is_discarded |= node_id not in new.replicas
         is_short = len(new.isr) < self._min_isr
@@ -357,7 +359,7 @@ class History:
             if not (other is replica or other.is_suspect or other.has_lost_end):
                 raise Violation(f"{what}. It has lost records, and {other} was eligible")
         failed = sum(each.is_suspect or each.has_lost_end for each in self.replicas.values())
-        if self._has_elr and failed < self._min_isr:
+        if self._has_elr and failed < min(self._min_isr, self._copies):
             raise Violation(f"{what}. Only {failed} of its replicas have crashed or lost records")
         if is_short:
             self._allow(Limit.LAST_ELIGIBLE, epoch)
@@ -384,6 +386,7 @@ class History:
                 self._latest[record.key] = record
                 if record.value is None and self._config.delete_retention_ms < RUN_MS_MAX:
                     self.needed.discard(record)
+        self._copies = self._min_isr
         self.end_offset = end_offset
 
     def _check_start(self, replica: Replica, partition: Partition) -> None:
