@@ -9,6 +9,7 @@ election. Source: KafkaNetworkChannel, RaftManager.
 from __future__ import annotations
 
 import logging
+from math import inf
 from typing import TYPE_CHECKING, Any, Final
 
 import trio
@@ -186,11 +187,18 @@ class Peers:
             refused()
             nursery.cancel_scope.cancel()
 
+        async def attempt(until_s: float) -> bool:
+            """Start to connect, and give that its turns. Return False if `until_s` comes first."""
+            nursery.start_soon(until_all_refuse)
+            with trio.move_on_at(until_s) as scope:
+                for _ in range(LOOK_TURNS):
+                    await trio.sleep(min(patience_s, LOOK_S) / LOOK_TURNS)
+            return not scope.cancelled_caught
+
         ends_s = trio.current_time() + LOOK_S
         async with trio.open_nursery() as nursery:
-            nursery.start_soon(until_all_refuse)
-            for _ in range(LOOK_TURNS):
-                await trio.sleep(min(patience_s, LOOK_S) / LOOK_TURNS)
+            if not await attempt(ends_s + LOOK_S / 2):
+                await attempt(inf)  # this node was held up, and the network may have healed since
             tried()
             await trio.sleep_until(ends_s)
             nursery.cancel_scope.cancel()
