@@ -235,7 +235,7 @@ class History:
         members = map(frozenset, (image.replicas, image.isr, image.elr))
         new = self.state = State(image.partition_epoch, image.leader_epoch, image.leader, *members)
         self._eligible[new.leader_epoch] = new.eligible
-        self._copies = max(self._copies, len(new.isr))
+        self._copies = max(self._copies, len(new.eligible & new.replicas))
         for node_id, replica in self.replicas.items():
             replica.is_discarded |= node_id not in new.replicas
         is_short = len(new.isr) < self._min_isr

@@ -1,0 +1,66 @@
+"""How many replicas must fail before the simulation accepts the loss of a committed record."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from random import Random
+
+import pytest
+
+from kbroker.broker.log_dirs.store import LogStore
+from kbroker.broker.partitions.partition import Partition
+from kbroker.storage.log_config import LogConfig
+from tests.kbroker.broker.broker_parts import NOW_MS, Isrs, new_directory
+from tests.kbroker.broker.handlers.data_path import partition_state
+
+from .cluster import SimCluster
+from .disk import SimDisk
+from .history import History
+from .model import Model, Violation
+from .world import World
+
+COMMIT = None
+TWO = {"replicas": [1, 2], "isr": [1, 2], "elr": []}
+ADDING = {**TWO, "replicas": [1, 2, 3]}
+THREE = {**ADDING, "isr": [1, 2, 3]}
+ONE_LEFT = {**ADDING, "isr": [1], "elr": [2]}
+# min.insync.replicas, the partition's states and commits, and the copies that are guaranteed
+CASES = {
+    "a new replica is still empty": (3, [TWO, COMMIT, ADDING], 2),
+    "a new replica has joined the ISR": (3, [TWO, COMMIT, ADDING, THREE], 3),
+    "the ELR has a copy": (3, [TWO, COMMIT, ADDING, ONE_LEFT, {**ONE_LEFT, "isr": [1, 3]}], 3),
+    "the ISR has shrunk since the commit": (3, [THREE, COMMIT, ONE_LEFT], 3),
+    "a replica was removed before the commit": (3, [THREE, TWO, COMMIT, ADDING], 2),
+    "the ELR lists a removed replica": (3, [TWO, COMMIT, {**TWO, "elr": [3]}], 2),
+    "a faulty leader has committed below the minimum": (3, [ONE_LEFT, COMMIT], 3),
+    "the ISR exceeds the minimum": (2, [TWO, COMMIT, THREE], 2),
+}
+
+
+@pytest.mark.parametrize("case", CASES)
+def test_a_lost_record_is_a_violation_unless_all_guaranteed_copies_failed(case: str) -> None:
+    min_isr, steps, copies = CASES[case]
+    with pytest.raises(Violation, match=f"Only {copies - 1} of its replicas"):
+        lose_record(min_isr, steps, failed=copies - 1)
+    assert lose_record(min_isr, steps, failed=copies).has_lost
+
+
+def lose_record(min_isr: int, steps: list[dict[str, list[int]] | None], failed: int) -> History:
+    """Take the steps, crash `failed` replicas, and elect node 1 with an empty log."""
+    nodes = SimCluster(World(1), 3, lambda _: {}).nodes
+    config, state = LogConfig(min_insync_replicas=min_isr), partition_state(1)
+    log = new_directory(SimDisk(Random(1))).open_log("t", 0, config, now_ms=NOW_MS)
+    store = LogStore([], nodes[0].clock)
+    partition = Partition("t", 0, bytes(16), log, state, 1, 0, lambda _: None, store, Isrs())
+    history = History(partition, Model(print), has_elr=True)
+    replicas = [history.replica_on(node) for node in nodes]
+    for epoch, step in enumerate([*steps, {**ADDING, "isr": [1]}]):
+        if step is COMMIT:
+            history._commit(replicas[0], end_offset=1)
+        else:
+            history.note_state(replace(state, partition_epoch=epoch, **step))
+    for replica in replicas[:failed]:
+        history.note_start(replica, is_clean=False)
+    replicas[0].partition, replicas[0].has_lost_end = partition, True
+    history.check()
+    return history
