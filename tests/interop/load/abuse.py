@@ -91,8 +91,10 @@ class AbuseReport:
             ),
             Verdict(
                 "a second crowd takes no more than the first",
-                last.median_mb <= 1.2 * first.median_mb,
-                f"a median of {first.median_mb:.0f} MB, then {last.median_mb:.0f} MB",
+                last.median_mb <= 1.2 * first.median_mb
+                and last.peak.rss_mb <= 1.5 * first.peak.rss_mb,
+                f"a median of {first.median_mb:.0f} MB, then {last.median_mb:.0f} MB; "
+                f"a peak of {first.peak.rss_mb:.0f} MB, then {last.peak.rss_mb:.0f} MB",
             ),
             Verdict(
                 "memory is given back",

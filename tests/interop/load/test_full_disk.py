@@ -99,8 +99,12 @@ def delete_topic(broker: Kbroker, raw: RawClient) -> None:
     request = DeleteTopicsRequest(topics=[DeleteTopicState(name=SPARE)], timeout_ms=10_000)
     response = raw.ask(request, 6, DeleteTopicsResponse)
     assert not response.responses[0].error_code
-    # A record may fit before the files are removed, but a clean stop needs more space.
-    until(lambda: not any(broker.data.glob(f"{SPARE}-*")))
+
+
+def stop_after_deletions(broker: Kbroker) -> None:
+    """Stop once a deleted topic's files are gone, as that needs more space than one record."""
+    until(lambda: not any(broker.data.glob(f"{SPARE}-*-delete")))
+    assert broker.stop() == 0, broker.log_tail()
 
 
 @pytest.mark.parametrize("free", [remove_filler, lower_retention, delete_records, delete_topic])
@@ -126,7 +130,7 @@ def test_a_broker_with_a_full_disk_serves_reads_and_resumes_writes_once_space_is
         assert read(raw, topic_id, start, end) == list(range(start, end))
         assert not commit(raw, GROUP, TOPIC, end)
         assert not create_topic(raw, "afterwards")
-    assert broker.stop() == 0, broker.log_tail()
+    stop_after_deletions(broker)
     judge_files(broker)
     broker.start()
     with RawClient(broker.host, broker.port) as raw:
@@ -170,7 +174,7 @@ def test_a_broker_restarted_on_a_full_disk_serves_reads_and_deletes_a_topic(
         delete_topic(broker, raw)
         await_room(raw, written)
         assert not create_topic(raw, "afterwards")
-    assert broker.stop() == 0, broker.log_tail()
+    stop_after_deletions(broker)
     broker.start()
     with RawClient(broker.host, broker.port) as raw:
         assert read(raw, topic_id, 0, written + 1) == list(range(written + 1))
