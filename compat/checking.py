@@ -29,6 +29,7 @@ class Checks:
         self.is_on = False
         self._running: dict[object, Mapping[str, str]] = {}
         self._found: list[CheckFinding] = []
+        self._seen: dict[str, dict[str, int]] = {}
 
     @contextmanager
     def switched_on(self) -> Iterator[None]:
@@ -63,6 +64,11 @@ class Checks:
         report = "\n".join(f"kbroker's checker, {each.level} {each}" for each in found)
         return any(each.level == "error" for each in found), report
 
+    def take_seen(self) -> dict[str, dict[str, int]]:
+        """Return the checker's counts, for each process that was asked since the last call."""
+        seen, self._seen = self._seen, {}
+        return seen
+
     def _collect(self, variables: Mapping[str, str]) -> None:
         address = variables["KBROKER_CONTROL_URL"].removeprefix("http://")
         headers = {"Authorization": f"Bearer {variables['KBROKER_CONTROL_TOKEN']}"}
@@ -71,9 +77,9 @@ class Checks:
                 connection.request("POST", "/v1/findings", '{"clear": true}', headers)
             except ConnectionRefusedError:
                 return  # the test has killed it by a signal of its own
-            self._found += [
-                CheckFinding(**e) for e in json.load(connection.getresponse())["findings"]
-            ]
+            result = json.load(connection.getresponse())
+        self._found += [CheckFinding(**each) for each in result["findings"]]
+        self._seen[address] = result["seen"]
 
 
 CHECKS = Checks()

@@ -19,7 +19,9 @@ from kbroker.compat.leftovers import remove
 from kbroker.compat.raw import RawClient
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Generator, Mapping
+
+    from pluggy import Result
 
 SUITE = Path(__file__).resolve().parent
 # These folders can test a broker that runs already.
@@ -137,6 +139,17 @@ def not_judged(item: pytest.Item) -> str | None:
     needs_java = item.get_closest_marker("java") or "java" in fixtures or "java" in parameters
     missing = missing_java()
     return f"needs Java: {missing} is not installed" if needs_java and missing else None
+
+
+# The outermost wrapper, so that it adds to the counts of kbroker's own plugin.
+@pytest.hookimpl(hookwrapper=True, tryfirst=True)
+def pytest_runtest_makereport(
+    item: pytest.Item,
+) -> Generator[None, Result[pytest.TestReport], None]:
+    """Pass what the checker saw on the suite's brokers to the summary of --kafka-check."""
+    outcome = yield
+    if item.config.getoption("kafka_check") and not outcome.excinfo:
+        vars(outcome.get_result()).setdefault("kafka_seen", {}).update(CHECKS.take_seen())
 
 
 # First, so that the report can name what is left.
