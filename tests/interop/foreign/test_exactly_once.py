@@ -130,6 +130,8 @@ def assert_copied_once(
     writer = Writer("librdkafka", bootstrap, "in", PARTITIONS, rate=RATE)
     loop = Loop([*command, bootstrap, "in", "out"])
     try:
+        # A program that starts slowly would otherwise never be killed at work.
+        assert read_committed(bootstrap, "out", PARTITIONS, 0, expected=1)
         for _ in range(kills):
             time.sleep(rng.uniform(1, 8))  # also before a dead member has left
             if rng.random() < 0.4:
@@ -140,12 +142,10 @@ def assert_copied_once(
         # kafka-python 3.0.13 may never send the offsets of a transaction whose group has moved to
         # another coordinator, and then waits for ever.
         loop.kill()
-        written = Counter(value for _, value in read_committed(bootstrap, "in", PARTITIONS, 5))
+        written = read_committed(bootstrap, "in", PARTITIONS, 5, expected=len(writer.acked))
         assert len(written) > 100
-        copied = Counter(
-            value for _, value in read_committed(bootstrap, "out", PARTITIONS, QUIET_S)
-        )
-        assert copied == written
+        copied = read_committed(bootstrap, "out", PARTITIONS, QUIET_S, expected=len(written))
+        assert Counter(value for _, value in copied) == Counter(value for _, value in written)
     finally:
         writer.kill()
         loop.end()

@@ -125,6 +125,8 @@ def test_kafka_connect_delivers_each_line_of_a_file_exactly_once_despite_kills(
             "exactly.once.support": "required",
         }
         ask(port, "PUT", "/connectors/lines/config", config)
+        # A worker that starts slowly would otherwise never be killed at work.
+        assert read_committed(broker.bootstrap, "lines", 1, 0, expected=1)
         for _ in range(request.config.getoption("kills") or KILLS):
             time.sleep(rng.uniform(2, 15))
             if rng.random() < 0.4:
@@ -137,7 +139,7 @@ def test_kafka_connect_delivers_each_line_of_a_file_exactly_once_despite_kills(
         file.end()
         # A worker can take longer than QUIET_S to start.
         ask(port, "PUT", "/connectors/lines/config", config)
-        read = read_committed(broker.bootstrap, "lines", 1, QUIET_S)
+        read = read_committed(broker.bootstrap, "lines", 1, QUIET_S, expected=file.lines)
         assert file.lines > 1000
         assert Counter(value for _, value in read) == Counter(
             b"line %d" % number for number in range(file.lines)

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import time
 from collections import Counter
+from functools import partial
 from typing import TYPE_CHECKING
 
 import pytest
@@ -40,7 +41,9 @@ def test_kafka_streams_processes_each_record_exactly_once_despite_kills(
     application = Application(broker.bootstrap, tmp_path, {"consumer.session.timeout.ms": 6000})
     writer = Writer("librdkafka", broker.bootstrap, "in", PARTITIONS, rate=RATE)
     streams = application.start("only")
+    read = partial(read_committed, broker.bootstrap)
     try:
+        assert read("copied", PARTITIONS, 0, expected=1)  # so that a kill finds it at work
         for _ in range(request.config.getoption("kills") or KILLS):
             time.sleep(rng.uniform(2, 8))
             if rng.random() < 0.4:
@@ -51,18 +54,12 @@ def test_kafka_streams_processes_each_record_exactly_once_despite_kills(
                 streams.wait()
                 streams = application.start("only")
         writer.finish()
-        written = Counter(
-            value for _, value in read_committed(broker.bootstrap, "in", PARTITIONS, 5)
-        )
+        written = [value for _, value in read("in", PARTITIONS, 5, expected=len(writer.acked))]
         assert len(written) > 100
-        copied = Counter(
-            value for _, value in read_committed(broker.bootstrap, "copied", PARTITIONS, QUIET_S)
-        )
-        assert copied == written
-        counted = {
-            key: int(value) for key, value in read_committed(broker.bootstrap, "counted", 1, 10)
-        }
-        assert counted == Counter(value[:1] for value in written)
+        copied = read("copied", PARTITIONS, QUIET_S, expected=len(written))
+        assert Counter(value for _, value in copied) == Counter(written)
+        counted = {key: int(value) for key, value in read("counted", 1, 10, expected=1)}
+        assert counted == Counter(value[:1] for value in set(written))
     finally:
         writer.kill()
         streams.kill()
