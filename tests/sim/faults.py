@@ -107,6 +107,7 @@ async def befall(cluster: SimCluster, fault: Fault) -> None:
     clients: list[int | str] = ["client"]
     others: list[int | str] = [each.id for each in cluster.nodes if each is not node]
     here = rng.choice((clients, others or clients, clients + others))  # the other side of a cut
+    earlier_errors = len(node.errors)
     match fault.kind:
         case "kill" | "power" | "stop":
             await end_process(cluster, fault, rng)
@@ -165,6 +166,9 @@ async def befall(cluster: SimCluster, fault: Fault) -> None:
             network.heal()
         case "full disk":
             node.disk.capacity = None
+            # Other faults wait for the starts of their nodes, which may need this one's vote.
+            if len(node.errors) > earlier_errors:
+                await started(node)
         case "slow disk":
             node.disk.sync_s = SYNC_S
         case "failed sync":
@@ -202,3 +206,11 @@ async def started(node: Node) -> None:
     await node.settled()
     if not node.is_ready:
         node.start()
+
+
+async def heal(cluster: SimCluster) -> None:
+    """Heal the network, and resume or start every node."""
+    cluster.network.heal()
+    for node in cluster.nodes:
+        node.resume()
+        await started(node)

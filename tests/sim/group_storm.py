@@ -22,7 +22,7 @@ from kbroker.wire.messages import elect_leaders
 from . import audit
 from .broker import ConnectionEnded
 from .clients import AGAIN_S, ANSWER_S, MAY_PASS, Scene
-from .faults import started
+from .faults import heal
 from .model import Violation
 from .record_storm import REPLICAS, WHOLE_S, RecordStorm
 from .replicas import Replicas
@@ -143,10 +143,7 @@ class GroupStorm(RecordStorm):
         clients.start_soon(_delete_records, own, read)
         await super().disturb(scene, clients)
         cluster = scene.cluster
-        cluster.network.heal()
-        for node in cluster.nodes:
-            node.resume()
-            await started(node)
+        await heal(cluster)
         if any(fault.kind == "slow" for fault in self.all_faults):
             # Late heartbeats can still end sessions. The silent node would not be the only one out,
             # and could be the last member of an ISR.

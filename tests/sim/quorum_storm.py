@@ -32,7 +32,7 @@ from kbroker.wire.messages.remove_raft_voter import (
 )
 
 from . import audit
-from .faults import Fault, befall, faults_of, started, syncs
+from .faults import Fault, befall, faults_of, heal, started, syncs
 from .model import Violation
 from .quorum import Quorum
 from .storm import Storm
@@ -200,11 +200,8 @@ class QuorumStorm(Storm):
                         faults.start_soon(self._replace_disk, cluster, fault, clients, quorum)
                     else:
                         faults.start_soon(befall, cluster, fault)
-            cluster.network.heal()
             nursery.cancel_scope.deadline = trio.current_time() + CALM_S
-            for node in cluster.nodes:
-                node.resume()
-                await started(node)
+            await heal(cluster)
             clients.finish.set()
         if nursery.cancel_scope.cancelled_caught:
             raise Violation(f"clients are not done {CALM_S:g} s after the last fault")

@@ -35,9 +35,9 @@ from .faults import (
     befall,
     cluster_stops_of,
     faults_of,
+    heal,
     min_isr,
     overloads_of,
-    started,
     syncs,
 )
 from .lulls import Lulls
@@ -287,10 +287,7 @@ def _start_clients(
 
 
 async def _calm(cluster: SimCluster) -> None:
-    cluster.network.heal()
-    for node in cluster.nodes:
-        node.resume()
-        await started(node)
+    await heal(cluster)
     await cluster.ready()
 
 

@@ -125,6 +125,9 @@ KEPT = {
     "the same for a broker that is also a controller": QuorumStorm(
         3508145013, (Fault(4.614, "full disk", 3.116, 4), Fault(2.117, "stop", 1.563, 4)), nodes=4
     ),
+    "nobody restarted a voter that a full disk had ended, while others waited for it": replace(
+        QuorumStorm.of(1891354779), release="3.9"
+    ),
     "an operator deleted a replica that a reassignment had removed": LongStorm(1174951445),
     "a start on a disk that was nearly full ended with a traceback": RecordStorm.of(80730),
     "a replica was away for longer than the storm kept tombstones": without_overload(1201, nodes=3),
