@@ -22,6 +22,7 @@ from .stored_worlds import StoredWorld
 # The smallest backlog takes the same ways as the others. The longest gap outlasts most timeouts.
 LOADS = [(), *(cell(f"idle+{e}").troubles for e in ("backlog:copies=3", "trickle", "large"))]
 SLOWEST = cell("idle+trickle:gap=47s").troubles
+SHARES = 13  # as one test, all combinations would outlast pytest's watchdog on a busy machine
 
 
 @cache
@@ -64,9 +65,12 @@ async def blame_in(monkeypatch, tried, **service):
     return [*found, *filter(None, [verdict.played.unreached])]
 
 
-@pytest.mark.parametrize("cells", [sample, pytest.param(combinations, marks=pytest.mark.full)])
-async def test_a_correct_service_passes_each_combination(autojump_clock, monkeypatch, cells):
-    found = {str(each): await blame_in(monkeypatch, each) for each in cells()}
+@pytest.mark.parametrize(
+    "share", ["sample", *(pytest.param(n, marks=pytest.mark.full) for n in range(SHARES))]
+)
+async def test_a_correct_service_passes_each_combination(autojump_clock, monkeypatch, share):
+    cells = sample() if share == "sample" else combinations()[share::SHARES]
+    found = {str(each): await blame_in(monkeypatch, each) for each in cells}
     assert {name: blame for name, blame in found.items() if blame} == {}
 
 
