@@ -6,7 +6,7 @@ The rounds are those of the product, on a virtual clock. Only processes and brok
 from collections import defaultdict
 from dataclasses import replace
 from functools import cache
-from itertools import count, filterfalse
+from itertools import chain, count, filterfalse
 
 import pytest
 
@@ -64,20 +64,25 @@ def cells_by_last_trouble():
     return found
 
 
-def cells_with(name, *, is_all):
-    found = cells_by_last_trouble()[name]
-    return found if is_all else [min(found, key=lambda each: len(each.troubles))]
+def cells_of(share):
+    """Return the simplest cell that ends with the named trouble, or a numbered share of all."""
+    found = cells_by_last_trouble()
+    if share in TROUBLES:
+        return [min(found[share], key=lambda each: len(each.troubles))]
+    return [*chain(*found.values())][share::SHARES]
 
 
-ONE_OR_ALL = pytest.mark.parametrize("is_all", [False, pytest.param(True, marks=pytest.mark.full)])
+SHARES = 23  # all cells of one trouble can outlast pytest's watchdog on a busy machine
+ONE_OR_ALL = pytest.mark.parametrize(
+    "share", [*TROUBLES, *(pytest.param(n, marks=pytest.mark.full) for n in range(SHARES))]
+)
 
 
 @ONE_OR_ALL
-@pytest.mark.parametrize("name", TROUBLES)
 async def test_a_cell_is_played_and_leaves_the_evidence_of_each_trouble(
-    autojump_clock, new_world, name, is_all
+    autojump_clock, new_world, share
 ):
-    cells = cells_with(name, is_all=is_all)
+    cells = cells_of(share)
     found = {str(each): ended_with(await new_world().verdict_on(each)) for each in cells}
     # The scripted service has a result for each input record, also for one that is stored twice.
     notes = {str(e): ["repeated"] * ("upstream-duplicates" in str(e)) for e in cells}
@@ -85,11 +90,10 @@ async def test_a_cell_is_played_and_leaves_the_evidence_of_each_trouble(
 
 
 @ONE_OR_ALL
-@pytest.mark.parametrize("name", TROUBLES)
 async def test_a_cell_is_not_ok_if_nothing_that_the_drill_does_has_an_effect(
-    autojump_clock, new_world, name, is_all
+    autojump_clock, new_world, share
 ):
-    for each in cells_with(name, is_all=is_all):
+    for each in cells_of(share):
         world = new_world()
         world.makes_calls = world.has_operations = world.processes.takes_signals = False
         world.processes.tells_instances_apart = False
