@@ -13,7 +13,7 @@ from kbroker.compat.differential.recording import SETTINGS
 from kbroker.compat.differential.report import as_text
 from kbroker.compat.differential.run import compare_brokers
 from kbroker.compat.differential.scenarios import all_scenarios, cluster_scenarios
-from kbroker.compat.kit.waiting import comes_to
+from kbroker.compat.kit.waiting import TIMEOUT_S, comes_to
 from tests.interop.quorum.node_requests import listed_brokers
 from tests.interop.quorum.nodes import BOTH, BROKER, CONTROLLER, nodes, start_together
 
@@ -32,6 +32,11 @@ ONE_REPLICA = {
     "share.coordinator.state.topic.min.isr": "1",
 }
 TIMING = {key: value for key, value in SETTINGS.items() if key != "node.id"}
+# A busy machine can hold up a node for seconds. An election or a fencing in only one cluster would
+# then change its responses: a forwarded CreateTopics is sent again, and finds its own topic.
+NO_FAILOVER = dict.fromkeys(
+    ("controller.quorum.fetch.timeout.ms", "broker.session.timeout.ms"), str(int(TIMEOUT_S * 1000))
+)
 
 
 @pytest.fixture
@@ -46,7 +51,7 @@ def pair(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[tuple[Node,
             tmp_path / name,
             ours=frozenset(roles if name == "kbroker" else ()),
             count=len(roles),
-            settings=ONE_REPLICA | TIMING,
+            settings=ONE_REPLICA | TIMING | NO_FAILOVER,
             roles=roles,
         )
         for name in ("apache", "kbroker")
