@@ -143,7 +143,8 @@ def assert_copied_once(
         # another coordinator, and then waits for ever.
         loop.kill()
         written = read_committed(bootstrap, "in", PARTITIONS, 5, expected=len(writer.acked))
-        assert len(written) > 100
+        assert len(writer.acked) > 100
+        assert {ack.value for ack in writer.acked} <= {int(value) for _, value in written}
         copied = read_committed(bootstrap, "out", PARTITIONS, QUIET_S, expected=len(written))
         assert Counter(value for _, value in copied) == Counter(value for _, value in written)
     finally:

@@ -55,7 +55,8 @@ def test_kafka_streams_processes_each_record_exactly_once_despite_kills(
                 streams = application.start("only")
         writer.finish()
         written = [value for _, value in read("in", PARTITIONS, 5, expected=len(writer.acked))]
-        assert len(written) > 100
+        assert len(writer.acked) > 100
+        assert {ack.value for ack in writer.acked} <= set(map(int, written))
         copied = read("copied", PARTITIONS, QUIET_S, expected=len(written))
         assert Counter(value for _, value in copied) == Counter(written)
         counted = {key: int(value) for key, value in read("counted", 1, 10, expected=1)}
