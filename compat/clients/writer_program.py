@@ -92,10 +92,10 @@ def run(sender: Sender, partitions: int, rate: int) -> None:
         ahead_s = count / rate - (time.monotonic() - began)
         if ahead_s > 0 or sender.under_way >= UNDER_WAY_MAX:
             sender.wait(min(max(ahead_s, 0.001), 0.02))
-            _say(sender)
         else:
             sender.send(count % partitions, b"%d" % count)
             count += 1
+        _say(sender)  # also after a send, since a writer that is behind its rate never waits
     sender.flush()
     if sender.under_way:
         sender.lines.append(f"error {sender.under_way} records are still under way\n")

@@ -43,9 +43,9 @@ public final class Writer {
                 new KafkaProducer<>(config, new ByteArraySerializer(), new ByteArraySerializer())) {
             long start = System.nanoTime();
             while (!stopping.get()) {
+                say(); // on every turn, since a writer that is behind its rate never waits
                 boolean isAhead = 1e9 * count / rate > System.nanoTime() - start;
                 if (isAhead || underWay.get() >= UNDER_WAY_MAX) {
-                    say();
                     Thread.sleep(1);
                     continue;
                 }
