@@ -1,25 +1,38 @@
 """The producer process whose acknowledgements the tests of failovers wait for."""
 
+import math
 import signal
 from collections import deque
-from unittest.mock import Mock
 
 from kbroker.compat.clients import writer_program
 
 
-def test_a_writer_that_is_behind_its_rate_still_prints_each_acknowledgement(monkeypatch, capsys):
-    handlers, printed = {}, []
-    clock = Mock(monotonic=lambda: len(printed))  # each send takes a second
-    monkeypatch.setattr(writer_program, "time", clock)
-    monkeypatch.setattr(signal, "signal", handlers.__setitem__)
+class PromptSender:
+    """A Sender whose records are acknowledged at once. It stops the writer at the third."""
 
-    def send(partition, value):
-        printed.append(capsys.readouterr().out)
-        sender.lines.append(f"{int(value)}\n")
-        if len(printed) == 3:
-            handlers[signal.SIGTERM](signal.SIGTERM, None)
+    under_way = 0
 
-    sender = Mock(lines=deque(), under_way=0, send=send)
-    writer_program.run(sender, partitions=1, rate=100)
+    def __init__(self, capsys):
+        self._capsys = capsys
+        self.lines = deque()
+        self.printed = []  # before each send
 
-    assert printed == ["", "0\n", "1\n"]
+    def send(self, partition, value):
+        self.printed.append(self._capsys.readouterr().out)
+        self.lines.append(f"{int(value)}\n")
+        if len(self.printed) == 3:
+            signal.raise_signal(signal.SIGTERM)
+
+    def flush(self):
+        pass
+
+
+def test_a_writer_that_is_behind_its_rate_still_prints_each_acknowledgement(capsys):
+    sender = PromptSender(capsys)
+    handler = signal.getsignal(signal.SIGTERM)
+    try:
+        writer_program.run(sender, partitions=1, rate=math.inf)
+    finally:
+        signal.signal(signal.SIGTERM, handler)
+
+    assert sender.printed == ["", "0\n", "1\n"]
