@@ -82,8 +82,19 @@ def checkout(tmp_path):
             "echo >>c.py; cd ../..",
             {
                 "disk": "tests/disk/c.py and 1 more",
-                "network": "tests/disk/test_wire.py (imports tests/disk/c.py)",
+                "network": "tests/disk/test_wire.py (uses tests/disk/c.py)",
             },
+        ),
+        *(
+            (
+                "mkdir -p compat/java; echo 'from . import b' >compat/a.py; "
+                """echo 'run("Main", "compat.c")' >compat/b.py; """
+                "touch compat/{c.py,java/Main.java}; "
+                "echo 'from kbroker.compat.a import f' >tests/disk/test_log.py; "
+                f"echo 'covers compat' >>.ci/parts; git add .; git commit -qm b; echo >>{file}",
+                {"disk": f"tests/disk/test_log.py (uses {file})", "network": file},
+            )
+            for file in ("compat/b.py", "compat/c.py", "compat/java/Main.java")
         ),
         ("git rm -q wire/tags.py; touch wire/a", {"network": "wire/tags.py and 1 more"}),
         (
