@@ -27,6 +27,7 @@ from kbroker.compat.raw import RawClient
 from tests.interop.chance import seeded
 from tests.interop.foreign.environments import CACHE, go_program, node_program
 from tests.interop.replication import cluster_admin
+from tests.interop.streams.inputs import checked_input
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -142,11 +143,9 @@ def assert_copied_once(
         # kafka-python 3.0.13 may never send the offsets of a transaction whose group has moved to
         # another coordinator, and then waits for ever.
         loop.kill()
-        written = read_committed(bootstrap, "in", PARTITIONS, 5, expected=len(writer.acked))
-        assert len(writer.acked) > 100
-        assert {ack.value for ack in writer.acked} <= {int(value) for _, value in written}
+        written = checked_input(writer, bootstrap, PARTITIONS)
         copied = read_committed(bootstrap, "out", PARTITIONS, QUIET_S, expected=len(written))
-        assert Counter(value for _, value in copied) == Counter(value for _, value in written)
+        assert Counter(value for _, value in copied) == written
     finally:
         writer.kill()
         loop.end()

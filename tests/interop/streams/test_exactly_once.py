@@ -19,6 +19,7 @@ from kbroker.compat.clients.writer import Writer
 from tests.interop.chance import seeded
 
 from .application import PARTITIONS, Application
+from .inputs import checked_input
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -54,13 +55,11 @@ def test_kafka_streams_processes_each_record_exactly_once_despite_kills(
                 streams.wait()
                 streams = application.start("only")
         writer.finish()
-        written = [value for _, value in read("in", PARTITIONS, 5, expected=len(writer.acked))]
-        assert len(writer.acked) > 100
-        assert {ack.value for ack in writer.acked} <= set(map(int, written))
+        written = checked_input(writer, broker.bootstrap, PARTITIONS)
         copied = read("copied", PARTITIONS, QUIET_S, expected=len(written))
-        assert Counter(value for _, value in copied) == Counter(written)
+        assert Counter(value for _, value in copied) == written
         counted = {key: int(value) for key, value in read("counted", 1, 10, expected=1)}
-        assert counted == Counter(value[:1] for value in set(written))
+        assert counted == Counter(value[:1] for value in written)
     finally:
         writer.kill()
         streams.kill()

@@ -25,6 +25,7 @@ from kbroker.wire.messages.streams_group_describe import (
 )
 
 from .application import GROUP, PARTITIONS, SHUT_DOWN, Application
+from .inputs import checked_input
 
 pytestmark = [pytest.mark.java, pytest.mark.client("java")]
 
@@ -144,8 +145,7 @@ def test_no_record_is_lost_while_instances_come_go_and_die(new_broker, tmp_path,
             writer.finish()
         finally:
             writer.kill()
-        written = values(broker, "in", 5)
-        assert len(written) > 100
+        written = checked_input(writer, broker.bootstrap, PARTITIONS)
         initials = Counter(value[:1] for value in written.elements())
         comes_to(lambda: written - values(broker, "copied"), {})
         comes_to(lambda: initials - counts(broker), {})
