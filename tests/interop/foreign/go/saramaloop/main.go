@@ -50,19 +50,19 @@ func (c copying) ConsumeClaim(session sarama.ConsumerGroupSession, claim sarama.
 	producer, err := sarama.NewSyncProducer(c.bootstrap, settings)
 	must(err)
 	defer producer.Close()
-	for first := range claim.Messages() {
-		messages := []*sarama.ConsumerMessage{first}
-		for len(messages) < 500 && len(claim.Messages()) > 0 {
-			messages = append(messages, <-claim.Messages())
-		}
+	for message := range claim.Messages() {
 		must(producer.BeginTxn())
-		for _, message := range messages {
+		for began := time.Now(); ; message = <-claim.Messages() {
 			_, _, err := producer.SendMessage(&sarama.ProducerMessage{
 				Topic: c.target, Key: sarama.ByteEncoder(message.Key), Value: sarama.ByteEncoder(message.Value),
 			})
 			must(err)
+			// Each send is a round trip, so on a busy machine a fixed number of them could time out every time.
+			if len(claim.Messages()) == 0 || time.Since(began) > time.Second {
+				break
+			}
 		}
-		must(producer.AddMessageToTxn(messages[len(messages)-1], c.target, nil))
+		must(producer.AddMessageToTxn(message, c.target, nil))
 		must(producer.CommitTxn())
 	}
 	return nil
