@@ -78,6 +78,6 @@ def test_an_authorizer_that_would_block_the_quorum_ends_the_start():
             env=os.environ | variables,
             capture_output=True,
             text=True,
-            timeout=50,
+            timeout=TIMEOUT_S,
         )
     assert (done.returncode, "User:ANONYMOUS is not in super.users" in done.stderr) == (1, True)

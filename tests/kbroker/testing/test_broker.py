@@ -250,7 +250,8 @@ def test_a_broker_that_hangs_does_not_hang_the_test() -> None:
     send_signal(pid, SIGSTOP)
     with pytest.raises(BrokerFailed, match="does not respond"):
         running.__exit__(None, None, None)
-    send_signal(pid, SIGCONT)
+    with contextlib.suppress(ProcessLookupError):  # on Windows it can exit while it is resumed
+        send_signal(pid, SIGCONT)
     wait_for(pid)
 
 

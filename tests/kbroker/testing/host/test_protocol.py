@@ -149,7 +149,7 @@ def test_each_result_has_the_shape_that_the_description_gives(host, start):
         stderr=subprocess.DEVNULL,
     )
     calls = [
-        ("wait.group", {"group": "g", "members": 1}),
+        ("wait.group", {"group": "g", "members": 1, "timeout": TIMEOUT_S}),
         ("create_topics", {"topics": ["t:2"]}),
         ("produce", {"topic": "t", "records": [{"value": "v", "headers": {"h": "1"}}]}),
         ("records", {"topic": "t"}),
