@@ -7,7 +7,7 @@ import socket
 from typing import TYPE_CHECKING, Any, Final, cast
 
 import trio
-from hypercorn.config import Config
+from hypercorn.config import Config, Sockets
 from hypercorn.trio import serve
 
 from kbroker.common.inputs import UserError, address_text
@@ -21,6 +21,20 @@ if TYPE_CHECKING:
 
 # Longer than the idle time of common connection pools, which would race with the server's close.
 KEEP_ALIVE_S: Final = 120
+
+
+class _BoundConfig(Config):
+    """Hypercorn's configuration, with sockets whose options it leaves alone.
+
+    It would set SO_REUSEADDR on those in `bind`. On Windows that lets other programs take the port,
+    and fails on a wildcard address, which is bound exclusively.
+    """
+
+    def __init__(self, sockets: list[socket.socket]) -> None:
+        self._bound = sockets
+
+    def create_sockets(self) -> Sockets:
+        return Sockets(secure_sockets=[], insecure_sockets=self._bound, quic_sockets=[])
 
 
 class WebServer:
@@ -57,8 +71,8 @@ class WebServer:
         self, app: ASGIApp, *, task_status: trio.TaskStatus[Any] = trio.TASK_STATUS_IGNORED
     ) -> None:
         """Serve until cancelled."""
-        config = Config()
-        config.bind = [f"fd://{each.detach()}" for each in self._sockets]
+        config = _BoundConfig(self._sockets)
+        self._sockets = []  # Hypercorn closes them
         config.errorlog = logging.getLogger("kbroker.web")
         config.errorlog.setLevel(logging.WARNING)  # without Hypercorn's "Running on ..."
         config.include_server_header = False

@@ -3,6 +3,7 @@
 import argparse
 import json
 import os
+import socket
 import subprocess
 import sys
 from base64 import b64encode
@@ -12,6 +13,7 @@ from contextlib import ExitStack, closing
 import pytest
 import trio
 import trio.testing
+from starlette.applications import Starlette
 from starlette.responses import Response
 
 from kbroker.cli import serve
@@ -300,3 +302,14 @@ def test_the_services_of_one_node_reach_the_whole_cluster():
         )
         status, text, _ = fetch(url, "/api/control.reset", "{}", **login)
         assert (status, "only node 1, and not 2." in text) == (409, True)
+
+
+async def test_serving_keeps_the_options_with_which_a_socket_was_bound(nursery):
+    """On Windows, SO_REUSEADDR lets others take the port, and an exclusive socket refuses it."""
+    server = WebServer("127.0.0.1", 0)
+    with server._sockets[0].dup() as bound:
+        bound.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 0)
+
+        await nursery.start(server.serve, Starlette())
+
+        assert not bound.getsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR)
