@@ -31,6 +31,7 @@ class _BoundConfig(Config):
     """
 
     def __init__(self, sockets: list[socket.socket]) -> None:
+        super().__init__()
         self._bound = sockets
 
     def create_sockets(self) -> Sockets:
@@ -71,11 +72,15 @@ class WebServer:
         self, app: ASGIApp, *, task_status: trio.TaskStatus[Any] = trio.TASK_STATUS_IGNORED
     ) -> None:
         """Serve until cancelled."""
-        config = _BoundConfig(self._sockets)
-        self._sockets = []  # Hypercorn closes them
+        sockets, self._sockets = self._sockets, []  # `close` may be called while they are served
+        config = _BoundConfig(sockets)
         config.errorlog = logging.getLogger("kbroker.web")
         config.errorlog.setLevel(logging.WARNING)  # without Hypercorn's "Running on ..."
         config.include_server_header = False
         config.keep_alive_timeout = KEEP_ALIVE_S
         config.graceful_timeout = 0
-        await serve(cast("Any", app), config, mode="asgi", task_status=task_status)
+        try:
+            await serve(cast("Any", app), config, mode="asgi", task_status=task_status)
+        finally:
+            for each in sockets:  # Hypercorn leaves them open if its start is cancelled
+                each.close()
