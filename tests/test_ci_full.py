@@ -87,14 +87,16 @@ def checkout(tmp_path):
         ),
         *(
             (
-                "mkdir -p compat/java; echo 'from . import b' >compat/a.py; "
-                """echo 'run("Main", "compat.c")' >compat/b.py; """
-                "touch compat/{c.py,java/Main.java}; "
+                "mkdir -p compat/{.,clients}/java; echo 'from . import b' >compat/a.py; "
+                f"""echo 'run("Main", "clients.c", "tests.d")' >compat/b.py; touch {file}; """
                 "echo 'from kbroker.compat.a import f' >tests/disk/test_log.py; "
-                f"echo 'covers compat' >>.ci/parts; git add .; git commit -qm b; echo >>{file}",
+                f"echo 'covers {file}' >>.ci/parts; git add .; git commit -qm b; echo >>{file}",
                 {"disk": f"tests/disk/test_log.py (uses {file})", "network": file},
             )
-            for file in ("compat/b.py", "compat/c.py", "compat/java/Main.java")
+            for file in (
+                *("compat/b.py", "compat/clients/c.py", "tests/d.py"),
+                *("compat/java/Main.java", "compat/clients/java/Main.java"),
+            )
         ),
         ("git rm -q wire/tags.py; touch wire/a", {"network": "wire/tags.py and 1 more"}),
         (
