@@ -25,4 +25,4 @@ def test_the_second_command_passes_the_tests(windows, clone):
 
     (summary,) = re.findall(r"^\d+ passed.*", shown, re.M)
     print(summary)
-    assert int(summary.split()[0]) > 15_000
+    assert int(summary.split()[0]) > 13_000  # without the folders that on_windows.py skips
