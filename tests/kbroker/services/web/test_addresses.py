@@ -313,3 +313,13 @@ async def test_serving_keeps_the_options_with_which_a_socket_was_bound(nursery):
         await nursery.start(server.serve, Starlette())
 
         assert not bound.getsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR)
+
+
+async def test_a_server_that_is_cancelled_while_it_starts_closes_its_sockets():
+    server = WebServer("127.0.0.1", 0)
+    (bound,) = server._sockets
+
+    with trio.move_on_after(0):
+        await server.serve(Starlette())
+
+    assert bound.fileno() == -1
