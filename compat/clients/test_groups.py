@@ -169,23 +169,28 @@ def test_a_static_member_that_restarts_within_its_session_causes_no_rebalance(
     client: str,
 ) -> None:
     """KIP-345."""
+    # kafka-python 3.0.13 repeats a join that ends between two polls. If the leader does that, the
+    # group rebalances, on Apache Kafka too.
+    restarted = "follower" if client == "kafka-python" else "leader"
     topic, group = new_topic(PARTITIONS), unique("group")
     place = (broker.bootstrap, group, topic)
     options = {"session_timeout_ms": 60_000}
-    one = new_member(client, *place, instance="one", **options)
-    two = new_member(client, *place, instance="two", **options)
-    await_that(lambda: shared_out([one, two], PARTITIONS), [one, two])
+    leader = new_member(client, *place, instance="leader", **options)
+    await_that(lambda: shared_out([leader], PARTITIONS), [leader])
+    follower = new_member(client, *place, instance="follower", **options)
+    await_that(lambda: shared_out([leader, follower], PARTITIONS), [leader, follower])
+    one, two = (leader, follower) if restarted == "leader" else (follower, leader)
     part = one.assignment
 
     one.kill()
     quiet_since = len(two.events)
-    again = new_member(client, *place, instance="one", **options)
+    again = new_member(client, *place, instance=restarted, **options)
     await_that(lambda: again.assignment == part, [again, two])
     produce(broker.bootstrap, topic)
     assert_all_consumed_and_committed(*place, [again, two], rounds=1)
 
     again.stop()  # a static member does not leave
-    third = new_member(client, *place, instance="one", **options)
+    third = new_member(client, *place, instance=restarted, **options)
     await_that(lambda: third.assignment == part, [third, two])
     rebalances = [e for e in two.events[quiet_since:] if e["event"] in ("assigned", "revoked")]
     assert not rebalances
