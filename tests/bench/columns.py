@@ -31,7 +31,7 @@ _ONLY_KBROKER = {"acls", "journal", "metrics", "registry", "control", "check"}
 _ONLY_KBROKER |= {"libraries", "failover"}
 _ANY_BROKER = GROUPS - _ONLY_KBROKER - {"tls", "handshakes", "image", "replication"}
 _OF_KFAKE = frozenset(
-    {"start", "first-record", "create-1000", "rss", "produce", "small", "consume", "single"}
+    {"start", "idle", "create-1000", "rss", "produce", "small", "consume", "single"}
     | {"produce-50", "fetch-50", "metadata-50", "growth-partitions", "growth-connections"}
     | {"fresh-test"}
 )

@@ -35,10 +35,10 @@ class Measured:
         self.series.setdefault(column, {}).update(found.series)
 
     @property
-    def measured_versions(self) -> str:
+    def measured_versions(self) -> list[str]:
         """Name the brokers that have results. Other columns are clients of kbroker."""
         named = [text for column, text in self.versions.items() if column in self.samples]
-        return ", ".join(named or list(self.versions.values())[:1])
+        return named or list(self.versions.values())[:1]
 
 
 def write(page: Path, name: str, measured: Measured) -> None:
@@ -46,14 +46,14 @@ def write(page: Path, name: str, measured: Measured) -> None:
     from tests.bench.plots import draw  # only this needs matplotlib
 
     begin, end = f"<!-- {name} -->", f"<!-- /{name} -->"
-    head, _, rest = page.read_text("utf-8").partition(begin)
+    text = page.read_text("utf-8")
+    head, _, rest = text.partition(begin)
     _, found, tail = rest.partition(end)
     if not found:
         raise ValueError(f"{page} has no markers {begin} ... {end}")
     part = PARTS[name]
     origin = (
-        f"Part `{name}`, measured on {datetime.now(UTC):%Y-%m-%d} with "
-        f"{measured.measured_versions}, on {_machine()}."
+        f"Part `{name}`, measured on {datetime.now(UTC):%Y-%m-%d}{_exceptions(text, measured)}."
     )
     caption = textwrap.fill(
         f"{part.method} {origin}", LINE_WIDTH, break_long_words=False, break_on_hyphens=False
@@ -61,6 +61,15 @@ def write(page: Path, name: str, measured: Measured) -> None:
     content = f"{table(measured.samples, part.rows)}\n\n{caption}"
     draw(measured, page.parent / "plots")  # first, so that a failed part keeps its table
     page.write_text(f"{head}{begin}\n{content}\n{end}{tail}", "utf-8")
+
+
+def _exceptions(text: str, measured: Measured) -> str:
+    """Name the versions and the machine of a part, unless the page's list `setup` has them."""
+    setup = text.partition("<!-- setup -->")[2].partition("<!-- /setup -->")[0]
+    listed = {line.removeprefix("- ") for line in setup.splitlines()}
+    versions = ", ".join(each for each in measured.measured_versions if each not in listed)
+    machine = _machine()
+    return f" with {versions}" * bool(versions) + f", on {machine}" * (machine not in listed)
 
 
 def _machine() -> str:

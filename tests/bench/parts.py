@@ -81,12 +81,13 @@ _PAIRED = (
 
 PARTS = {
     "start": Part(
-        "A start with 10,000 partitions ends when all have a leader and a record is accepted. Each "
-        "partition holds records, and before `kill -9` one of them is not synced.",
+        "The first two rows time the same starts. A start with 10,000 partitions ends when all "
+        "have a leader and a record is accepted. Each partition holds records, and before "
+        "`kill -9` one of them is not synced.",
         (
             _row("start", "start to ready", "s", limit=0.35, ratio=1 / 15),
-            _row("first-record", "start until a record in a new topic is acknowledged", "s"),
-            _row("start.rss", "memory, idle", "MB", 0, limit=45),
+            _row("start.first-record", "start until a record in a new topic is acknowledged", "s"),
+            _row("idle", "memory, idle", "MB", 0, limit=45),
             _row("start-10k.clean", "10,000 partitions: start after a clean stop", "s", 1, limit=3),
             _row("start-10k.killed", "10,000 partitions: start after `kill -9`", "s", 1, limit=4),
             _row("start-10k.stop", "10,000 partitions: clean stop", "s", 1, ratio=1 / 3),

@@ -70,7 +70,8 @@ def draw(results: Measured, folder: Path) -> None:
             "growth": _growth(results),
         }.items():
             if figure is not None:
-                figure.text(0.5, -0.1, results.measured_versions, ha="center", va="top", size=7)
+                versions = ", ".join(results.measured_versions)
+                figure.text(0.5, -0.1, versions, ha="center", va="top", size=7)
                 figure.savefig(folder / f"{name}.svg", bbox_inches="tight", metadata={"Date": None})
 
 

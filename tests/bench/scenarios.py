@@ -48,14 +48,13 @@ IMAGE_ROUNDS = 3
 
 
 def idle(broker: BrokerProcess, _sizes: Sizes, _groups: frozenset[str]) -> Findings:
-    """Measure the start time and the resident memory of an idle broker."""
-    start_s = broker.start_s
+    """Measure the resident memory of a broker that has had no client."""
     time.sleep(SETTLE_S)
-    return Findings({"start": start_s, "start.rss": rss_bytes(broker.pid) / 1e6})
+    return Findings({"idle": rss_bytes(broker.pid) / 1e6})
 
 
-def first_record(broker: BrokerProcess, _sizes: Sizes, _groups: frozenset[str]) -> Findings:
-    """Time a start until a record in an automatically created topic is acknowledged."""
+def start(broker: BrokerProcess, _sizes: Sizes, _groups: frozenset[str]) -> Findings:
+    """Time one start until the broker is ready, and until it has acknowledged a record."""
     topic = "bench-first"
     frame = produce_frame(topic, 0, batch(1, 100), acks=-1)
     broker.start()
@@ -64,7 +63,8 @@ def first_record(broker: BrokerProcess, _sizes: Sizes, _groups: frozenset[str]) 
         client.exchange(API_VERSIONS_V0)
         load.create_topic(broker, topic)
         produce_first(client, topic, frame)
-    return Findings({"first-record": broker.start_s + time.monotonic() - ready})
+    acknowledged_s = broker.start_s + time.monotonic() - ready
+    return Findings({"start": broker.start_s, "start.first-record": acknowledged_s})
 
 
 def produce_and_consume(broker: BrokerProcess, sizes: Sizes, groups: frozenset[str]) -> Findings:
@@ -143,8 +143,8 @@ class Scenario(NamedTuple):
 
 
 SCENARIOS = (
-    Scenario(frozenset({"start"}), idle, rounds=3),
-    Scenario(frozenset({"first-record"}), first_record, rounds=3, starts_broker=True),
+    Scenario(frozenset({"start"}), start, rounds=5, starts_broker=True),
+    Scenario(frozenset({"idle"}), idle, rounds=3),
     Scenario(frozenset({"rss", "produce", "consume"}), produce_and_consume, rounds=2),
     Scenario(frozenset({"small"}), small_records, rounds=2),
     Scenario(frozenset({"single"}), single, rounds=3),

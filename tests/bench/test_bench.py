@@ -1,5 +1,6 @@
 """The benchmarks themselves: their rows can be measured, and written to the page."""
 
+import re
 import shutil
 import signal
 import subprocess
@@ -14,7 +15,8 @@ from tests.bench.exchanges import Client
 from tests.bench.findings import Findings, distribution, percentile
 from tests.bench.parts import GROUPS, PARTS
 from tests.bench.rows import KFAKE, OURS, PEER, missed_targets, table
-from tests.bench.scenarios import COMPARISONS, SCENARIOS, Scenario
+from tests.bench.scenarios import COMPARISONS, SCENARIOS, Scenario, start
+from tests.bench.sizes import QUICK
 from tests.bench.workloads import WORKLOADS
 
 VERSIONS = {OURS: "kbroker 9.9", PEER: "Apache Kafka 8.8", KFAKE: "kfake 7.7"}
@@ -37,7 +39,7 @@ def test_every_group_of_benchmark_rows_has_a_scenario():
 def test_a_table_has_medians_ranges_and_ratios_and_missed_targets_are_named():
     rows = [*PARTS["start"].rows, *PARTS["throughput"].rows]
     samples = {
-        OURS: {"start": [0.2, 0.2, 9.0], "start.rss": [60.0], "consume.rate": [5.0]},
+        OURS: {"start": [0.2, 0.2, 9.0], "idle": [60.0], "consume.rate": [5.0]},
         PEER: {"start": [4.0], "consume.rate": [10.0]},
         KFAKE: {"cold.rate": [1.0]},
     }
@@ -69,11 +71,38 @@ def test_a_part_replaces_only_its_own_table_and_plots(name, copied_page):
     assert before.endswith(f"<!-- /{name} -->{tail}")
     assert content.count("\n| ") == 1 + len(PARTS[name].rows)
     assert PARTS[name].method in " ".join(content.split())
-    assert "with kbroker 9.9, Apache Kafka 8.8, on Linux" in " ".join(content.split())
+    assert "with kbroker 9.9, Apache Kafka 8.8" in " ".join(content.split())
     plots = {each.stem: each.read_text() for each in copied_page.parent.glob("plots/*")}
     expected = {"throughput": {"throughput", "latency", "memory"}, "growth": {"growth"}}
     assert plots.keys() == expected.get(name, set())
     assert all("kbroker 9.9" in each for each in plots.values())
+
+
+@pytest.mark.parametrize(
+    ("listed", "ending"),
+    [
+        (["kbroker 9.9", "Apache Kafka 8.8", "a laptop"], ""),
+        (["kbroker 9.9.1", "Apache Kafka 8.8", "a laptop"], " with kbroker 9.9"),
+        (["kbroker 9.9", "Apache Kafka 8.8", "a server"], ", on a laptop"),
+    ],
+)
+def test_a_caption_names_only_what_the_setup_does_not_list(listed, ending, tmp_path, monkeypatch):
+    monkeypatch.setattr(page, "_machine", lambda: "a laptop")
+    setup = "".join(f"- {each}\n" for each in listed)
+    path = tmp_path / "benchmarks.md"
+    path.write_text(f"<!-- setup -->\n{setup}<!-- /setup -->\n<!-- start --><!-- /start -->")
+    page.write(path, "start", page.Measured(VERSIONS, {OURS: {"idle": [1]}, PEER: {"idle": [2]}}))
+    caption = " ".join(path.read_text().split())
+    assert re.search(rf"measured on [\d-]+{ending}\. <!-- /start -->$", caption)
+
+
+def test_one_start_gives_the_times_until_ready_and_until_a_record_is_acknowledged(tmp_path):
+    broker = Kbroker(tmp_path)
+    try:
+        values = start(broker, QUICK, frozenset({"start"})).values
+    finally:
+        broker.wipe()
+    assert 0 < values["start"] < values["start.first-record"]
 
 
 @pytest.mark.parametrize("first_values", [None, {}])  # it raises, or lacks its rows
