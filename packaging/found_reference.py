@@ -10,7 +10,7 @@ from kbroker.harness.check.libraries.known_bugs import SECTIONS
 if TYPE_CHECKING:
     from kbroker.harness.check.libraries.rows import KnownBug
 
-_TESTS = {"": "No test.", "bug": "Tested.", "fix": "Tested, also with the fix."}
+_TESTS = {"": "", "bug": " Tested.", "fix": " Tested, also with the fix."}
 
 
 def lists() -> dict[str, str]:
@@ -28,7 +28,7 @@ def _entry(bug: KnownBug) -> str:
     shown = f"{bug.program} --only {first}" if bug.program else first
     cells = ", ".join(f"`{each}`" for each in (shown, *others))
     lines = textwrap.wrap(text, 118, break_long_words=False, break_on_hyphens=False)
-    lines.append(f"See {cells}. {_TESTS[bug.test]}")
+    lines.append(f"See {cells}.{_TESTS[bug.test]}")
     if bug.id:
         lines.append(f'Id: <a id="{bug.id}"></a>`{bug.id}`.')
     return "- " + "\n  ".join(lines)
