@@ -10,15 +10,26 @@ from kbroker.compat.kit.ports import free_ports
 from kbroker.drills.accepting.tables import REASON
 from kbroker.drills.example import FOLDER, write_example
 from tests.kit.signals import needs_posix
+from tests.manual import blocks, pages
 from tests.tutorial import ROOT, commands, first_bug, shell, with_fix
 
 
 @needs_posix("bash")
-def test_the_first_command_reads_back_the_record_that_it_wrote(tmp_path):
-    _, install, script = commands("README.md")["start"].split("\n", 2)  # .ci/run also installs
+def test_the_first_command_reads_back_the_record_that_it_wrote():
+    install, script = commands("README.md")["start"].split("\n", 1)  # .ci/run also installs
     assert "pip install" in install
-    done = shell(script, tmp_path)
+    done = shell(script, ROOT)
     assert (done.returncode, done.stdout, done.stderr) == (0, "b'tea'\n", "")
+
+
+@needs_posix("bash")
+def test_the_pytest_example_causes_no_warning_and_a_users_own_is_shown(tmp_path):
+    (example,) = blocks(pages()["README.md"], "python")
+    own = "import warnings\ndef test_own(kafka): warnings.warn('my own', DeprecationWarning)\n"
+    (tmp_path / "test_orders.py").write_text(example + own, "utf-8")
+    shown = shell("python -X dev -m pytest -q", tmp_path).stdout  # also with ResourceWarning
+    assert "DeprecationWarning: my own" in shown
+    assert "\n2 passed, 1 warning in " in shown
 
 
 def test_the_home_page_has_the_first_command_of_the_readme():
@@ -61,16 +72,17 @@ def test_the_first_test_passes_then_finds_the_bug_and_passes_after_the_fix(tmp_p
         (tmp_path / "test_orders.py").write_text(source, "utf-8")
         return shell(commands("docs/first-test.md")["test"], tmp_path).stdout
 
-    assert "\n1 passed" in outcome(first)
+    (filters,) = blocks(pages()["docs/troubleshooting.md"], "ini")
+    (tmp_path / "pytest.ini").write_text(filters, "utf-8")
+    assert "\n1 passed in " in outcome(first)
     failed = outcome(first + second)
     assert "\n1 failed, 1 passed" in failed
     assert failure in failed
     assert "\n2 passed" in outcome(first.replace(faulty, fixed) + second)
 
 
-def test_the_readme_and_the_home_page_find_the_bug_as_the_tutorial_does():
-    pages = ("README.md", "docs/README.md", "docs/first-bug.md")
-    assert len({commands(each)["example"] for each in pages}) == 1
+def test_the_readme_finds_the_bug_as_the_tutorial_does():
+    assert commands("README.md")["example"] == commands("docs/first-bug.md")["example"]
 
 
 @needs_posix("bash")

@@ -56,9 +56,9 @@ not_in_nav: /source/
 nav:
   - Home: README.md
   - Tutorial:
-      - A first bug: first-bug.md
-      - A first test: first-test.md
       - A broker and a cluster: tour.md
+      - A first test: first-test.md
+      - A first bug: first-bug.md
       - Overview: repository/README.md
       - Choosing a broker: choosing.md
   - How-to:

@@ -10,7 +10,7 @@ pytestmark = pytest.mark.full
 
 
 def command(name):
-    page = (REPOSITORY / "README.md").read_text(encoding="utf-8")
+    page = (REPOSITORY / "docs" / "platforms.md").read_text(encoding="utf-8")
     pattern = rf"^<!-- command: {name} on Windows -->\n```powershell\n(.*?)^```$"
     (block,) = re.findall(pattern, page, re.S | re.M)
     return block
