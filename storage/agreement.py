@@ -4,11 +4,11 @@ The segments are the truth. After `reconcile`:
 
 - log start offset <= high watermark <= log end offset. The last stable offset follows from the
   high watermark and the producers.
-- The recovery point and the compacted part do not lie past the end, and gaps lie within the log.
+- The recovery point and the compacted part do not lie past the end.
 - The leader epochs begin within the log, or at its end.
 - The producers know no batch past the end. Those that are not loaded yet follow when they are.
 
-No other code lowers any of these, except that a repair lowers the compacted part.
+No other code lowers any of these.
 """
 
 from __future__ import annotations
@@ -35,12 +35,6 @@ def reconcile(log: Log, end_offset: int) -> bool:
     log.log_start_offset = min(log.log_start_offset, end_offset)
     if log.cleaned_to is not None:
         log.cleaned_to = min(log.cleaned_to, end_offset)
-    if log.gaps:
-        log.gaps = tuple(
-            gap._replace(end_offset=min(gap.end_offset, end_offset))
-            for gap in log.gaps
-            if max(gap.start_offset, log.log_start_offset) < min(gap.end_offset, end_offset)
-        )
     log.checkpoint_queue[log] = None
     # An epoch at an unchanged end is that of a leader which has not written yet.
     drops_epochs = log.epochs.truncate_from_end(end_offset + (not is_shortened), write=False)

@@ -44,7 +44,7 @@ def append_assigned(
         raise log.offline_error
     log.verify_tail()
     log.now_ms = now_ms
-    assigned = check_assigned(records, origin, leader_epoch, log.log_end_offset)
+    assigned = _check(records, origin, leader_epoch, log.log_end_offset)
     if assigned is None:
         end_offset = log.log_end_offset
         return AppendInfo(end_offset, end_offset - 1, NO_TIMESTAMP, log.log_start_offset)
@@ -103,7 +103,7 @@ def append_assigned(
     )
 
 
-class AssignedBatches(NamedTuple):
+class _AssignedBatches(NamedTuple):
     """Whole, valid batches in ascending order. `end_offset` is exclusive."""
 
     batches: list[tuple[BatchHeader, memoryview]]
@@ -114,9 +114,9 @@ class AssignedBatches(NamedTuple):
     records: memoryview  # without any trailing partial batch
 
 
-def check_assigned(
+def _check(
     records: memoryview, origin: Origin, leader_epoch: int, log_end_offset: int
-) -> AssignedBatches | None:
+) -> _AssignedBatches | None:
     """Validate the batches, or return None if none is whole. Raises like `append_assigned`."""
     found: list[tuple[BatchHeader, memoryview]] = []
     end_offset = 0
@@ -155,6 +155,6 @@ def check_assigned(
         raise UnexpectedAppendOffset(
             f"offset {begins_at} in an append to a log that ends at {log_end_offset}"
         )
-    return AssignedBatches(
+    return _AssignedBatches(
         found, begins_at, end_offset, max_timestamp, offset_of_max_timestamp, records[:size]
     )

@@ -278,25 +278,6 @@ def build_marker(
     )
 
 
-def build_empty_batch(offset: int, leader_epoch: int) -> bytearray:
-    """Encode a batch that takes one offset and has no records, as compaction can leave one."""
-    return encode_batch(
-        b"",
-        base_offset=offset,
-        leader_epoch=leader_epoch,
-        attributes=0,
-        codec=Codec.NONE,
-        level=None,
-        last_offset_delta=0,
-        base_timestamp=NO_TIMESTAMP,
-        max_timestamp=NO_TIMESTAMP,
-        producer_id=NO_PRODUCER_ID,
-        producer_epoch=NO_PRODUCER_EPOCH,
-        base_sequence=NO_SEQUENCE,
-        record_count=0,
-    )
-
-
 def encode_batch(
     payload: Buffer,
     *,

@@ -70,10 +70,7 @@ class ClosedLogs:
                 with suppress(DiskError):
                     closed.changed.update(self._changed(path, closed.sizes))
                     self.by_path[path] = closed
-                    if is_damaged := bool(closed.changed) and closed.is_damaged:
-                        from .lost_records import remember_changes  # a usual start does without it
-
-                        remember_changes(self._disk, path, closed)
+                    is_damaged = bool(closed.changed) and closed.is_damaged
             elif any(closed.sizes.values()):
                 logger.warning(
                     "%s was deleted or moved since the last stop. Its end offset was %d",

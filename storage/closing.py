@@ -65,7 +65,7 @@ def close_together(logs: Sequence[Log], sync: Callable[[], None]) -> None:
     # Recovery trusts an epoch checkpoint, so its content must be durable before its name.
     for log in staged:
         with log.offline_after_error():
-            log.epochs.install_staged()
+            log.epochs.install_staged(log.log_end_offset)
     if staged:
         sync()
     for log in logs:

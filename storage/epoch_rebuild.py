@@ -1,25 +1,70 @@
-"""Checks a log's leader epochs against its batches, and rebuilds them from the batch headers.
+"""Adds the leader epochs that a log's checkpoint lacks, from the batch headers.
 
-A checkpoint that is missing, empty or an older copy is valid in form. With it, a diverged replica
-would never truncate. Epochs only rise, so the last batch shows whether any are missing at the end.
+The stored epochs are kept, as in Kafka's LogSegment.recover. The batches cannot replace them:
+compaction may have removed the first batches of an epoch, or all of them, and a diverged replica
+would then keep its own records at those offsets.
+
+A checkpoint that is missing, empty or an older copy is valid in form. Epochs only rise, so the last
+batch shows whether any are missing at the end.
 """
 
 from __future__ import annotations
 
 import logging
+from collections import deque
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from . import names
+from .batch import INT64_MAX
 from .errors import CorruptBatch
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
+    from .batch import BatchHeader
     from .leader_epochs import LeaderEpochCache
     from .segment import LogSegment
 
 logger = logging.getLogger(__name__)
+
+
+class EpochReplay:
+    """Merges the stored epochs from one offset on with the batches, which are added in order."""
+
+    def __init__(self, epochs: LeaderEpochCache, from_offset: int) -> None:
+        """Begin at `from_offset`. `epochs` is incomplete until `finish`, and is not written."""
+        self._epochs = epochs
+        self._stored = deque(each for each in epochs.entries if each[1] >= from_offset)
+        epochs.truncate_from_end(from_offset, write=False)
+
+    def add(self, header: BatchHeader) -> None:
+        """Take the stored epochs up to this batch, and its own epoch if that is missing."""
+        epoch, stored = header.leader_epoch, self._stored
+        if epoch < 0:
+            return
+        while stored and stored[0][1] <= header.last_offset:
+            stored_epoch, start_offset = stored.popleft()
+            # Our file is written later than Kafka's, so it may still have an epoch that was
+            # dropped. The batch that took its place contradicts it.
+            if start_offset > header.base_offset or stored_epoch > epoch:
+                continue
+            if stored_epoch == epoch:
+                self._epochs.assign(epoch, start_offset, write=False)
+            else:
+                self._extend(stored_epoch, start_offset)
+        self._extend(epoch, header.base_offset)
+
+    def finish(self, end_offset: int) -> None:
+        """Take the remaining stored epochs that begin below `end_offset`."""
+        for epoch, start_offset in self._stored:
+            if start_offset < end_offset:
+                self._extend(epoch, start_offset)
+
+    def _extend(self, epoch: int, start_offset: int) -> None:
+        latest = self._epochs.latest_epoch
+        if latest is None or epoch > latest:
+            self._epochs.assign(epoch, start_offset, write=False)
 
 
 def lacks_last_epoch(
@@ -42,15 +87,16 @@ def lacks_last_epoch(
     return True
 
 
-def read_epochs(segments: Iterable[LogSegment]) -> list[tuple[int, int]]:
-    """Return the (leader epoch, start offset) pairs of the segments' batches."""
-    found: list[tuple[int, int]] = []
-    for segment in segments:
-        try:
-            with segment.briefly_open():
-                for _, header in segment.headers():
-                    if header.leader_epoch > (found[-1][0] if found else -1):
-                        found.append((header.leader_epoch, header.base_offset))
-        except CorruptBatch as error:
-            logger.warning("%s: %s", segment.path(names.LOG), error)
-    return found
+def add_missing_epochs(epochs: LeaderEpochCache, segments: Iterable[LogSegment]) -> None:
+    """Read all batch headers of a log's first segments, and add the epochs that are missing."""
+    replay = EpochReplay(epochs, 0)
+    try:
+        for segment in segments:
+            try:
+                with segment.briefly_open():
+                    for _, header in segment.headers():
+                        replay.add(header)
+            except CorruptBatch as error:
+                logger.warning("%s: %s", segment.path(names.LOG), error)
+    finally:
+        replay.finish(INT64_MAX)  # also if descriptors are short, since the caller tries again

@@ -2,12 +2,14 @@
 
 Kafka's LeaderEpochFileCache over `leader-epoch-checkpoint`. Epochs and start offsets both increase.
 A new entry replaces those that contradict it. After a crash the file must have the epochs of the
-log up to the recovery point; the rest follows from the batches behind it. So `assign` may leave the
-writing to `flush`, which must come before the recovery point moves. A write waits for the disk, so
-that of a flush may run in a thread. A write that comes late does not overwrite a newer one.
+log up to the recovery point; recovery adds the rest from the batches behind it. So `assign` may
+leave the writing to `flush`, which must come before the recovery point moves, and before compaction
+removes batches. A write waits for the disk, so that of a flush may run in a thread. A write that
+comes late does not overwrite a newer one.
 
-An epoch that starts at the log end has no records, and the next epoch takes its place. It need not
-be in the file. So an election writes nothing, and neither does a log that nobody writes to.
+An epoch that starts at the log end has no records, and the next epoch takes its place. A flush
+leaves it out of the file. So an election writes nothing, and neither does a log that nobody writes
+to.
 """
 
 from __future__ import annotations
@@ -137,7 +139,7 @@ class LeaderEpochCache:
         """Drop the epochs that start at or after `end_offset`. Return True if there were any.
 
         Without `write`, the file is stale until `flush` or `begin_write`. That is safe if every
-        batch after `end_offset` is read again after a crash.
+        batch after `end_offset` is read again after a crash (`epoch_rebuild`).
         """
         keep = len(self._epochs)
         while keep and self._start_offsets[keep - 1] >= end_offset:
@@ -183,7 +185,11 @@ class LeaderEpochCache:
         It may run in a thread. It raises DiskError, or FileNotFoundError if the partition's
         directory is gone.
         """
-        return self.begin_write() if self._is_stale(end_offset) else None
+        return (
+            self._begin_write(self._below(end_offset, self.entries))
+            if self._is_stale(end_offset)
+            else None
+        )
 
     def stage(self, end_offset: int) -> bool:
         """Write what `flush` would to a temporary file. Return False if there is no need.
@@ -196,13 +202,13 @@ class LeaderEpochCache:
         file = self._disk.open(self._path + TEMPORARY_SUFFIX, create=True)
         if file.size:
             file.truncate(0)
-        file.append(encode_leader_epochs(self.entries))
+        file.append(encode_leader_epochs(self._below(end_offset, self.entries)))
         return True
 
-    def install_staged(self) -> None:
+    def install_staged(self, end_offset: int) -> None:
         """Replace the checkpoint with the file of `stage`. Raises DiskError on failure."""
         self._disk.rename(self._path + TEMPORARY_SUFFIX, self._path)
-        self._stored = self.entries
+        self._stored = self._below(end_offset, self.entries)
 
     def _is_stale(self, end_offset: int) -> bool:
         return self._below(end_offset, self.entries) != self._below(end_offset, self._stored)
@@ -220,8 +226,11 @@ class LeaderEpochCache:
 
     def begin_write(self) -> Callable[[], None]:
         """Return a blocking call that writes the current epochs. See `begin_flush`."""
+        return self._begin_write(self.entries)
+
+    def _begin_write(self, entries: list[tuple[int, int]]) -> Callable[[], None]:
         self._changes += 1
-        return partial(self._write_entries, self.entries, self._changes)
+        return partial(self._write_entries, entries, self._changes)
 
     def _write_entries(self, entries: list[tuple[int, int]], changes: int) -> None:
         with self._writing:

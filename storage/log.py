@@ -23,7 +23,7 @@ from . import names
 from .agreement import reconcile
 from .append_info import AppendInfo
 from .batch import NO_PRODUCER_ID, pack_batch_start
-from .epoch_rebuild import lacks_last_epoch, read_epochs
+from .epoch_rebuild import add_missing_epochs, lacks_last_epoch
 from .errors import (
     CorruptBatch,
     DiskError,
@@ -50,7 +50,6 @@ if TYPE_CHECKING:
     from .leader_epochs import LeaderEpochCache
     from .log_config import LogConfig
     from .log_reader import FetchSlice
-    from .lost_records import Gap
     from .partition_directory import PartitionDirectory
     from .segment import LogSegment
     from .segments import Segments
@@ -75,7 +74,6 @@ class Log:
         "durability",
         "epochs",
         "free_descriptors",
-        "gaps",
         "is_tail_known",
         "last_append_bytes",
         "last_flush_ms",
@@ -135,8 +133,6 @@ class Log:
         self.offline_error: DiskError | None = None
         # Below this offset there is one record of each key (`cleaning`). None: it was not cleaned.
         self.cleaned_to: int | None = None
-        # Ascending. Another replica may have their records (`lost_records`).
-        self.gaps: tuple[Gap, ...] = ()
         # Lets the partition fit its high watermark to the log (`agreement`).
         self.on_reconciled: Callable[[], None] | None = None
         # A cleaned segment that is not in place yet, but that crash recovery would swap in.
@@ -155,11 +151,6 @@ class Log:
     def size(self) -> int:
         """The total size of the batches in bytes."""
         return self.segments.size
-
-    @property
-    def may_be_compacted(self) -> bool:
-        """Whether offsets may be missing without any damage."""
-        return self.config.compacts or self.cleaned_to is not None
 
     @property
     def recovery_point(self) -> int:
@@ -392,17 +383,17 @@ class Log:
             raise OffsetOutOfRange(offset, self.log_start_offset, log_end_offset)
         if end_offset is None or end_offset > log_end_offset:
             end_offset = log_end_offset
-        segments = self.segments
+        segments, cleaned_to = self.segments, self.cleaned_to
         try:
             try:  # with_descriptors, inlined for speed
                 return read_slice(
-                    segments, offset, max_bytes, end_offset, log_end_offset, min_one=min_one
+                    segments, offset, max_bytes, end_offset, log_end_offset, cleaned_to, min_one
                 )
             except OutOfDescriptors:
                 if not self.free_descriptors():
                     raise
                 return read_slice(
-                    segments, offset, max_bytes, end_offset, log_end_offset, min_one=min_one
+                    segments, offset, max_bytes, end_offset, log_end_offset, cleaned_to, min_one
                 )
         except DiskFull:
             raise  # only a temporary lack of descriptors
@@ -541,13 +532,13 @@ class Log:
             self.epochs.begin_write()()
 
     def _verify_epochs(self, end_offset: int) -> None:
-        """Rebuild the leader epochs if they do not fit the last batch."""
+        """Complete the leader epochs if they do not fit the last batch."""
         epochs, segments = self.epochs, list(self.segments)
         if not lacks_last_epoch(epochs, segments, self.log_start_offset):
             return
         # This broker may have been elected since the start.
         elected = [epoch for epoch, offset in epochs.entries if offset == self.log_end_offset]
-        epochs.replace(read_epochs(segments))
+        add_missing_epochs(epochs, segments)
         epochs.truncate_from_start(self.log_start_offset)
         if elected and elected[0] > (epochs.latest_epoch or 0):
             epochs.assign(elected[0], end_offset, write=False)

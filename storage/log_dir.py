@@ -184,8 +184,9 @@ class LogDir:
         keeps_synced: bool = False,
         is_copy: bool = False,
     ) -> Log:
-        """Open or create the partition's log. See `log_opening.open_log` for the options.
+        """Open or create the partition's log. See `log_opening.open_log` for most options.
 
+        `is_copy` means that other brokers have replicas too, from which this one may have diverged.
         A directory of the same name that belongs to another topic id is set aside, not deleted.
         Raises DiskError, CorruptFile or CaseCollision.
         """
@@ -336,7 +337,6 @@ class LogDir:
             deletions=self.deletions,
             checkpoint_queue=checkpoints.queue,
             keeps_synced=keeps_synced,
-            is_copy=is_copy,
         )
         log.spend_reserve_on = self.reserve.spend_on
         is_committed = checkpoints.high_watermark(*key) >= log.log_end_offset

@@ -5,6 +5,10 @@ The sizes of the segments vouch for the end offset (`closed_logs`), and the epoc
 the log is first used. If the sizes are unknown the end is read, and if records are missing there
 the last segment is recovered. A log with a batch of a later format is not opened (UnknownFormat),
 and not changed.
+
+Releases 0.16 and 0.17 inserted another replica's batches into gaps, and kept `kbroker.gaps` until
+they had finished. Such a log may have aborted records that no index lists, so all of it is
+recovered.
 """
 
 from __future__ import annotations
@@ -19,6 +23,7 @@ from .closing import release_descriptors
 from .deletions import Deletions
 from .durability import Durability
 from .errors import CorruptFile, StorageError
+from .flush import flush
 from .leader_epochs import LeaderEpochCache
 from .log import Log
 from .partition_directory import PartitionDirectory
@@ -31,7 +36,6 @@ if TYPE_CHECKING:
     from .closed_logs import ClosedLog
     from .disk import Disk
     from .log_config import LogConfig
-    from .lost_records import Gap
     from .recovery import Recovery
 
 logger = logging.getLogger(__name__)
@@ -62,7 +66,6 @@ def open_log(
     deletions: Deletions | None = None,
     checkpoint_queue: dict[Log, None] | None = None,
     keeps_synced: bool = False,
-    is_copy: bool = False,
 ) -> Log:
     """Open or create the log in `directory` (`.../topic-3`).
 
@@ -74,8 +77,7 @@ def open_log(
 
     Damage below the recovery point, which no crash causes, is an error with `keeps_synced`.
     Otherwise the log is truncated there, as in Kafka. After a crash a log continues past missing
-    offsets, as in Kafka, but ends at the gap with `keeps_synced`. With `is_copy`, another log may
-    have those records, so the gap is remembered (`lost_records`).
+    offsets, as in Kafka, but ends at the gap with `keeps_synced`.
 
     Raises DiskError if the disk fails, and CorruptFile for damage that is not repaired.
     """
@@ -83,14 +85,11 @@ def open_log(
     if parsed is None:
         raise UnknownLogDirectory(f"{directory} is not the directory of a partition")
     recorded = _Recorded(clean, closed, recovery_point, log_start_offset, high_watermark)
-    opening = _Opening(
-        disk, directory, config, recorded, now_ms, rng, keeps_synced=keeps_synced, is_copy=is_copy
-    )
+    opening = _Opening(disk, directory, config, recorded, now_ms, rng, keeps_synced=keeps_synced)
     if disk.is_dir(directory):
         opening.load(is_identified=is_identified)
-        opening.find_gaps(cleaned_to)
         if not parsed.mark:  # a future log loses nothing, since it is copied from the log
-            opening.report_losses()
+            opening.report_losses(is_compacted=config.compacts or cleaned_to is not None)
     else:
         opening.create()
     log = opening.build_log(
@@ -102,6 +101,10 @@ def open_log(
     )
     log.cleaned_to = cleaned_to
     _fit_to_segments(log)
+    if opening.has_gaps_file:
+        flush(log)  # first, since nothing would repeat the recovery without that file
+        disk.unlink(f"{directory}/{names.GAPS}")
+        log.directory.sync()
     if opening.is_recovered:
         _finish_recovery(log)
     if (
@@ -147,7 +150,6 @@ class _Opening:
         rng: Random,
         *,
         keeps_synced: bool,
-        is_copy: bool,
     ) -> None:
         self._disk = disk
         self._directory = directory
@@ -156,17 +158,17 @@ class _Opening:
         self._now_ms = now_ms
         self._rng = rng
         self._keeps_synced = keeps_synced
-        self._is_copy = is_copy
         self._found = FoundSegments(disk, directory, config, now_ms, rng)
         self._had_segments = False
-        self._changed: list[Gap] = []  # the segments that differ from those of a clean stop
-        self._lost: list[tuple[int, int]] = []  # ranges of offsets, to be reported
-        self._gaps: tuple[Gap, ...] = ()
         self._end_offset = self._recovery_point = recorded.log_start_offset
         self._epochs: LeaderEpochCache | None = None
         self._recovery: Recovery | None = None  # if the log was recovered or restarted
         self.is_new = False
         self.is_recovered = False
+
+    @property
+    def has_gaps_file(self) -> bool:
+        return self._found.has_gaps_file
 
     def create(self) -> None:
         """Create the directory, with one empty segment.
@@ -185,45 +187,28 @@ class _Opening:
         self._find_segments()
         if not (recorded.clean and self._take_as_closed()):
             self._recover(is_identified=is_identified)
-        end_offset = max(self._end_offset, recorded.log_start_offset)
-        if end_offset < recorded.reached_offset:
-            self._lost.append((end_offset, recorded.reached_offset))
         if self._end_offset < recorded.log_start_offset:
             self._restart_at(recorded.log_start_offset)
         self._found.drop_needless_witnesses()
 
-    def find_gaps(self, cleaned_to: int | None) -> None:
-        """Find the gaps that this start or an earlier one has noticed, and remember a copy's."""
-        disk, found, start_offset = self._disk, self._found, self._recorded.log_start_offset
-        skipped = [] if self._recovery is None else self._recovery.skipped
-        if not (self._changed or skipped or found.has_gaps_file):
-            return
-        from .lost_records import Gap, find_gaps, read_gaps, write_gaps  # most starts do without
-
-        known = read_gaps(disk, self._directory) if found.has_gaps_file else []
-        is_certain = not self._config.compacts and cleaned_to is None
-        suspected = [*known, *self._changed]
-        suspected += [
-            Gap(from_offset, end_offset, is_certain)
-            for from_offset, end_offset in skipped
-            if end_offset > (cleaned_to or 0) or any(x.end_offset == end_offset for x in suspected)
-        ]
-        gaps = find_gaps(disk, found.segments, suspected, start_offset)
-        self._gaps = gaps if self._is_copy else ()
-        if list(self._gaps) != known or not known:
-            write_gaps(disk, self._directory, self._gaps)
-        # Without its oldest segments a log just starts later, which an operator may intend.
-        oldest = [x for x in self._changed if x.end_offset <= found.segments[0].base_offset]
-        self._lost += [(x.start_offset, x.end_offset) for x in (*oldest, *gaps) if x.is_certain]
-
-    def report_losses(self) -> None:
+    def report_losses(self, *, is_compacted: bool) -> None:
         """Warn of the records that the log is known to have lost."""
-        for from_offset, end_offset in sorted(self._lost):
-            from .lost_records import report_loss  # a usual start does without it
+        recorded, recovery = self._recorded, self._recovery
+        closed = recorded.closed if recorded.closed and recorded.closed.changed else None
+        skipped = [] if recovery is None or is_compacted else recovery.skipped
+        has_lost_end = self._end_offset < recorded.reached_offset
+        if not (closed or skipped or has_lost_end or self.has_gaps_file):
+            return
+        from . import lost_records  # a usual start does without it
 
-            report_loss(
-                self._directory, max(from_offset, self._recorded.log_start_offset), end_offset
-            )
+        suspected = [lost_records.Gap(*each) for each in skipped]
+        if closed:
+            suspected += lost_records.shortened_ranges(closed)
+        if self.has_gaps_file:
+            suspected += lost_records.read_certain_gaps(self._disk, self._directory)
+        lost_records.report_gaps(self._found.segments, suspected, recorded.log_start_offset)
+        if has_lost_end:
+            lost_records.report_lost_end(self._directory, self._end_offset, recorded.reached_offset)
 
     def build_log(
         self,
@@ -251,7 +236,7 @@ class _Opening:
             producers = recovery.producers
             for path in recovery.discarded:
                 deletions.add(path, self._now_ms + self._config.file_delete_delay_ms)
-        log = Log(
+        return Log(
             self._disk,
             directory,
             topic,
@@ -267,8 +252,6 @@ class _Opening:
             epochs=self._epochs,
             producers=producers,
         )
-        log.gaps = self._gaps
-        return log
 
     def _find_segments(self) -> None:
         """List the segments, or create one, and compare them with those of a clean stop."""
@@ -278,26 +261,12 @@ class _Opening:
         if not self._had_segments:
             found.add_empty(recorded.log_start_offset)
         if recorded.closed is not None and recorded.closed.changed:
-            self._note_changes(recorded.closed)
+            from .lost_records import keep_whole_batches, shortened_ranges  # most starts do without
 
-    def _note_changes(self, closed: ClosedLog) -> None:
-        """Suspect the older segments that have changed, and set their partial batches aside."""
-        from .lost_records import changed_ranges, keep_whole_batches  # most starts do without
-
-        found, start_offset = self._found, self._recorded.log_start_offset
-        for segment in found.segments[:-1]:
-            if segment.base_offset in closed.changed:
-                keep_whole_batches(self._disk, segment)
-        self._changed = [
-            each
-            for each in changed_ranges(closed)
-            if each.end_offset > start_offset and each.start_offset < found.last_base_offset
-        ]
-        if self._changed and self._is_copy and not self._config.deletes:
-            # Its oldest segment has most keys. A later log start would spread to other replicas.
-            first_offset = self._changed[0].start_offset
-            if first_offset < found.segments[0].base_offset:
-                found.add_empty(first_offset)
+            shortened = {each.start_offset for each in shortened_ranges(recorded.closed)}
+            for segment in found.segments[:-1]:
+                if segment.base_offset in shortened:
+                    keep_whole_batches(segment)
 
     def _take_as_closed(self) -> bool:
         """Take the log as a clean stop left it. Return False if it needs a recovery after all."""
@@ -363,7 +332,7 @@ class _Opening:
             synced_to=self._recorded.synced_offset if self._keeps_synced else 0,
             drops_from=drops_from,
             trusted_below=trusted_below,
-            may_lack_offsets=not self._keeps_synced,
+            is_raft_log=self._keeps_synced,
         )
 
     def _durability(self, segments: Segments) -> Durability:

@@ -37,7 +37,7 @@ def read_slice(
     max_bytes: int,
     end_offset: int,
     log_end_offset: int,
-    *,
+    cleaned_to: int | None,
     min_one: bool,
 ) -> FetchSlice:
     """Implement `Log.read` for an offset in the log and `end_offset` <= `log_end_offset`."""
@@ -64,8 +64,9 @@ def read_slice(
                 return FetchSlice(records, segment.base_offset, position)
             # The rest of the segment was compacted away or is lost: go on with the next.
             behind = segments.after(segment)
-            if behind is not None:
-                segment.note_gap(offset, behind.base_offset, is_torn=found is not None)
+            is_torn = found is not None
+            if behind is not None and (is_torn or behind.base_offset > (cleaned_to or 0)):
+                segment.note_gap(offset, behind.base_offset, is_torn=is_torn)
             segment = behind
     return FetchSlice(None, active.base_offset, active.size)
 

@@ -19,7 +19,7 @@ SNAPSHOT = ".snapshot"
 TXN_WITNESS = ".aborts"
 # Not Kafka's either: a copy of the snapshot at the start of a log whose older segments are deleted.
 SNAPSHOT_COPY = ".producers"
-# Nor this one: the gaps that a replica has yet to fill.
+# Nor this one, which only releases 0.16 and 0.17 write: the gaps that a replica had yet to fill.
 GAPS = "kbroker.gaps"
 
 DELETED = ".deleted"

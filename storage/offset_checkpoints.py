@@ -142,7 +142,7 @@ class OffsetCheckpoints:
         self.forget_gone()
         shortened, self._shortened = self._shortened, {}
         epoch_writes = (
-            log.epochs.begin_flush(log.log_end_offset + 1)  # the start may be the end
+            log.epochs.begin_flush(max(log.log_end_offset, log.log_start_offset + 1))
             for log in shortened
             if self._logs.has_open(log) and not log.is_offline
         )

@@ -311,9 +311,7 @@ class ProducerState:
         )
 
     def complete_transaction(
-        self,
-        completed: CompletedTransaction,
-        index: TransactionIndex | list[AbortedTransaction] | None = None,
+        self, completed: CompletedTransaction, index: TransactionIndex | None = None
     ) -> None:
         """Close a transaction, which stays unstable until the high watermark passes it.
 
@@ -425,6 +423,11 @@ class ProducerState:
             self.snapshots.delete(snapshot)
         self._last_snapshot_offset = 0
         self.map_end_offset = offset
+
+    def restore(self, entries: memoryview, now_ms: int) -> None:
+        """Replace the producers with the entries of a snapshot."""
+        self._clear()
+        self._load(entries, now_ms)
 
     def on_log_start_offset_incremented(self, log_start_offset: int) -> None:
         """Apply a higher log start offset. Producers stay until they expire."""

@@ -1,10 +1,10 @@
-"""Checks and repairs a log after a crash.
+"""Recovers a log after a crash.
 
 Kafka's LogLoader and LogSegment.recover. Every batch from the recovery point's segment on is
-checked (header, CRC, offsets, epochs). Earlier offsets were synced before the recovery point passed
-them. The log is truncated at the first invalid byte, and later segments are removed. Indexes,
-producers and leader epochs are rebuilt from the rest. All removed data is set aside (`aside`). Only
-derived files, the indexes and producer snapshots, are overwritten or deleted.
+checked (header, CRC, offsets). Earlier offsets were synced before the recovery point passed them.
+The log is truncated at the first invalid byte, and later segments are removed. Indexes and
+producers are rebuilt from the rest, and missing leader epochs are added. All removed data is set
+aside (`aside`). Only derived files, the indexes and producer snapshots, are overwritten or deleted.
 """
 
 from __future__ import annotations
@@ -16,8 +16,8 @@ from typing import TYPE_CHECKING
 from . import names
 from .aside import Aside
 from .checkpoints import PARTITION_METADATA, read_partition_metadata
-from .epoch_rebuild import lacks_last_epoch, read_epochs
-from .errors import CorruptBatch, CorruptFile, DiskFull, InvalidRecord
+from .epoch_rebuild import EpochReplay, add_missing_epochs, lacks_last_epoch
+from .errors import CorruptBatch, CorruptFile, CorruptSnapshot, DiskFull, InvalidRecord
 from .formats import check_header, header_of, verify_crc
 from .leader_epochs import LeaderEpochCache
 from .producer_replay import replay_producers
@@ -55,14 +55,15 @@ class Recovery:
         synced_to: int,
         drops_from: int,
         trusted_below: int,
-        may_lack_offsets: bool,
+        is_raft_log: bool,
     ) -> None:
         """Prepare to recover `found`, which is modified in place.
 
         Damage below `synced_to` is an error. Truncating a segment at or after `drops_from` drops
-        all later ones. Without `may_lack_offsets`, the log ends at the first gap. The next start
-        may trust the indexes of segments that start below `trusted_below`, even if this recovery is
-        interrupted, so they are replaced atomically. The others are overwritten, which is faster.
+        all later ones. A Raft log also ends at a gap, and at a leader epoch that goes back. The
+        next start may trust the indexes of segments that start below `trusted_below`, even if this
+        recovery is interrupted, so they are replaced atomically. The others are overwritten, which
+        is faster.
         """
         self._disk = disk
         self._directory = directory
@@ -72,7 +73,7 @@ class Recovery:
         self._synced_to = synced_to
         self._drops_from = drops_from
         self._trusted_below = trusted_below
-        self._may_lack_offsets = may_lack_offsets
+        self._is_raft_log = is_raft_log
         self._aside = Aside(disk, directory)
         self.epochs: LeaderEpochCache | None = None
         self.producers: ProducerState | None = None
@@ -83,11 +84,15 @@ class Recovery:
         """Check and repair from the recovery point's segment on. Return the end offset."""
         suspects = Segments(self._found.segments).from_offset(recovery_point)
         epochs = self.epochs = self._load_epochs(log_start_offset, suspects[0].base_offset)
-        # Later epochs are rebuilt from the batches.
-        stored_epochs = epochs.entries
-        epochs.truncate_from_end(suspects[0].base_offset, write=False)
+        epoch_replay = EpochReplay(epochs, suspects[0].base_offset)
         producers = self.producers = self._new_producers()
         end_offset = suspects[0].base_offset
+        # The segments before this one are deleted, so nothing may depend on what is left of them.
+        first_kept = Segments(suspects).from_offset(log_start_offset)[0]
+        stored = None
+        if first_kept is not suspects[0]:
+            with suppress(FileNotFoundError, CorruptSnapshot):
+                stored = producers.snapshots.read(first_kept.base_offset)
         self._discard_snapshots_after(producers.snapshots, end_offset)
         self._found.indexed_to = min(self._found.indexed_to, end_offset)
         try:
@@ -104,39 +109,31 @@ class Recovery:
                         f"the segment begins at offset {segment.base_offset}, but {end_offset} "
                         "comes next"
                     )
-                    if not self._may_lack_offsets:
+                    if self._is_raft_log:
                         self._end_at(end_offset, reason)
                         self._drop(suspects[slot:], reason)
                         break
                     if segment.base_offset < end_offset:
                         logger.warning("%s: %s", segment.path(names.LOG), reason)
                     else:
-                        self._skip(end_offset, segment.base_offset, stored_epochs)
+                        self.skipped.append((end_offset, segment.base_offset))
                     if segment.base_offset <= log_start_offset:
-                        # A deleted segment has reappeared. The gap may have held the markers of
-                        # its transactions, which would otherwise stay open for good.
+                        # A deleted segment may have reappeared. The gap may have held the markers
+                        # of its transactions, which would otherwise stay open for good.
                         producers.truncate_fully_and_start_at(segment.base_offset)
+                if segment is first_kept and stored is not None:
+                    producers.restore(stored, self._now_ms)
                 producers.map_end_offset = segment.base_offset
                 producers.take_snapshot()
             with self._rewriting_indexes(segment):
-                end_offset = self._recover_segment(segment, suspects[slot + 1 :])
+                end_offset = self._recover_segment(segment, suspects[slot + 1 :], epoch_replay)
             if segment is self._found.segments[-1]:
                 break
         producers.map_end_offset = end_offset
         producers.snapshots.delete_stray(segment.base_offset for segment in self._found.segments)
+        epoch_replay.finish(end_offset)
         epochs.truncate_from_start(log_start_offset)
         return end_offset
-
-    def _skip(self, from_offset: int, end_offset: int, stored: list[tuple[int, int]]) -> None:
-        """Go on behind missing offsets, and keep the `stored` leader epochs that begin among them.
-
-        As a leader, this replica would otherwise make its followers truncate those epochs.
-        """
-        assert self.epochs is not None
-        self.skipped.append((from_offset, end_offset))
-        for epoch, start_offset in stored:
-            if from_offset <= start_offset < end_offset:
-                self._assign_epoch(epoch, start_offset)
 
     def _rewriting_indexes(self, segment: LogSegment) -> AbstractContextManager[None]:
         """Return a context that replaces the indexes atomically if a later start may trust them."""
@@ -183,13 +180,13 @@ class Recovery:
             now_ms=self._now_ms,
         )
 
-    def _recover_segment(self, segment: LogSegment, behind: list[LogSegment]) -> int:
+    def _recover_segment(
+        self, segment: LogSegment, behind: list[LogSegment], epoch_replay: EpochReplay
+    ) -> int:
         """Truncate a segment's invalid tail, reindex the rest, and return the next offset.
 
         A truncation also drops the segments `behind`, unless they are known to be synced.
         """
-        assert self.epochs is not None
-        assert self.producers is not None
         segment.reset_indexes()
         segment.txn_index.reset()
         end_offset = segment.base_offset
@@ -200,9 +197,8 @@ class Recovery:
                 header = header_of(batch)
                 self._check(segment, header, batch, end_offset, leader_epoch)
                 self._update_producers(segment, header, batch)
-                if header.leader_epoch > leader_epoch:
-                    leader_epoch = header.leader_epoch
-                    self._assign_epoch(leader_epoch, header.base_offset)
+                epoch_replay.add(header)
+                leader_epoch = max(leader_epoch, header.leader_epoch)
                 segment.reindex(position, header)
                 end_offset = header.next_offset
                 end_position = position + header.size_bytes
@@ -238,6 +234,8 @@ class Recovery:
     ) -> None:
         check_header(header)
         verify_crc(batch)
+        # The CRC leaves out the base offset, so it passes a write that was torn within that field.
+        # Kafka would then reuse the offsets of earlier records, or empty the whole segment.
         if header.base_offset < end_offset or header.last_offset_delta < 0:
             raise CorruptBatch(
                 f"the batch has offset {header.base_offset}, but {end_offset} comes next"
@@ -246,14 +244,13 @@ class Recovery:
             raise CorruptBatch(
                 f"offset {header.last_offset} does not fit into segment {segment.base_offset}"
             )
-        if 0 <= header.leader_epoch < leader_epoch:
-            # Left over from a truncation that was not durable.
+        if self._is_raft_log and 0 <= header.leader_epoch < leader_epoch:
             raise CorruptBatch(
                 f"leader epoch {header.leader_epoch} follows leader epoch {leader_epoch}"
             )
 
     def _load_epochs(self, log_start_offset: int, checked_from: int) -> LeaderEpochCache:
-        """Load or rebuild the epochs of at least the segments before `checked_from`."""
+        """Load the epochs, and add those that are missing in the segments before `checked_from`."""
         try:
             epochs = LeaderEpochCache(self._disk, self._directory)
         except CorruptFile as error:
@@ -262,21 +259,14 @@ class Recovery:
         start_offset = max(log_start_offset, self._found.segments[0].base_offset)
         synced = [each for each in self._found.segments if each.base_offset < checked_from]
         known = epochs.entries
-        if known and lacks_last_epoch(epochs, synced, start_offset):
-            epochs.replace(read_epochs(synced))
-        elif not known or known[0][1] > start_offset:
-            # The first epochs were lost, or truncated at a log start that was never checkpointed,
-            # or the log begins with legacy batches, which have none.
-            found = read_epochs(synced)
-            if found and (not known or known[0][1] > found[0][1]):
-                epochs.replace(found)
+        # The first epochs may be lost, or truncated at a log start that was never checkpointed.
+        if (
+            not known
+            or known[0][1] > start_offset
+            or lacks_last_epoch(epochs, synced, start_offset)
+        ):
+            add_missing_epochs(epochs, synced)
         return epochs
-
-    def _assign_epoch(self, epoch: int, start_offset: int) -> None:
-        assert self.epochs is not None
-        latest = self.epochs.latest_epoch
-        if latest is None or epoch > latest:
-            self.epochs.assign(epoch, start_offset, write=False)
 
     def drop_corrupt_topic_id(self) -> None:
         """Set partition.metadata aside if it is damaged."""

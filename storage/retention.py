@@ -4,7 +4,7 @@ Kafka's UnifiedLog.deleteOldSegments. The log start offset always counts; size a
 `cleanup.policy` has `delete`. Segments are deleted oldest first, up to the first that stays, and
 none at or above the high watermark. The time of a segment is its largest timestamp, even one in the
 future; without timestamps it is when the file was last written. An active segment is rolled before
-it is deleted. A segment before a gap is as old as the one behind the gap.
+it is deleted.
 """
 
 from __future__ import annotations
@@ -187,15 +187,7 @@ def _over_age(log: Log, now_ms: int) -> Callable[[LogSegment], bool]:
     def is_outlived(segment: LogSegment) -> bool:
         if retention_ms < 0:
             return False
-        # The log start would also pass a gap, and the other replicas would delete its records.
-        gap_ends = {gap.end_offset for gap in log.gaps}
-        while True:
-            with segment.briefly_open():  # a retention pass must not leave every log open
-                if log.age_ms(segment, now_ms) <= retention_ms:
-                    return False
-            behind = log.segments.after(segment)
-            if behind is None or behind.base_offset not in gap_ends:
-                return True
-            segment = behind
+        with segment.briefly_open():  # a retention pass must not leave every log open
+            return log.age_ms(segment, now_ms) > retention_ms
 
     return is_outlived

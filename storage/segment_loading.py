@@ -11,7 +11,6 @@ transaction that still has records, the log is recovered from that segment on.
 from __future__ import annotations
 
 import logging
-from bisect import insort
 from typing import TYPE_CHECKING
 
 from . import names
@@ -70,7 +69,7 @@ class FoundSegments:
     def add_empty(self, base_offset: int, *, in_new_directory: bool = False) -> None:
         segment = self._segment(base_offset)
         segment.create(in_new_directory=in_new_directory)
-        insort(self.segments, segment, key=lambda each: each.base_offset)
+        self.segments.append(segment)
 
     def unsynced_base(self, recovery_point: int, *, clean: bool) -> int:
         """Return the base of the first possibly unsynced segment, or past all if `clean`."""
@@ -133,6 +132,9 @@ class FoundSegments:
         for base_offset, present in sorted(suffixes.items()):
             segment = self._segment(base_offset)
             self.segments.append(segment)
+            if self.has_gaps_file:
+                self._suspect(segment)
+                continue
             missing = _INDEXES.difference(present)
             defect = None
             if names.TXN_INDEX in present:

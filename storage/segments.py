@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from bisect import bisect_left, bisect_right
+from bisect import bisect_right
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
@@ -57,16 +57,6 @@ class Segments:
         self._segments.append(segment)
         self._bases.append(segment.base_offset)
         self.active = segment
-
-    def insert(self, segment: LogSegment) -> None:
-        """Insert a segment before the active one, in place of any with the same base offset."""
-        assert segment.base_offset < self.active.base_offset
-        slots = slice(
-            bisect_left(self._bases, segment.base_offset),
-            bisect_right(self._bases, segment.base_offset),
-        )
-        self._segments[slots] = [segment]
-        self._bases[slots] = [segment.base_offset]
 
     def replace(self, segments: list[LogSegment], segment: LogSegment) -> None:
         """Replace consecutive inactive segments with one."""

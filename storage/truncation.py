@@ -66,15 +66,10 @@ def truncation(log: Log, offset: int, now_ms: int) -> Iterator[Callable[[], None
         if offset < log.segments.first.base_offset:  # retention has taken the rest meanwhile
             yield from restart(log, offset, now_ms)
             return
-    active, had_gaps = log.segments.active, bool(log.gaps)
+    active = log.segments.active
     if reconcile(log, log.with_descriptors(partial(active.truncate_to, offset, now_ms))):
         yield log.epochs.begin_write()
     yield partial(_sync, active.file.fsync)
-    if log.gaps and log.gaps[-1].end_offset == log.log_end_offset:
-        # If it ended where the gap starts and then led, the others would drop those records.
-        log.roll(now_ms)
-    if had_gaps:
-        yield partial(_remember_gaps, log)
     yield partial(_sync, log.directory.sync)
 
 
@@ -102,23 +97,14 @@ def restart(
     log.segments.add(log.with_descriptors(create))
     log.log_start_offset = offset if log_start_offset is None else log_start_offset
     log.cleaned_to = None
-    had_gaps, log.gaps = bool(log.gaps), ()
     log.is_tail_known = True
     log.epochs.verify = None
     reconcile(log, offset)
     if had_epochs:
         yield log.epochs.begin_write()
-    if had_gaps:
-        yield partial(_remember_gaps, log)
     yield partial(_sync, log.directory.sync)
     log.durability.note_start(offset)
     log.checkpoint_queue[log] = None
-
-
-def _remember_gaps(log: Log) -> None:
-    from .lost_records import write_gaps  # most logs never have one
-
-    write_gaps(log.segments.active.disk, log.directory.path, log.gaps)
 
 
 def _sync(sync: Callable[[], None]) -> None:

@@ -64,16 +64,6 @@ class TransactionIndex:
         self._has_file = self._is_changed = True
         records += aborted
 
-    def stage(self, records: list[AbortedTransaction]) -> None:
-        """Write other entries durably to a temporary file. This may run in a thread."""
-        self._disk.write_file_atomic(self.path + TEMPORARY_SUFFIX, _encode(records))
-
-    def install_staged(self) -> None:
-        """Replace the entries with those of `stage`. Raises DiskError on failure."""
-        self.release()
-        self._disk.rename(self.path + TEMPORARY_SUFFIX, self.path)
-        self.write_witness()
-
     def write_witness(self) -> None:
         """Record that the entries are complete. Raises DiskError on failure.
 

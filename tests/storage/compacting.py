@@ -29,7 +29,8 @@ COMPACT = LogConfig(
 
 
 def clean(disk: SimDisk, log: Log, now_ms: int, keys_bytes_max: int = 1 << 20) -> Cleaning | None:
-    part = dirty_part(log, lambda: log.first_unstable_offset(log.log_end_offset) or 1 << 60, now_ms)
+    unstable = log.first_unstable_offset(log.log_end_offset)
+    part = dirty_part(log, lambda: log.log_end_offset if unstable is None else unstable, now_ms)
     if part is None:
         return None
     cleaning = Cleaning(

@@ -3,7 +3,6 @@
 import errno
 import json
 from dataclasses import replace
-from random import Random
 
 import pytest
 
@@ -15,15 +14,21 @@ from kbroker.storage.checkpoints import (
 )
 from kbroker.storage.closed_logs import SIZES_FILE
 from kbroker.storage.errors import DiskError
-from kbroker.storage.lost_records import Gap, copy_gap
-from kbroker.storage.retention import delete_old_segments
 from kbroker.storage.truncation import (
     increment_log_start_offset,
-    truncate_fully_and_start_at,
-    truncate_to,
 )
+from tests.storage.kills import kill_at_each_call, lose_all_unsynced
 from tests.storage.log_dirs import ID, PAIRS, start
-from tests.storage.logs import DIRECTORY, NOW_MS, append, batch_of, new_disk, offsets, replicate
+from tests.storage.logs import (
+    DIRECTORY,
+    NOW_MS,
+    abort_of,
+    append,
+    batch_of,
+    new_disk,
+    offsets,
+    replicate,
+)
 
 ONE = len(batch_of())
 EPOCH = 5
@@ -50,8 +55,8 @@ BEFORE_THE_END = [
 ]
 
 
-def open_in(log_dir, config=PAIRS, *, is_copy=True):
-    return log_dir.open_log("t", 0, config, now_ms=NOW_MS, topic_id=ID, is_copy=is_copy)
+def open_in(log_dir, config=PAIRS):
+    return log_dir.open_log("t", 0, config, now_ms=NOW_MS, topic_id=ID, is_copy=True)
 
 
 def trust_of(log_dir):
@@ -113,7 +118,7 @@ def test_a_log_that_lost_its_end_agrees_with_its_segments_before_its_first_use(
 
 
 @pytest.mark.parametrize(("base_offsets", "damage", "first", "left"), BEFORE_THE_END, ids=str)
-def test_a_log_that_lost_older_records_keeps_the_later_ones_and_knows_its_gap(
+def test_a_log_that_lost_older_records_keeps_the_later_ones_and_names_the_remedy(
     caplog, base_offsets, damage, first, left
 ):
     disk = stopped()
@@ -122,10 +127,10 @@ def test_a_log_that_lost_older_records_keeps_the_later_ones_and_knows_its_gap(
     log, lost = open_in(log_dir), sorted({*range(6)} - {*left})
     assert (log.log_start_offset, log.log_end_offset, readable(log)) == (first, 6, left)
     assert f"t-0 has lost the records from offset {lost[0]} to {lost[-1]}" in caplog.text
-    assert log.epochs.entries[0] == (first, first)
+    assert caplog.text.count("have this one copied anew") == 1
+    assert log.epochs.entries == [(offset, offset) for offset in range(first, 6)]
     assert append(log, producer_id=7, sequence=5).duplicate
     # An operator may delete the oldest segments to free disk space.
-    assert log.gaps == (() if first else (Gap(lost[0], lost[-1] + 1),))
     assert trust_of(log_dir) == (EPOCH, [] if first else [(ID, 0)])
 
 
@@ -161,85 +166,75 @@ def test_unflushed_records_that_a_crash_lost_are_reported_if_they_were_committed
     assert ("t-0 has lost the records from offset 4 to 5" in caplog.text) == (high_watermark > 4)
 
 
-def test_losing_only_deleted_records_leaves_no_gap(caplog):
+def test_losing_only_deleted_records_reports_nothing(caplog):
     disk = stopped(lambda log: increment_log_start_offset(log, 2))
     harm(disk, [0], "emptied")
-    assert open_in(start(disk)).gaps == ()
+    assert readable(open_in(start(disk))) == [2, 3, 4, 5]
     assert "has lost" not in caplog.text
 
 
-@pytest.mark.parametrize(("offset", "gaps"), [(2, ()), (3, (Gap(2, 3),)), (4, (Gap(2, 4),))])
-def test_a_truncation_keeps_the_part_of_a_gap_that_lies_below_it_also_after_a_restart(offset, gaps):
-    disk = stopped()
-    harm(disk, [2], "deleted")
+def test_a_segment_that_has_grown_since_a_clean_stop_is_left_as_it_is(caplog):
+    disk, path = stopped(), f"{DIRECTORY}/{names.file_name(2, names.LOG)}"
+    content = bytes(12) + disk.read_file(path)
+    disk.write_file_atomic(path, content)
+    open_in(start(disk))
+    assert (disk.read_file(path), caplog.text) == (content, "")
+
+
+def half_repaired(ending, gaps=b"[[1, 4, true]]"):
+    """Return a disk as release 0.17 left it: offset 1 is inserted, but its abort is in no index."""
+    disk = new_disk()
     log_dir = start(disk)
     log = open_in(log_dir)
-    truncate_to(log, offset, NOW_MS)
-    append(log, leader_epoch=6)
-    assert (readable(log), log.gaps) == ([0, 1, offset], gaps)
-    log_dir.close(broker_epoch=EPOCH + 1)
-    assert open_in(start(disk)).gaps == gaps
+    replicate(log, batch_of(base_offset=0, leader_epoch=0))
+    log.roll(NOW_MS, first_offset=4)
+    replicate(log, abort_of(7, base_offset=4))
+    log.roll(NOW_MS)
+    append(log)
+    log_dir.close(broker_epoch=EPOCH)
+    inserted = batch_of(base_offset=1, producer_id=7, sequence=0, is_transactional=True)
+    disk.put(f"{DIRECTORY}/{names.file_name(1, names.LOG)}", bytes(inserted))
+    for suffix in (names.OFFSET_INDEX, names.TIME_INDEX):
+        disk.put(f"{DIRECTORY}/{names.file_name(1, suffix)}", b"")
+    disk.write_file_atomic(GAPS, gaps)
+    if ending == "kill":
+        kill_after_a_start(disk)
+    return disk
 
 
-@pytest.mark.parametrize("shorten", [truncate_to, truncate_fully_and_start_at])
-def test_a_gap_that_a_truncation_removed_is_not_remembered(shorten):
-    """Its offsets are written again, and compaction may leave a hole there."""
-    disk = stopped()
-    harm(disk, [2], "deleted")
-    shorten(open_in(start(disk)), 1, NOW_MS)
+def aborted_in(log):
+    return [each[:3] for segment in log.segments for each in segment.txn_index.records()]
+
+
+@pytest.mark.parametrize("ending", ["stop", "kill"])
+@pytest.mark.parametrize("gaps", [b"[[1, 4, true]]", b"[[1, 4, false]]", b"[[1, 4", b"", b"7"])
+def test_a_log_with_a_file_of_gaps_is_recovered_whole_and_reports_the_certain_ones(
+    caplog, ending, gaps
+):
+    disk = half_repaired(ending, gaps)
+    log = open_in(start(disk), COMPACTED)
+    assert (readable(log), aborted_in(log)) == ([0, 1, 4, 5], [(7, 1, 4)])
+    is_reported = "t-0 has lost the records from offset 2 to 3" in caplog.text
+    assert is_reported == ("has lost" in caplog.text) == (b"true" in gaps)
+    lose_all_unsynced(disk)
     assert not disk.exists(GAPS)
 
 
-@pytest.mark.parametrize("ending", ["stop", "power loss"])
-def test_a_gap_is_remembered_and_reported_at_each_start(caplog, ending):
-    disk = stopped()
-    harm(disk, [2], "deleted")
-    disk.fsync_dir(DIRECTORY)
-    log_dir = start(disk)
-    open_in(log_dir)
-    log_dir.close(broker_epoch=EPOCH + 1) if ending == "stop" else disk.power_loss(Random(1))
-    assert [gap[:3] for gap in open_in(start(disk)).gaps] == [(2, 4, True)]
-    assert caplog.text.count("t-0 has lost the records from offset 2 to 3") == 2
+@pytest.mark.parametrize("ending", ["stop", "kill"])
+def test_a_power_loss_at_any_call_of_that_recovery_leaves_no_abort_out_of_the_index(ending):
+    for disk in kill_at_each_call(lambda: half_repaired(ending), lambda x: open_in(start(x))):
+        lose_all_unsynced(disk)
+        log = open_in(start(disk))
+        assert (readable(log), aborted_in(log)) == ([0, 1, 4, 5], [(7, 1, 4)])
 
 
-def test_the_gap_of_an_only_replica_is_reported_but_not_remembered(caplog):
-    disk = stopped()
-    harm(disk, [2], "deleted")
-    assert open_in(start(disk), is_copy=False).gaps == ()
-    assert "t-0 has lost the records from offset 2 to 3" in caplog.text
-    assert not disk.exists(GAPS)
-
-
-@pytest.mark.parametrize("content", [b"[[2, 4, true]]", b"[[2, 4", b"", b"[[]]", b"7"])
+@pytest.mark.parametrize("content", [b"[[2, 4, true]]", b"[[]]"])
 def test_a_file_of_gaps_that_is_outdated_or_damaged_is_removed(caplog, content):
     disk = stopped()
     disk.write_file_atomic(GAPS, content)
-    assert open_in(start(disk)).gaps == ()
+    assert readable(open_in(start(disk))) == list(range(6))
     assert "has lost" not in caplog.text
     assert not disk.exists(GAPS)
-
-
-def test_a_gap_is_forgotten_once_it_lies_below_the_log_start():
-    disk = stopped()
-    harm(disk, [2], "deleted")
-    log = open_in(start(disk))
-    increment_log_start_offset(log, 3)
-    assert log.gaps == (Gap(2, 4),)
-    increment_log_start_offset(log, 4)
-    assert log.gaps == ()
-
-
-@pytest.mark.parametrize(("newer_ms", "log_start_offset"), [(0, 6), (1000, 0)])
-def test_retention_passes_a_gap_only_if_the_records_behind_it_have_expired(
-    newer_ms, log_start_offset
-):
-    disk = new_disk()
-    log = open_in(start(disk), replace(PAIRS, retention_ms=100))
-    append(log)
-    copy_gap(log, Gap(1, 5), NOW_MS)
-    append(log, timestamp=NOW_MS + newer_ms)
-    delete_old_segments(log, NOW_MS + 500)
-    assert log.log_start_offset == log_start_offset
 
 
 @pytest.mark.parametrize("registers", [False, True])
@@ -289,7 +284,8 @@ def test_the_sizes_of_an_earlier_stop_report_no_loss(caplog):
     disk.write_file_atomic(SIZES, sizes)
     harm(disk, [2], "emptied")
     log_dir = start(disk)
-    assert (open_in(log_dir).gaps, trust_of(log_dir)) == ((), (EPOCH + 1, []))
+    open_in(log_dir)
+    assert trust_of(log_dir) == (EPOCH + 1, [])
     assert "has lost" not in caplog.text
 
 
@@ -309,12 +305,14 @@ def test_a_deleted_directory_is_reported_and_only_its_log_counts_as_damaged(capl
     assert "t-0 was deleted or moved since the last stop. Its end offset was 6" in caplog.text
 
 
-def test_a_gap_is_still_found_after_a_format_or_a_failed_start():
+def test_a_gap_is_still_found_after_a_format_or_a_failed_start(caplog):
     disk = stopped()
     harm(disk, [2], "deleted")
     start(disk).abandon()
     log_dir = start(disk)
-    assert (open_in(log_dir).gaps, trust_of(log_dir)) == ((Gap(2, 4),), (EPOCH, [(ID, 0)]))
+    open_in(log_dir)
+    assert trust_of(log_dir) == (EPOCH, [(ID, 0)])
+    assert "t-0 has lost the records from offset 2 to 3" in caplog.text
 
 
 def make_unreadable(disk, monkeypatch):
@@ -361,7 +359,6 @@ def test_after_a_kill_a_replica_keeps_what_lies_behind_a_gap_and_the_epochs_in_i
     """A follower gets its leader's gaps, even if it has never compacted the log itself."""
     log, is_loss = open_in(start(killed_with_a_gap(config)), config), config is PAIRS
     assert (readable(log), log.epochs.entries) == ([0, 5], [(0, 0), (2, 3), (5, 5)])
-    assert log.gaps == (Gap(1, 5, is_certain=is_loss),)
     assert ("has lost" in caplog.text) == bool(caplog.text) == is_loss
 
 
@@ -375,10 +372,10 @@ def test_a_power_loss_that_takes_a_whole_segment_leaves_the_epochs_that_began_in
     assert open_in(start(disk)).epochs.entries == [(0, 0), (1, 2), (3, 3)]
 
 
-def test_after_a_kill_offsets_that_the_replica_itself_has_compacted_are_no_gap():
+def test_after_a_kill_offsets_that_were_compacted_under_an_earlier_policy_are_no_loss(caplog):
     disk = killed_with_a_gap(COMPACTED)
     write_offsets(disk, f"/data/{CLEANER_OFFSET_CHECKPOINT}", {("t", 0): 5})
-    assert open_in(start(disk), COMPACTED).gaps == ()
+    assert (readable(open_in(start(disk), PAIRS)), caplog.text) == ([0, 5], "")
 
 
 def test_a_future_log_reports_no_loss_if_a_kill_left_the_checkpoints_of_a_longer_one(caplog):

@@ -11,7 +11,11 @@ from hypothesis import strategies as st
 from kbroker.storage import names
 from kbroker.storage.assigned_batches import append_assigned
 from kbroker.storage.batch import BatchHeader, set_base_offset, set_leader_epoch
-from kbroker.storage.checkpoints import LEADER_EPOCH_CHECKPOINT, PARTITION_METADATA
+from kbroker.storage.checkpoints import (
+    LEADER_EPOCH_CHECKPOINT,
+    PARTITION_METADATA,
+    write_leader_epochs,
+)
 from kbroker.storage.closing import close
 from kbroker.storage.errors import CorruptFile, DiskError, OffsetOutOfRange, StorageError
 from kbroker.storage.flush import flush
@@ -23,12 +27,14 @@ from tests.storage.logs import (
     NOW_MS,
     SMALL,
     append,
+    assigned,
     base_offsets,
     batch_of,
     fill,
     new_disk,
     offsets,
     open_at,
+    replicate,
 )
 
 if TYPE_CHECKING:
@@ -166,16 +172,44 @@ def test_recovery_truncates_at_a_valid_batch_with_an_impossible_offset(
     assert open_at(disk).log_end_offset == (4 if base_offset == 3 else 3)
 
 
-def test_recovery_truncates_at_a_batch_with_an_older_leader_epoch() -> None:
+@pytest.mark.parametrize(("is_raft_log", "end_offset"), [(False, 2), (True, 1)])
+def test_only_a_raft_log_is_truncated_at_a_batch_with_an_older_leader_epoch(
+    is_raft_log: bool, end_offset: int
+) -> None:
     disk = new_disk()
     log = open_at(disk, replace(SMALL, segment_bytes=10_000))
     append(log, leader_epoch=5)
     close(log)
-    stale = batch_of()
-    set_base_offset(stale, 1)
-    set_leader_epoch(stale, 4)
-    disk.open(path(0, names.LOG)).append(stale)
-    assert open_at(disk).log_end_offset == 1
+    disk.open(path(0, names.LOG)).append(batch_of(base_offset=1, leader_epoch=4))
+    log = open_at(disk, keeps_synced=is_raft_log)
+    assert (log.log_end_offset, log.epochs.entries) == (end_offset, [(5, 0)])
+
+
+@pytest.mark.parametrize("how", ["recovered", "below the recovery point", "clean"])
+@pytest.mark.parametrize(
+    ("stored", "expected"),
+    [
+        ([(1, 0), (2, 2), (3, 4), (5, 8)], [(1, 0), (2, 2), (3, 4), (5, 8)]),
+        ([(1, 0), (2, 2), (3, 4)], [(1, 0), (2, 2), (3, 4), (5, 9)]),
+        ([(3, 4)], [(1, 0), (3, 4), (5, 9)]),
+        ([(1, 0), (4, 6)], [(1, 0), (3, 6), (5, 9)]),
+        ([(1, 0), (3, 4), (4, 7)], [(1, 0), (3, 4), (5, 9)]),
+        ([], [(1, 0), (3, 6), (5, 9)]),
+    ],
+    ids=["all", "not the last", "not the first", "one replaced", "one within a batch", "none"],
+)
+def test_stored_epochs_are_kept_unless_a_batch_contradicts_them_and_missing_ones_are_added(
+    stored: list[tuple[int, int]], expected: list[tuple[int, int]], how: str
+) -> None:
+    disk = new_disk()
+    log = open_at(disk)
+    replicate(log, assigned((0, 1, 1), (6, 2, 3), (9, 1, 5)))
+    log.roll(NOW_MS)
+    close(log)
+    write_leader_epochs(disk, f"{DIRECTORY}/{LEADER_EPOCH_CHECKPOINT}", stored)
+    log = open_at(disk, clean=how == "clean", recovery_point=0 if how == "recovered" else 10)
+    log.verify_tail()
+    assert log.epochs.entries == expected
 
 
 def test_only_segments_from_the_recovery_point_on_are_checked() -> None:

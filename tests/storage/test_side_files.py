@@ -242,7 +242,8 @@ def test_a_leader_rebuilds_older_epochs_before_it_tells_where_one_ends_and_keeps
     log.assign_epoch(3)
     assert log.epochs.end_offset_for(1, 5) == (1, 1)
     log_dir.close()
-    assert read_leader_epochs(disk, EPOCHS) == [(1, 0), (2, 1), (3, 5)]
+    assert read_leader_epochs(disk, EPOCHS) == [(1, 0), (2, 1)]
+    assert log.epochs.entries == [(1, 0), (2, 1), (3, 5)]
 
 
 def test_recovery_rebuilds_epochs_that_are_missing_below_the_recovery_point():

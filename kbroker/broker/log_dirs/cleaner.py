@@ -14,6 +14,7 @@ import trio
 
 from kbroker.broker.errors import refusal
 from kbroker.broker.partitions.turns import Turn
+from kbroker.storage.batch import INT64_MAX
 from kbroker.storage.dirty_part import dirty_part, whole_part
 from kbroker.storage.errors import CleaningAborted, DiskError, DiskFull, StorageError
 
@@ -27,11 +28,12 @@ if TYPE_CHECKING:
     from kbroker.storage.cleaning import Cleaning
     from kbroker.storage.dirty_part import DirtyPart
     from kbroker.storage.log import Log
+    from kbroker.storage.log_dir import LogDir
 
     from .store import LogStore
 
-    # Says which part of a log to clean at a time.
-    Choose = Callable[[Partition, int], DirtyPart | None]
+    # Says which part of a log to clean at a time, below an offset.
+    Choose = Callable[[Partition, int, int], DirtyPart | None]
 
 log = logging.getLogger("kbroker.cleaner")
 
@@ -44,8 +46,7 @@ IDLE_BYTES_MAX: Final = 4 << 20
 IDLE_S_MAX: Final = 0.01
 POLL_S: Final = 1.0
 BUSY_POLL_S: Final = 0.005
-# How long a log that is in use grows without compaction, in the hope that its gaps are filled.
-GAP_WAIT_S: Final = 3600.0
+FLUSHED_WITHIN_S: Final = 60.0  # or else the log's compaction is left for later
 
 
 class Idleness(trio.abc.Instrument):
@@ -79,7 +80,6 @@ class LogCleaner:
         self.advanced_ms = 0  # by a test; the delete horizons of tombstones go by it
         self._cleaned: dict[Log, None] = {}  # those being cleaned
         self._uncleanable: dict[Log, None] = {}
-        self._gaps_kept_until: dict[Partition, float] = {}
         # Not set by a cleaning that failed: the next attempt waits for the backoff.
         self._is_one_done = trio.Event()
         self._free_at = 0.0  # when the disk may be used again (log.cleaner.io.max.bytes.per.second)
@@ -109,7 +109,7 @@ class LogCleaner:
         Return False if that failed, which is logged.
         """
         while True:
-            if partition.offline or self._is_held(partition):
+            if partition.offline or self._store.is_moving(partition):
                 return False
             if partition.log not in self._cleaned:
                 self._cleaned[partition.log] = None
@@ -132,9 +132,6 @@ class LogCleaner:
     async def _dirtiest(self) -> Partition | None:
         now_ms = self._clock.wall_ms()
         self._uncleanable = {each: None for each in self._uncleanable if not each.is_offline}
-        self._gaps_kept_until = {
-            each: at for each, at in self._gaps_kept_until.items() if not each.removed
-        }
         dirtiest: Partition | None = None
         largest = -1.0
         turn = Turn(LOOKED_AT_A_TURN)
@@ -145,11 +142,11 @@ class LogCleaner:
                 or not partition.log.config.compacts
                 or partition.log in self._cleaned
                 or partition.log in self._uncleanable
-                or self._is_held(partition)
+                or self._store.is_moving(partition)
             ):
                 continue
             try:
-                part = _due_part(partition, now_ms)
+                part = _due_part(partition, now_ms, INT64_MAX)
             except DiskError as error:
                 partition.note_unreadable(error)
                 continue
@@ -166,7 +163,8 @@ class LogCleaner:
         name = f"{cleaned.topic}-{cleaned.partition}"
         try:
             idleness = Idleness(self._bytes_at_once)
-            cleaning = self._begin(partition, idleness, choose)
+            synced_to = await self._checkpoint_closed_segments(partition)
+            cleaning = self._begin(partition, idleness, choose, synced_to)
             if cleaning is not None:
                 await self._carry_out(cleaning, idleness, partition)
                 log.info(
@@ -193,21 +191,43 @@ class LogCleaner:
             del self._cleaned[cleaned]
         return False
 
-    def _is_held(self, partition: Partition) -> bool:
-        """Return True while a log is moved or has gaps. Give up those that have waited enough."""
-        gaps = partition.log.gaps
-        if gaps and not partition.is_repairing and partition.node_id in partition.isr:
-            now = trio.current_time()
-            is_only_suspected = partition.is_leader and not any(gap.is_certain for gap in gaps)
-            until = self._gaps_kept_until.setdefault(partition, now + GAP_WAIT_S)
-            if is_only_suspected or now >= until:
-                from kbroker.storage.lost_records import give_up_gaps  # most logs never have one
+    async def _checkpoint_closed_segments(self, partition: Partition) -> int:
+        """Move the stored recovery point behind the closed segments, and return where they end.
 
-                try:
-                    give_up_gaps(partition.log)
-                except DiskError as error:
-                    partition.note_failure(error)
-        return bool(partition.log.gaps) or self._store.is_moving(partition)
+        Recovery after a kill then reads no compacted segment. It could not rebuild the producers
+        from one: a transaction whose marker is gone would stay open for good.
+
+        Raises CleaningAborted if the log changes meanwhile, and DiskError on failure.
+        """
+        cleaned = partition.log
+        end_offset, truncations = (
+            cleaned.segments.active.base_offset,
+            cleaned.durability.truncations,
+        )
+
+        def unchanged_directory() -> LogDir:
+            directory = self._store.directory_of(cleaned)
+            if (
+                directory is None
+                or cleaned.is_offline
+                or cleaned is not partition.log
+                or cleaned.durability.truncations != truncations
+                or self._store.is_moving(partition)
+            ):
+                raise CleaningAborted
+            return directory
+
+        if not cleaned.durability.is_roll_synced(end_offset):
+            partition.request_flush(partition)
+        deadline = trio.current_time() + FLUSHED_WITHIN_S
+        while not cleaned.durability.is_roll_synced(end_offset):
+            await trio.sleep(BUSY_POLL_S)
+            unchanged_directory()
+            if trio.current_time() > deadline:
+                raise CleaningAborted
+        await self._store.write_offset_checkpoints(unchanged_directory())
+        unchanged_directory()
+        return end_offset
 
     def _give_up(self, damaged: Log, error: Exception) -> None:
         name = f"{damaged.topic}-{damaged.partition}"
@@ -225,13 +245,15 @@ class LogCleaner:
         in_time = min(config.log_cleaner_io_max_bytes_per_second * IDLE_S_MAX, IDLE_BYTES_MAX)
         return max(config.log_cleaner_io_buffer_size // 2, int(in_time)) // self._threads
 
-    def _begin(self, partition: Partition, idleness: Idleness, choose: Choose) -> Cleaning | None:
+    def _begin(
+        self, partition: Partition, idleness: Idleness, choose: Choose, limit: int
+    ) -> Cleaning | None:
         directory = self._store.directory_of(partition.log)
         if directory is None:
             return None
         now_ms = self._clock.wall_ms()
         # Check again: the log may have been truncated since it was chosen.
-        part = choose(partition, now_ms)
+        part = choose(partition, now_ms, limit)
         if part is None:
             return None
         config = self._config
@@ -273,18 +295,18 @@ class LogCleaner:
         await trio.sleep_until(self._free_at)
 
 
-def _due_part(partition: Partition, now_ms: int) -> DirtyPart | None:
-    return dirty_part(partition.log, partial(_stable_end, partition), now_ms)
+def _due_part(partition: Partition, now_ms: int, limit: int) -> DirtyPart | None:
+    return dirty_part(partition.log, partial(_stable_end, partition, limit), now_ms)
 
 
-def _due_or_clean_part(partition: Partition, now_ms: int) -> DirtyPart | None:
-    cleaned_to = min(partition.log.cleaned_to or 0, partition.last_stable_offset)
-    return _due_part(partition, now_ms) or whole_part(partition.log, cleaned_to, now_ms)
+def _due_or_clean_part(partition: Partition, now_ms: int, limit: int) -> DirtyPart | None:
+    cleaned_to = min(partition.log.cleaned_to or 0, limit)
+    return _due_part(partition, now_ms, limit) or _stable_part(partition, now_ms, cleaned_to)
 
 
-def _stable_part(partition: Partition, now_ms: int) -> DirtyPart | None:
-    return whole_part(partition.log, partition.last_stable_offset, now_ms)
+def _stable_part(partition: Partition, now_ms: int, limit: int) -> DirtyPart | None:
+    return whole_part(partition.log, _stable_end(partition, limit), now_ms)
 
 
-def _stable_end(partition: Partition) -> int:
-    return partition.last_stable_offset
+def _stable_end(partition: Partition, limit: int) -> int:
+    return min(partition.last_stable_offset, limit)

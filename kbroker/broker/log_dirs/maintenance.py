@@ -98,9 +98,7 @@ class Maintenance:
         """Run one retention pass over all logs."""
         for partition in self._table:
             # Even a compact-only log loses the segments below its log start offset.
-            # A gap that left the log before its repair could leave a transaction open for good.
-            awaits_repair = partition.log.gaps and partition.node_id not in partition.isr
-            if not (partition.offline or partition.removed or awaits_repair):
+            if not (partition.offline or partition.removed):
                 start_offset = partition.log_start_offset
                 opened = partition.log
                 try:

@@ -152,7 +152,7 @@ class Moves:
         assert source is not directory, f"{partition.log} is there already"
         assert source.meta is not None
         # After a crash, the copy may be longer than the log, or have a gap.
-        whole_to = min([partition.log.log_end_offset, *(gap.start_offset for gap in future.gaps)])
+        whole_to = min(partition.log.log_end_offset, _whole_to(future, partition.log))
         if future.log_end_offset > whole_to:
             truncate_to(future, whole_to, self._clock.wall_ms())
         move = Move(partition, directory, future, source.meta.directory_id or MIGRATING_DIRECTORY)
@@ -371,26 +371,19 @@ class Moves:
             move.is_checkpoint_due = True
 
     def _append(self, move: Move, content: bytes) -> None:
-        if move.partition.log.gaps:
-            self._copy_gaps(move, first_offset(memoryview(content)))
+        future = move.future
         append_assigned(
-            move.future,
+            future,
             memoryview(content),
             leader_epoch=-1,
             now_ms=self._clock.wall_ms(),
             origin=Origin.REPLICATION,
         )
-        move.future.producers.on_high_watermark(move.partition.high_watermark)
+        # The batches do not show where an epoch began if compaction has removed its first ones.
+        epochs = move.partition.log.epochs.entries
+        future.epochs.replace(each for each in epochs if each[1] < future.log_end_offset)
+        future.producers.on_high_watermark(move.partition.high_watermark)
         self._owed_bytes += len(content)
-
-    def _copy_gaps(self, move: Move, next_offset: int) -> None:
-        """Give the copy those gaps of the log that end by `next_offset`, so they can be filled."""
-        from kbroker.storage.lost_records import copy_gap  # a usual move does without it
-
-        future = move.future
-        for gap in move.partition.log.gaps:
-            if future.log_end_offset < gap.end_offset <= next_offset:
-                copy_gap(future, gap, self._clock.wall_ms())
 
     async def _sync(self, move: Move) -> None:
         """Flush the copy and write its checkpoints."""
@@ -408,9 +401,8 @@ class Moves:
         await self._checkpoint(move)
 
     async def _checkpoint(self, move: Move) -> None:
-        for write in move.directory.checkpoints.offset_writes():
-            await trio.to_thread.run_sync(write, limiter=self._store.checkpoint_limiter)
-            await trio.lowlevel.checkpoint_if_cancelled()
+        await self._store.write_offset_checkpoints(move.directory)
+        await trio.lowlevel.checkpoint_if_cancelled()
         move.is_checkpoint_due = False
 
     def _exchange(self, move: Move) -> bool:
@@ -469,3 +461,20 @@ class Moves:
             if not self._owed_bytes:
                 return
             await trio.sleep(min(self._owed_bytes / rate, RATE_POLL_S))
+
+
+def _whole_to(future: Log, source: Log) -> int:
+    """Return the offset at which a copy first lacks a batch of its log, or else its end.
+
+    Only the ends of segments are compared, since a power loss takes nothing from their middle.
+    Raises StorageError if either log cannot be read.
+    """
+    end_offset = 0
+    for segment in future.segments:
+        if end_offset < segment.base_offset and any(
+            source.batches(end_offset, segment.base_offset)
+        ):
+            return max(end_offset, source.log_start_offset)
+        with segment.briefly_open():
+            end_offset = segment.next_offset()
+    return end_offset

@@ -200,9 +200,9 @@ class LogStore:
     ) -> Log:
         """Open or create a partition's log. `assigned` is its directory id in the metadata.
 
-        `is_copy` means that other brokers have replicas too, which can fill its gaps. `exists`
-        tells whether the metadata has a partition. Raises OfflineLogDir if the log may be in a
-        failed directory, and DiskError, CorruptFile or CaseCollision if it cannot be opened.
+        `is_copy` means that other brokers have replicas too. `exists` tells whether the metadata
+        has a partition. Raises OfflineLogDir if the log may be in a failed directory, and
+        DiskError, CorruptFile or CaseCollision if it cannot be opened.
         """
         holder = self.holder(topic, index)
         places = [holder] if holder is not None else self._places(topic, index, assigned)
@@ -438,9 +438,11 @@ class LogStore:
             write for directory in self._all() for write in directory.checkpoints.offset_writes()
         ]
 
-    async def write_offset_checkpoints(self) -> None:
-        """Run the calls of `offset_checkpoints` in a thread. Raises DiskError on failure."""
-        for write in self.offset_checkpoints():
+    async def write_offset_checkpoints(self, only: LogDir | None = None) -> None:
+        """Write the offset checkpoints of one directory or all, in a thread. Raises DiskError."""
+        for write in (
+            self.offset_checkpoints() if only is None else only.checkpoints.offset_writes()
+        ):
             await trio.to_thread.run_sync(write, limiter=self.checkpoint_limiter)
 
     def high_watermark_checkpoints(self) -> list[Callable[[], None]]:

@@ -72,7 +72,6 @@ class Partition:
         "followers",
         "high_watermark",
         "index",
-        "is_repairing",
         "isr_keeper",
         "leader_epoch",
         "leader_id",
@@ -114,7 +113,6 @@ class Partition:
         self.on_offline: Callable[[Partition], None] | None = None
         self.on_start_moved: Callable[[Partition], None] | None = None
         self.removed = False
-        self.is_repairing = False  # while a follower fills its gaps
         self.counts: TopicCounts | None = None  # while metrics are on
         self.request_flush = request_flush
         self._store = store
@@ -157,8 +155,6 @@ class Partition:
             self.unsaved_high_watermarks[self] = None
             self.epoch_start = self.log.log_end_offset
             self.log.assign_epoch(self.leader_epoch)
-            if self.log.gaps:
-                self._write_behind_gap()
         if not leads or len(state.replicas) == 1:
             self.followers = None
         elif self.followers is None or not keeps_leading:
@@ -175,14 +171,6 @@ class Partition:
             self.note_low_watermark()
         if epochs_on:
             self.wake(None)
-
-    def _write_behind_gap(self) -> None:
-        from kbroker.storage.lost_records import write_behind_gap  # most logs never have one
-
-        try:
-            write_behind_gap(self.log, self.leader_epoch)
-        except DiskError as error:
-            self.note_failure(error)
 
     def reconfigure(self, config: LogConfig) -> None:
         """Apply a changed topic configuration."""

@@ -102,17 +102,12 @@ class Throttle:
         return 0.0 if bound is None else self._rate.excess_s(bound, trio.current_time())
 
     def holds_back(self, partition: Partition, follower_id: int) -> bool:
-        """Return True if this broker must throttle that follower of the partition now."""
+        """Return True if the leader must throttle this follower now."""
         return (
             self.covers(partition.topic, partition.index)
             and follower_id not in partition.isr
             and self.excess_s() > 0
         )
-
-    def may_leader_throttle(self, topic: str) -> bool:
-        """Return True if the topic names any replicas that are throttled while they lead."""
-        key = TopicConfig.leader_replication_throttled_replicas
-        return bool(self._configs.topic(topic).resolve(key))
 
     def _read(self, topic: str | None) -> None:
         """Reload the topic's throttled replicas. They have no broker-level default."""

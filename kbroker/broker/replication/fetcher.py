@@ -2,8 +2,7 @@
 
 One request at a time, over one connection, in an incremental fetch session (KIP-227): it names only
 partitions whose offsets have changed. The next request tells the leader how far the replicas are,
-so it follows at once. The fetcher decides where a log is truncated, and `truncator` does it. A
-replica with a gap stays out of the session until `repair` has asked the leader for the gap.
+so it follows at once. The fetcher decides where a log is truncated, and `truncator` does it.
 
 A request and its connection are given up after `replica.socket.timeout.ms`, or soon after the
 fetcher gets another partition. One alarm serves both, so a round opens no cancel scope.
@@ -15,7 +14,6 @@ from __future__ import annotations
 
 import logging
 import math
-from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING, Final
 
 import trio
@@ -40,13 +38,13 @@ from kbroker.wire.messages.fetch import (
     ReplicaState,
 )
 
-from .following import RETRY_S, TURN_S, Following, Repairing
-from .leader_offsets import EARLIEST, LATEST, last_epoch, leader_offset
+from .following import RETRY_S, Following
+from .leader_offsets import EARLIEST, LATEST, leader_offset
 from .truncation import may_hide_divergence, truncation_offset
 from .truncator import Truncator
 
 if TYPE_CHECKING:
-    from collections.abc import AsyncIterator, Iterable, Mapping
+    from collections.abc import Iterable, Mapping
 
     from kbroker.broker.partitions.partition import Partition
 
@@ -63,9 +61,8 @@ THROTTLED_S_MIN, THROTTLED_S_MAX = 0.01, 1.0
 VERSIONS: Final[Mapping[int, tuple[int, int]]] = {
     ApiKey.FETCH: (15, 18),
     ApiKey.LIST_OFFSETS: (4, 11),
-    ApiKey.OFFSET_FOR_LEADER_EPOCH: (3, 4),
 }
-REPAIRS_AT_ONCE_MAX: Final = 4  # each has its own connection
+TURN_S: Final = 0.002  # of work between two checkpoints
 NO_SESSION: Final = 0
 EPOCH_INITIAL: Final = 0
 
@@ -99,8 +96,6 @@ class Fetcher:
         self._session_id = NO_SESSION
         self._session_epoch = EPOCH_INITIAL
         self._complaints = Complaints(trio.current_time)
-        self._nursery: trio.Nursery | None = None
-        self._repair_limiter = trio.CapacityLimiter(REPAIRS_AT_ONCE_MAX)
 
     def __len__(self) -> int:
         return len(self._following)
@@ -114,8 +109,8 @@ class Fetcher:
         self._following[key] = self._changed[key] = self._behind[key] = following
         self._paused.pop(key, None)
         self._forgotten.pop(key, None)
-        if partition.flushing or following.is_repair_due:
-            # A fetch would claim that it has all records, and durably.
+        if partition.flushing:
+            # A fetch would claim that its records are durable.
             self._pause(key, following, following.pause_s)
         self._news.set()
         if self._is_asking:
@@ -135,8 +130,6 @@ class Fetcher:
         following = self._following.pop(key, None)
         if following is None:
             return None
-        if following.repairing is not None:
-            following.repairing.scope.cancel()
         self._paused.pop(key, None)
         self._behind.pop(key, None)
         if self._changed.pop(key, None) is None or following.is_asked:
@@ -154,7 +147,6 @@ class Fetcher:
     async def run(self) -> None:
         """Fetch until cancelled."""
         async with trio.open_nursery() as nursery:
-            self._nursery = nursery
             self.truncator.start(nursery)
             nursery.start_soon(self._alarm.run)
             await self._follow()
@@ -232,8 +224,6 @@ class Fetcher:
         if now < self._resume_at:
             return
         for key, following in list(self._paused.items()):
-            if following.is_repair_due and not following.is_busy:
-                self._begin_repair(following)
             if following.retry_at <= now and following.is_busy:
                 following.retry_at = now + following.pause_s
             elif following.retry_at <= now:
@@ -270,35 +260,6 @@ class Fetcher:
 
     def _longer(self, pause_s: float) -> float:
         return min(2 * pause_s, self._around.config.replica_fetch_backoff_ms / 1000)
-
-    # Repairs
-
-    def _begin_repair(self, following: Following) -> None:
-        assert self._nursery is not None
-        following.is_repair_due = False
-        following.repairing = Repairing(trio.CancelScope(), trio.Event())
-        self._nursery.start_soon(self._repair, following, following.repairing)
-
-    async def _repair(self, following: Following, repairing: Repairing) -> None:
-        from .repair import repair  # most brokers never need it
-
-        following.partition.is_repairing = True
-        try:
-            with repairing.scope:
-                await repair(following.partition, self._around, self._connected_for_repair)
-        finally:
-            following.partition.is_repairing = False
-            following.repairing = None
-            repairing.ended.set()
-
-    @asynccontextmanager
-    async def _connected_for_repair(self) -> AsyncIterator[Connection]:
-        async with self._repair_limiter:
-            connection = await self._connect(self._around.config.replica_socket_timeout_ms / 1000)
-            try:
-                yield connection
-            finally:
-                await connection.close()
 
     # The session
 
@@ -417,7 +378,7 @@ class Fetcher:
                 return  # removed meanwhile
             if has_changed:
                 self._changed[key] = following
-            if code is ErrorCode.NONE and not following.is_repair_due:
+            if code is ErrorCode.NONE:
                 return
         except DiskFull as error:
             self._around.store.report_trouble(f"{partition} cannot be written", error)
@@ -473,7 +434,6 @@ class Fetcher:
         read.
         """
         partition = following.partition
-        following.is_repair_due = bool(partition.log.gaps)  # a diverged log was not repaired
         end_offset = partition.log_end_offset
         diverging = data.diverging_epoch
         if diverging.epoch >= 0:
@@ -520,11 +480,14 @@ def _was_misreported(partition: Partition, data: PartitionData) -> bool:
 def position(partition: Partition, bytes_max: int) -> FetchPartition:
     """Build a fetch entry with the offset and last epoch that the leader checks for divergence."""
     log = partition.log
+    end_offset = log.log_end_offset
+    is_empty = end_offset <= log.log_start_offset
+    epoch = None if is_empty else log.epochs.epoch_for_offset(end_offset - 1)
     return FetchPartition(
         partition.index,
         partition.leader_epoch,
-        log.log_end_offset,
-        last_epoch(log),
+        end_offset,
+        -1 if epoch is None else epoch,
         log.log_start_offset,
         bytes_max,
     )

@@ -76,12 +76,10 @@ class Truncator:
         await self.start_over(following, leader_start, now_ms)
 
     async def settle(self, following: Following) -> None:
-        """Wait until any truncation or repair has ended and the recovery points are checkpointed.
+        """Wait until any truncation has ended and the recovery points are checkpointed.
 
         The partition goes offline if they cannot be written.
         """
-        if following.repairing is not None:
-            await following.repairing.ended.wait()
         if following.cut is not None:
             await following.cut.hurry()
         if following in self.unsaved:

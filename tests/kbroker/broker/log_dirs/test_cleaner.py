@@ -112,6 +112,7 @@ async def test_a_deleted_key_does_not_reappear_after_a_truncation_during_compact
             partition.append(memoryview(records), NOW_MS, Origin.COORDINATOR)
 
     append(b"other", *9 * [bytes(400)])
+    await nursery.start(rig.flusher.run)
     nursery.start_soon(LogCleaner(rig.table, rig.store, rig.config, rig.clock).run)
     for _ in range(turns):
         await trio.lowlevel.checkpoint()
@@ -123,7 +124,7 @@ async def test_a_deleted_key_does_not_reappear_after_a_truncation_during_compact
         append(b"other", *9 * [bytes(400)])
         await pass_time(20)
     kept = [record for batch in partition.log.batches(0) for record in records(batch)]
-    assert {record.key: record.value for record in kept}.get(b"deleted") is None
+    assert {record.key for record in kept} == {b"other"}
 
 
 async def test_compaction_continues_in_its_thread_while_the_broker_is_idle(

@@ -25,6 +25,7 @@ async def test_compaction_keeps_the_committed_value_of_a_key_that_an_open_transa
     append(b"key", b"committed")
     append(b"key", b"open", producer_id=7, producer_epoch=0, base_sequence=0, is_transactional=True)
     append(b"other", b"last")
+    nursery.start_soon(rig.flusher.run)
     nursery.start_soon(LogCleaner(rig.table, rig.store, rig.config, rig.clock).run)
     await let_time_pass_until(lambda: "is compacted" in caplog.text)
 

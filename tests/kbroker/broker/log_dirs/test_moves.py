@@ -21,10 +21,11 @@ from kbroker.compat.kit.waiting import TIMEOUT_S
 from kbroker.config import BrokerConfig, DynamicConfigs
 from kbroker.config.keys.quotas import MOVE_RATE
 from kbroker.controller.model import LOST_DIRECTORY, MIGRATING_DIRECTORY
+from kbroker.storage.batch import BatchHeader
 from kbroker.storage.checkpoints import MetaProperties
 from kbroker.storage.closing import close
+from kbroker.storage.leader_epochs import LeaderEpochCache
 from kbroker.storage.log_dir_opening import open_log_dir
-from kbroker.storage.lost_records import Gap, copy_gap, read_gaps
 from kbroker.storage.origin import Origin
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.messages.assign_replicas_to_dirs import (
@@ -40,7 +41,7 @@ from tests.kbroker.broker.partitions.topic_logs import (
     let_time_pass_until,
 )
 from tests.sim.disk import SimDisk, SimFile
-from tests.storage.logs import assigned, base_offsets, replicate
+from tests.storage.logs import assigned, replicate
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -196,40 +197,40 @@ async def test_records_appended_while_a_move_waits_for_the_controller_are_copied
     assert [directory for _, directory in rig.controller.told] == [TARGET]
 
 
+@pytest.mark.parametrize("copied", [[4], [0, 4], [0, 1, 3]], ids=str)
 async def test_a_copy_in_which_a_crash_left_a_gap_is_copied_again_from_there(
-    nursery: trio.Nursery,
+    nursery: trio.Nursery, copied: list[int]
 ) -> None:
     rig = MovablePartition()
     rig.append(5)
     future = rig.store.open_future(rig.partition, rig.target)
-    copy_gap(future, Gap(0, 4), NOW_MS)
-    replicate(future, assigned((4, 1, 0)))
+    for offset in copied:
+        future.roll(NOW_MS, first_offset=offset)
+        replicate(future, next(rig.partition.log.batches(offset)))
     close(future)
     rig.target.futures.found["t", 0] = rig.target.futures.opened.pop(("t", 0)).directory.path
-    rig.disk.open(f"{future.directory.path}/{0:020}.log", create=True)
+    log = await moved(rig, nursery)
+    assert [BatchHeader(batch).base_offset for batch in log.batches(0)] == [0, 1, 2, 3, 4]
+
+
+async def moved(rig: MovablePartition, nursery: trio.Nursery):
     await rig.start(nursery)
     rig.controller.may_answer.set()
     rig.moves.begin(rig.partition, rig.target)
     await let_time_pass_until(lambda: rig.moves.get(rig.partition) is None)
-    log = rig.partition.log
-    assert (log.directory.log_dir, len(list(log.batches(0))), log.gaps) == ("/target", 5, ())
+    assert rig.partition.log.directory.log_dir == "/target"
+    return rig.partition.log
 
 
-async def test_a_moved_log_keeps_its_gap_between_two_segments_and_remembers_it(
+async def test_a_moved_log_keeps_the_leader_epochs_whose_first_batches_are_compacted_away(
     nursery: trio.Nursery,
 ) -> None:
-    """A crash lost the records, and the leader was unavailable until the move had finished."""
     rig = MovablePartition()
-    rig.append(1)
-    copy_gap(rig.partition.log, Gap(1, 4), NOW_MS)
-    rig.append(2)
-    await rig.start(nursery)
-    rig.controller.may_answer.set()
-    rig.moves.begin(rig.partition, rig.target)
-    await let_time_pass_until(lambda: rig.moves.get(rig.partition) is None)
-    log, gap = rig.partition.log, Gap(1, 4)
-    assert (log.directory.log_dir, base_offsets(log), log.gaps) == ("/target", [0, 4], (gap,))
-    assert read_gaps(rig.disk, log.directory.path) == [gap]
+    replicate(rig.partition.log, assigned((0, 1, 0), (7, 1, 3)))
+    rig.partition.log.epochs.replace(epochs := [(0, 0), (2, 2), (3, 5)])
+    rig.partition.leader_id = 2  # a follower, which begins no epoch of its own
+    log = await moved(rig, nursery)
+    assert log.epochs.entries == LeaderEpochCache(rig.disk, log.directory.path).entries == epochs
 
 
 async def test_a_completed_transaction_is_not_left_unstable_in_the_moved_log(

@@ -100,10 +100,6 @@ def delete_segments(cluster, node_id, *base_offsets):
 def assert_whole(cluster, count=COUNT):
     assert list(records_of(cluster.node(A))) == list(range(count))
     assert log_of(cluster.node(A)) == log_of(cluster.node(B))
-    for node_id in (A, B):
-        assert replica(cluster, node_id).log.gaps == ()
-        left = cluster.node(node_id).disk.list_dir(FOLDER)
-        assert not [name for name in left if name.endswith((".tmp", names.GAPS))]
 
 
 def latest_values(node):

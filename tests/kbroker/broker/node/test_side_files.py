@@ -5,7 +5,6 @@ A damaged segment loses only its own records, and only if no other replica has t
 
 import logging
 import re
-from copy import deepcopy
 from functools import cache
 
 import pytest
@@ -162,20 +161,17 @@ def test_a_lone_broker_reports_lost_records_and_its_readers_reach_the_end(
 
 @pytest.mark.parametrize(
     ("role", "ending", "which", "damage"),
-    [*_segment_cases("follower", "stop", ("older", "outdated")), *_segment_cases("leader", "kill")],
+    [
+        case
+        for case in _segment_cases("follower", "stop", ("active", "outdated"))
+        + _segment_cases("leader", "kill")
+        if case.values[2] != "older"  # that leaves a gap, as in Apache Kafka
+    ],
 )
-def test_a_replica_with_damaged_segments_gets_the_records_back(caplog, role, ending, which, damage):
+def test_a_replica_that_has_lost_its_end_gets_the_records_back(caplog, role, ending, which, damage):
     past = history(role, ending)
     files = with_damaged_segments(past.files[0], which, damage)
-    seen, expected = restart(role, past, files), deepcopy(undamaged(role, ending))
-    # A filled gap is a segment of its own, so retention can delete the expired records before it.
-    if expired := seen["t"]["start"] - DELETED_TO:
-        for each in (expected["t"], expected["while open"]):
-            assert set(each["values"][:expired]) == {b"old"}
-            del each["values"][:expired]
-            each["start"] += expired
-            each["by time"] = [max(offset, each["start"]) for offset in each["by time"]]
-    assert seen == expected
+    assert restart(role, past, files) == undamaged(role, ending)
     assert re.search(r"/t-0( has lost the records|/\d+\.log: removing)", caplog.text)
 
 
