@@ -32,6 +32,7 @@ if TYPE_CHECKING:
 
     from kbroker.broker.requests.delayed import Delayed
     from kbroker.broker.requests.results import Result
+    from kbroker.wire.messages.list_offsets import ListOffsetsRequest
     from kbroker.wire.messages.offset_for_leader_epoch import OffsetForLeaderEpochRequest
 
 
@@ -101,9 +102,18 @@ def _on_each_topic(
     return rule
 
 
-list_offsets: Final = _on_each_topic(DESCRIBE)
+_describe_topics: Final = _on_each_topic(DESCRIBE)
 delete_records: Final = _on_each_topic(AclOperation.DELETE)
 describe_producers: Final = _on_each_topic(READ, DENIED[TOPIC].message, Order.AS_REQUESTED)
+
+
+def list_offsets(request: ListOffsetsRequest, call: Call) -> Result:
+    """Require Describe on each topic, or ClusterAction of a follower."""
+    # Kafka always requires Describe, so its follower with only ClusterAction never gets back into
+    # the leader's range. That right already lets a follower fetch every record.
+    if request.replica_id >= 0 and call.access.has(AclOperation.CLUSTER_ACTION, CLUSTER):
+        return call.proceed(request)
+    return _describe_topics(request, call)
 
 
 def offset_for_leader_epoch(request: OffsetForLeaderEpochRequest, call: Call) -> Result:

@@ -108,7 +108,8 @@ OF_A_BROKER = [
     Row("Produce", WRITE_X, WRITE_T, acks=1, records=TRANSACTIONAL),
     *(Row("Fetch", READ_T, version=v, replica_id=-1, forgotten_topics_data=[]) for v in (12, None)),
     Row("Fetch", ACTION, code="TOPIC", version=12, replica_id=2, forgotten_topics_data=[]),
-    *each("ListOffsets Metadata DescribeTopicPartitions", DESCRIBE_T, cursor=None),
+    Row("ListOffsets", DESCRIBE_T, replica_id=-1),
+    *each("Metadata DescribeTopicPartitions", DESCRIBE_T, cursor=None),
     Row("Metadata", DESCRIBE_T, version=9),
     Row("Metadata", DESCRIBE_T, shows=lambda response: "'t'" in repr(response), topics=None),
     Row(

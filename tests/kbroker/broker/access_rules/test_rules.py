@@ -38,6 +38,7 @@ from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindC
 from kbroker.wire.messages.incremental_alter_configs import (
     IncrementalAlterConfigsResponse,
 )
+from kbroker.wire.messages.list_offsets import ListOffsetsResponse
 from kbroker.wire.messages.metadata import MetadataResponse
 from kbroker.wire.messages.produce import ProduceResponse
 from tests.kbroker.security.authorization.authorizing_broker import (
@@ -118,6 +119,21 @@ async def test_a_fetch_that_names_a_replica_needs_cluster_action():
         for request, version in ((fetching(replica_id=2), 12), (by_id, 15)):
             response = await alice.call(request, FetchResponse, version)
             assert response.responses[0].partitions[0].error_code == DENIED
+
+
+@pytest.mark.parametrize(
+    ("has_cluster_action", "replica_id", "code"),
+    [(True, 2, ErrorCode.NONE), (True, -1, DENIED), (False, 2, DENIED)],
+)
+async def test_cluster_action_lets_only_a_follower_list_offsets_without_describe(
+    has_cluster_action, replica_id, code
+):
+    async with running() as (admin, alice):
+        if has_cluster_action:
+            await add(admin, acl("CLUSTER_ACTION", "kafka-cluster", AclResource.CLUSTER))
+        request = request_for.list_offset("t", -2, replica_id=replica_id)
+        response = await alice.call(request, ListOffsetsResponse)
+        assert response.topics[0].partitions[0].error_code == code
 
 
 async def test_removing_a_read_acl_applies_to_an_idle_partition_of_a_fetch_session():
