@@ -2,7 +2,8 @@
 
 Appends that come during a flush share the next one (group commit). A log is flushed as in Kafka:
 after `flush.messages` (a produce request then waits for it), after `flush.ms` (in the background),
-and whenever a segment is finished.
+and whenever a segment is finished. A replicated log is also flushed every few megabytes, because
+its roll waits for the disk (`Durability.sync_before_roll`).
 """
 
 from __future__ import annotations
