@@ -14,7 +14,7 @@ dropped pages. Only a restart with its recovery can go on.
 from __future__ import annotations
 
 import logging
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from functools import partial
 from operator import call
 from typing import TYPE_CHECKING, Final, TypeVar
@@ -455,6 +455,8 @@ class Log:
         # After DiskFull it may be tried again, whether the segment has been begun or not.
         with self.offline_after_error(but_disk_full=True):
             self.checkpoint_queue[self] = None
+            if self.is_replicated:
+                self._save_epochs()
             self.directory.roll(
                 self.segments, base_offset, self.config, now_ms, is_replicated=self.is_replicated
             )
@@ -464,6 +466,15 @@ class Log:
             if snapshot is not None:
                 self.directory.note_unsynced(snapshot)
         return True
+
+    def _save_epochs(self) -> None:
+        """Sync the leader epochs before a roll, if the leader has changed since the last flush.
+
+        Kafka writes them at once. A replica that lost a closed segment together with its epochs
+        would, as a leader, make its followers truncate those.
+        """
+        with suppress(DiskFull):  # retention rolls to free space
+            self.epochs.flush(self.log_end_offset)
 
     def begin_cut(self) -> None:
         """Abort any cleaning before a truncation. The caller syncs the directory."""

@@ -80,6 +80,8 @@ MAY_WAIT = frozenset(
         "storage/offset_checkpoints.py:OffsetCheckpoints.write_without",
         # The last megabytes of a replicated segment, or one that recovery has truncated.
         "storage/durability.py:Durability.sync_before_roll",
+        # Once, at the first roll after a change of leader.
+        "storage/log.py:Log._save_epochs",
         "kbroker/broker/log_dirs/moves.py:Moves.resume",
         # A future log replaces the current one between two requests, and may restart once.
         "kbroker/broker/log_dirs/moves.py:Moves._exchange",

@@ -364,6 +364,17 @@ def test_after_a_kill_a_replica_keeps_what_lies_behind_a_gap_and_the_epochs_in_i
     assert ("has lost" in caplog.text) == bool(caplog.text) == is_loss
 
 
+def test_a_replica_that_loses_a_segment_after_a_kill_keeps_the_epochs_that_began_in_it():
+    disk = new_disk()
+    log = open_in(start(disk))
+    log.is_replicated = True
+    for leader_epoch in (0, 0, 1, 3, 3):
+        append(log, leader_epoch=leader_epoch)
+    disk.process_ended()
+    harm(disk, [2], "emptied")
+    assert open_in(start(disk)).epochs.entries == [(0, 0), (1, 2), (3, 3)]
+
+
 @pytest.mark.parametrize("is_replicated", [True, False])
 def test_a_power_loss_after_a_roll_leaves_a_gap_only_in_a_log_without_other_replicas(is_replicated):
     with_gaps = 0
