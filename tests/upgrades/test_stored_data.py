@@ -5,19 +5,24 @@ import re
 import shutil
 import sys
 import tarfile
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import pytest
 import trio
 from confluent_kafka import Producer
 
+from kbroker.client.cluster import connect
+from kbroker.client.cluster_state import ElectionType, elect_leaders, unregister_broker
+from kbroker.client.errors import BrokerError
+from kbroker.client.records import Isolation
 from kbroker.compat.kit.ports import free_ports
-from kbroker.compat.kit.waiting import TIMEOUT_S
+from kbroker.compat.kit.waiting import TIMEOUT_S, until_async
 from kbroker.storage.producer_snapshot import decode_snapshot
 from kbroker.testing import broker
+from tests.kbroker.broker.node.reading import read_to_end
 
-from . import later_state, more_state, three_nodes
+from . import half_repaired, later_state, more_state, three_nodes
 from .record import CLUSTER_SETTINGS, PARTITIONS, SETTINGS, observe
 
 GROUP_TYPES = {"classic", "consumer", "share", "streams"}
@@ -100,6 +105,9 @@ def test_users_acls_quotas_tokens_groups_and_schemas_of_a967a02_open_whole(
         ("3b0a95f", "4.4", GROUP_TYPES),
         ("3b0a95f-as-3.9", "3.9", {"classic"}),
         ("3b0a95f-as-3.9", "4.4", {"classic"}),
+        ("4063d1d", "4.4", GROUP_TYPES),
+        ("4063d1d-as-3.9", "3.9", {"classic"}),
+        ("4063d1d-as-3.9", "4.4", {"classic"}),
     ],
 )
 def test_data_since_a59a9a0_opens_whole_with_its_producers_and_schema_guids(
@@ -143,8 +151,9 @@ def test_the_sizes_file_of_3b0a95f_reveals_a_folder_that_was_deleted_since(tmp_p
 
 
 @pytest.mark.parametrize("ending", ["stopped", "killed"])
-def test_each_node_of_a_cluster_of_3b0a95f_serves_all_records_as_leader(tmp_path, ending):
-    unpack("3b0a95f-cluster", tmp_path)
+@pytest.mark.parametrize("release", ["3b0a95f", "4063d1d"])
+def test_each_node_of_an_old_cluster_serves_all_records_as_leader(tmp_path, release, ending):
+    unpack(f"{release}-cluster", tmp_path)
     assert len(list(tmp_path.glob("stopped/node*/data/kbroker.sizes"))) == len(three_nodes.NODES)
     seen = json.loads((tmp_path / "seen.json").read_text("utf-8"))
     program = [sys.executable, "-m", "kbroker"]
@@ -153,3 +162,40 @@ def test_each_node_of_a_cluster_of_3b0a95f_serves_all_records_as_leader(tmp_path
             trio.run(three_nodes.lead_by, node, port, PARTITIONS)
             assert observe(f"{more_state.HOST}:{port}") == seen
         assert_records_are_whole(f"{more_state.HOST}:{ports[0]}", tmp_path)
+
+
+@pytest.mark.parametrize("ending", ["stopped", "killed"])
+@pytest.mark.parametrize(("policy", "lost"), [("delete", ["30 to 39"]), ("compact", [])])
+def test_a_log_that_4063d1d_has_half_repaired_serves_all_records_and_hides_the_aborted_ones(
+    tmp_path, caplog, policy, lost, ending
+):
+    unpack(half_repaired.ARCHIVE, tmp_path)
+    directory = tmp_path / policy / ending
+    (gaps,) = directory.glob("*/kbroker.gaps")
+    stored = half_repaired.stored(directory)
+    committed = [each for each in stored if each[1] == half_repaired.COMMITTED]
+    assert (len(stored), len(committed)) == (50, 40)
+
+    for _ in range(2):  # the second start no longer has the file
+        with broker(settings={**half_repaired.SETTINGS, "log.dirs": str(directory)}) as kafka:
+            assert trio.run(lead_and_read, kafka.bootstrap) == [stored, committed]
+            assert not gaps.exists()
+    assert re.findall(r"lost the records from offset (\d+ to \d+)", caplog.text) == lost
+
+
+async def lead_and_read(bootstrap):
+    """Elect the former follower, and return what it serves under each isolation level."""
+    host, _, port = bootstrap.rpartition(":")
+    topic = half_repaired.TOPIC
+
+    async def leads():
+        await elect_leaders(client, ElectionType.UNCLEAN, [(topic, 0)])
+        await client.refresh([topic])
+        return client.topics[topic].partitions[0].leader == 1
+
+    async with connect([(host, int(port))]) as client:
+        with suppress(BrokerError):  # the second start no longer knows the former leader
+            await unregister_broker(client, 2)  # or its session would have to expire
+        await until_async(leads)
+        found = [await read_to_end(client, topic, isolation) for isolation in Isolation]
+    return [[(each.offset, each.value) for each in records] for records in found]
