@@ -19,6 +19,7 @@ from kbroker.wire.messages.create_topics import CreatableReplicaAssignment, Crea
 from . import audit
 from .aimed_faults import CONTROLLER, Moments, aimed_faults_of, strike
 from .clients import Scene
+from .features import AUTHORIZER
 from .producer import Producer
 from .record_storm import PARTITIONS, TRANSFERS, RecordStorm
 
@@ -42,8 +43,13 @@ class AimedStorm(RecordStorm):
         return tuple(aimed_faults_of(self.seed))
 
     @property
+    def possible_features(self) -> tuple[str, ...]:
+        return (AUTHORIZER,)  # its plain producers write no keys, which compaction needs
+
+    @property
     def comparisons(self) -> Expected:
-        return audit.OF_RECORDS | audit.OF_TRANSACTIONS | audit.of_replicas("ordinary", "internal")
+        wanted = audit.OF_RECORDS | audit.OF_TRANSACTIONS | audit.OF_AUTHORIZER
+        return wanted | audit.of_replicas("ordinary", "internal")
 
     def settings_of(self, node_id: int) -> dict[str, str]:
         settings = super().settings_of(node_id)

@@ -26,6 +26,7 @@ def of_leaders(*kinds: str) -> Expected:
     return expected(
         "an epoch has one leader",
         "a leader has all committed records",
+        "an offset keeps its epoch",
         "replicas have the same committed records",
         kinds=kinds,
     )
@@ -48,6 +49,7 @@ OF_RECORDS = expected(
     "all acknowledged records are read",
     kinds=("ordinary",),
 ) | expected("a created topic is listed")
+OF_AUTHORIZER = expected("a broker needs only ClusterAction")
 OF_TRANSACTIONS = expected(
     "a new producer gets a higher epoch",
     "a fenced producer is refused",
@@ -56,7 +58,11 @@ OF_TRANSACTIONS = expected(
     "a transaction is read as a whole or not at all: committed",
     "a transaction is read as a whole or not at all: aborted",
     "offsets are committed with their transaction",
-) | expected("transaction indexes list the aborted transactions", kinds=("ordinary",))
+) | expected(
+    "transaction indexes list the aborted transactions",
+    "the ISR agrees on what read_committed sees",
+    kinds=("ordinary",),
+)
 
 
 def uncompared(wanted: Expected, counts: Counts) -> str:

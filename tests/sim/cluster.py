@@ -17,6 +17,7 @@ from __future__ import annotations
 
 from contextlib import asynccontextmanager, contextmanager, nullcontext
 from functools import partial
+from math import inf
 from random import Random
 from typing import TYPE_CHECKING
 from zlib import crc32
@@ -26,12 +27,14 @@ from outcome import Error
 
 from kbroker.broker.metadata_log import log as metadata_log
 from kbroker.broker.node.broker import Broker
+from kbroker.broker.node.errors import BrokerStopped
 from kbroker.broker.node.formatting import format_node
 from kbroker.broker.node.log_paths import LogPaths
 from kbroker.broker.node.settings import BrokerSettings
 from kbroker.client.cluster import connect
 from kbroker.config import BrokerConfig
 from kbroker.controller.features import levels_of
+from kbroker.storage.errors import DiskError
 
 from .disk import PowerLoss, SimDisk
 from .hosts import Wires
@@ -52,6 +55,7 @@ if TYPE_CHECKING:
     from kbroker.config.topic_spec import TopicSpec
     from kbroker.controller.image import MetadataImage
     from kbroker.controller.raft.node import RaftNode
+    from kbroker.security.authorization.authorizer import Authorizer
 
     from .trace import Trace
 
@@ -64,6 +68,9 @@ SYNC_S = (0.0002, 0.004)
 CALL_S = (0.000002, 0.00002)
 LIMIT_S = 3600.0
 NODE_WAIT_S = 120.0  # for a start or an end; a broker gives up its registration after 60 s
+NOTICE_S = (
+    0.5  # in which a process may still react to the error of a full disk that has space again
+)
 
 
 class Observer:
@@ -87,6 +94,8 @@ class NodeDisk(SimDisk):
         super().__init__(world.rng(f"disk of {name}"))
         self.sync_s = SYNC_S
         self.is_gone = False  # for a process that was killed
+        # When the current process last got each injected error, by its text.
+        self.injected: dict[str, float] = {}
         self.before_call: Callable[[str, str], None]
         self._world = world
         self._name = name
@@ -100,7 +109,25 @@ class NodeDisk(SimDisk):
         self._take(seconds)
         self._world.note(f"{self._name} {operation} {path}")
         self.before_call(operation, path)
-        super().call(operation, path, part)
+        try:
+            super().call(operation, path, part)
+        except DiskError as error:
+            if is_sync:
+                self.injected[error.reason] = inf  # a failed sync lasts until a restart
+            raise
+
+    def check_room(self, path: str, more: int) -> None:
+        try:
+            super().check_room(path, more)
+        except DiskError as error:
+            self.injected[error.reason] = self._world.now_s
+            raise
+
+    def forget_past_errors(self) -> None:
+        """Drop the entries of `injected` whose fault is over."""
+        if self.capacity is None:
+            since_s = self._world.now_s - NOTICE_S
+            self.injected = {text: at_s for text, at_s in self.injected.items() if at_s >= since_s}
 
     def sleep(self, seconds: float) -> None:
         self._take(seconds)
@@ -150,6 +177,8 @@ class Node:
         self.broker: Broker | None = None  # of the current or the last process
         self.lives = 0
         self.errors: list[BaseException] = []  # of processes that ended by themselves
+        # For each of them, the texts of the disk's errors that lasted when it stopped serving.
+        self.disk_errors: dict[BaseException, tuple[str, ...]] = {}
         self.is_ready = False
         self.look_s = 1e-6
         self._world = world
@@ -190,6 +219,12 @@ class Node:
         return None if parts is None else parts.controller.image
 
     @property
+    def authorizer(self) -> Authorizer | None:
+        """Return the authorizer of the node's process, if it has one."""
+        parts = self._parts
+        return None if parts is None else parts.services.authorizer
+
+    @property
     def is_suspended(self) -> bool:
         """Return whether the node turns clients away because it could not write its metadata."""
         parts = self._parts
@@ -227,6 +262,7 @@ class Node:
         self._world.note(f"{self.name} starts")
         self.observer.before_start(self)
         self.lives += 1
+        self.disk.injected.clear()
         self.broker = None
         self.is_ready = False
         self._stopping = trio.Event()
@@ -258,13 +294,17 @@ class Node:
         async with broker:
             self.is_ready = True
             self._tell()
-            await self._stopping.wait()
+            try:
+                await self._stopping.wait()
+            finally:
+                self.disk.forget_past_errors()
 
     def _ended(self) -> None:
         assert self.process is not None
         self._world.note(f"{self.name} has ended")
         if isinstance(self.process.outcome, Error):
             self.errors.append(self.process.outcome.error)
+            self.disk_errors[self.errors[-1]] = tuple(self.disk.injected)
         self.is_ready = False
         self._host.process_ended()
         self.disk.process_ended()
@@ -298,6 +338,12 @@ class Node:
                 await self._changed.wait()
         finally:
             timeout.cancel()
+
+    def is_excused(self, error: BaseException) -> bool:
+        """Return whether one of `errors` names an error that was injected, and had not passed."""
+        return isinstance(error, BrokerStopped) and any(
+            text in str(error) for text in self.disk_errors[error]
+        )
 
     def stop(self) -> None:
         """Ask the process to shut down, as SIGTERM does."""

@@ -114,7 +114,7 @@ class Damages:
     def restore(self, node: Node) -> bool:
         """Restore the side files that a stopped node may have refused. Return False if none."""
         originals = self._originals.pop(node, {})
-        if node.errors and originals:
+        if node.errors and originals and not node.is_excused(node.errors[-1]):
             error = node.errors.pop()
             self._model.count("a refused start names the file")
             if not any(

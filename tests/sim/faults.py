@@ -44,7 +44,6 @@ def min_isr(seed: int) -> int:
 
 KINDS = ("stop", "unheard stop", "pause", "cut", "cut from", "cut to", "reset", "slow", "skew")
 DISK_KINDS = ("full disk", "slow disk")
-FATAL_KINDS = ("full disk", "failed sync")  # a node may end, or fail to start, and says why
 SHARED_KINDS = ("flipped byte",)  # of nodes that fetch from each other
 CLUSTER_STOP_SHARE = 0.3  # of the seeds with several nodes
 OVERLOAD_SHARE = 0.4  # likewise

@@ -111,6 +111,10 @@ class GroupStorm(RecordStorm):
     clients: tuple[str, ...] = ()
 
     @property
+    def possible_features(self) -> tuple[str, ...]:
+        return ()  # share groups need more rights than ClusterAction
+
+    @property
     def comparisons(self) -> Expected:
         return (
             audit.OF_RECORDS

@@ -5,9 +5,12 @@
 - An epoch has one leader. It has all committed records, and so has every member of the ISR or the
   ELR (KIP-966), unless a fault has destroyed them there.
 - A replica that has lost its end does not lead while an intact one is eligible.
-- A replica that has noticed a loss joins the ISR only with the records that its leader has.
+- A replica that was damaged after a clean stop warns of it, and loses its eligibility. It fetches
+  a lost end again before it joins the ISR, and keeps a gap.
 - Damage to one partition costs no other partition an eligible replica.
 - Below their high watermarks, all replicas have the same records.
+- An offset keeps its leader epoch on each replica, also after compaction has removed its record.
+- A read_committed consumer of any member of the ISR drops exactly the aborted records.
 
 Any faults may overlap, because the disks show what each has destroyed. A contradiction raises
 `Violation`.
@@ -21,8 +24,10 @@ from typing import TYPE_CHECKING, NamedTuple
 from kbroker.controller.topic_names import SHARE_GROUP_STATE
 
 from .cluster import DATA
+from .held_epochs import HeldEpochs
 from .model import Violation
-from .stored import ABORT_KEY, Files, Records
+from .read_committed import markers_of, misread, skipped
+from .stored import Files, Records
 
 if TYPE_CHECKING:
     from collections.abc import Collection
@@ -43,9 +48,9 @@ class Limit(Enum):
     LAST_ELIGIBLE = "no intact replica is eligible, and the leader has lost its end"
     LEADER_GAP = "an eligible replica leads with a gap"
     COPIED_GAP = "a follower lacks what a leader lacked"
-    UNNOTICED = "no start can notice the damage"
+    KEPT_GAP = "a replica keeps the gap that damage has left"
     FLIPPED_BIT = "no start reads the flipped bit"
-    INVALID_LEADER = "a leader with an invalid batch cannot fill a gap"
+    LOST_MARKER = "a replica that lacks a marker misjudges transactions"
     OLDEST_SEGMENTS = "deleted oldest segments move the log start"
     RECOVERY = "recovery ends at the first invalid batch"
 
@@ -54,19 +59,21 @@ class Cause(Enum):
     """The reason why a replica lacks a record that it had."""
 
     POWER_LOSS = "a power loss"
-    AFTER_STOP = "damage after a clean stop"  # until the next start has ended
-    NOTICED = "damage that a start has noticed"
+    AFTER_STOP = "damage after a clean stop"  # until a start has warned of it
+    NOTICED = "damage that a start has warned of"
     UNNOTICED = "damage after a crash"
     FLIPPED_BIT = "a flipped bit"
-    INVALID_LEADER = "an invalid batch of the leader, which has prevented the repair"
+    LOST_MARKER = "compaction without a lost marker"
     OLDEST_SEGMENTS = "the deletion of its oldest segments"
 
 
-# A replica may join the ISR without the records that these have destroyed.
-_UNREPAIRED = {
-    Cause.UNNOTICED: Limit.UNNOTICED,
+# A replica may join the ISR without the records that these have destroyed. Apache Kafka too fetches
+# only from the end of its log.
+_LASTING = {
+    Cause.NOTICED: Limit.KEPT_GAP,
+    Cause.UNNOTICED: Limit.KEPT_GAP,
     Cause.FLIPPED_BIT: Limit.FLIPPED_BIT,
-    Cause.INVALID_LEADER: Limit.INVALID_LEADER,
+    Cause.LOST_MARKER: Limit.LOST_MARKER,
     Cause.OLDEST_SEGMENTS: Limit.OLDEST_SEGMENTS,
 }
 
@@ -103,7 +110,11 @@ class Replica:
         self.is_suspect = False  # it crashed or was damaged since it last joined the ISR
         self.is_bystander = False  # only other partitions of its node were damaged
         self.has_left_isr = False  # since its last loss
-        self.must_repair = False  # it has noticed a loss since it last joined the ISR
+        self.lost_end: set[Record] = set()  # destroyed, with nothing left behind them
+        self.must_leave = False  # the ISR and the ELR, since it was damaged after a clean stop
+        self.lacks_marker = False  # in a gap, or it may have copied a log that did
+        self.epochs = HeldEpochs()
+        self.rewinds = 0  # of the partition, that `epochs` has taken into account
         self.start_offset = 0
         self.compared: set[Record] = set()
 
@@ -141,6 +152,8 @@ class History:
         self._has_elr = has_elr
         self._committed: dict[int, Record] = {}  # by offset
         self._latest: dict[bytes | None, Record] = {}  # by key
+        self._undecided: dict[int, list[Record]] = {}  # of open transactions, by producer id
+        self._has_transactions = False
         self._leaders: dict[int, Replica] = {}  # by epoch
         self._last_leader: Partition | None = None
         self._eligible: dict[int, frozenset[int]] = {}  # the last known, by leader epoch
@@ -148,6 +161,7 @@ class History:
         self._rewinds: list[tuple[int, int]] = []  # epochs that began below the committed end
         self._used: set[tuple[Limit, object]] = set()
         self._checked: object = None
+        self._last_read: object = None  # `_checked` at the last `check_read_committed`
         self._copies = 0  # that the last committed record must have; a new replica has none yet
 
     def replica_on(self, node: Node) -> Replica:
@@ -159,6 +173,12 @@ class History:
     def lacking(self, replica: Replica) -> set[Record]:
         """Return the committed records that the replica should have in the end, and has not."""
         return self.needed - replica.files.records
+
+    @property
+    def members(self) -> list[Replica]:
+        """Return the members of the ISR that serve the partition."""
+        isr = self.state.isr if self.state else ()
+        return [x for x in self._opened if x.node.id in isr and _serves(x, x.partition)]
 
     @property
     def _min_isr(self) -> int:
@@ -186,15 +206,26 @@ class History:
         valid_to = files.end_offset if files.invalid_from is None else files.invalid_from
         if cause is Cause.POWER_LOSS and any(each.offset < valid_to for each in gone & self.needed):
             self._count("fault: a power loss leaves a gap")
+        replica.epochs.forget_from(valid_to)
+        # Recovery ends at the torn batch of a power loss, but may never read other damage.
+        kept_to = valid_to if cause is Cause.POWER_LOSS else files.end_offset
+        start_offset = min(files.sizes, default=0)
+        replica.lacks_marker |= any(
+            x.is_marker and start_offset <= x.offset < kept_to for x in gone
+        )
         if cause is Cause.FLIPPED_BIT:
             replica.compared.update(each for each in files.records if each.is_corrupt)
         if cause is not Cause.POWER_LOSS and files.sizes:
             for record in replica.destroyed:
                 if record.offset < min(files.sizes):
                     replica.destroyed[record] = Cause.OLDEST_SEGMENTS
+        if self._has_elr and self.state and replica.node.id in self.state.eligible:
+            replica.must_leave |= any(replica.destroyed.get(x) is Cause.AFTER_STOP for x in gone)
 
     def _destroy(self, replica: Replica, gone: set[Record], cause: Cause, end_offset: int) -> None:
         self.ever_destroyed |= gone
+        replica.lost_end -= gone
+        replica.lost_end |= {each for each in gone if each.offset >= replica.files.end_offset}
         # With flush.messages=1 a replica counts only for what it has synced.
         if cause is not Cause.POWER_LOSS or self._config.flush_messages > 1:
             replica.destroyed.update(dict.fromkeys(gone, cause))
@@ -208,22 +239,21 @@ class History:
         """Note that the replica's node starts, with or without the record of a clean stop."""
         if not is_clean:
             replica.is_suspect, replica.is_bystander = True, False
-            for record, cause in replica.destroyed.items():
-                if cause is Cause.AFTER_STOP:  # the start that could notice it was interrupted
-                    replica.destroyed[record] = Cause.UNNOTICED
+            self.forget_losses(replica)  # the start that could notice them was interrupted
 
     def forget_losses(self, replica: Replica) -> None:
-        """Note the loss of a file by which the replica notices or remembers its losses."""
+        """Note that no start can notice what the replica has lost since its last clean stop."""
+        replica.must_leave = False
         for record, cause in replica.destroyed.items():
-            if cause in (Cause.AFTER_STOP, Cause.NOTICED):
+            if cause is Cause.AFTER_STOP:
                 replica.destroyed[record] = Cause.UNNOTICED
 
     def note_warning(self, replica: Replica, offsets: range) -> None:
-        """Note that the replica has warned of lost records. It must not forget them."""
+        """Note that the replica has warned of lost records."""
         for record, cause in replica.destroyed.items():
-            if record.offset in offsets and cause in (Cause.AFTER_STOP, Cause.UNNOTICED):
+            if record.offset in offsets and cause is Cause.AFTER_STOP:
                 replica.destroyed[record] = Cause.NOTICED
-                replica.must_repair = True
+                self._count("a replica warns of the records that it lost while it was stopped")
 
     # The controller's view
 
@@ -236,11 +266,18 @@ class History:
         new = self.state = State(image.partition_epoch, image.leader_epoch, image.leader, *members)
         self._eligible[new.leader_epoch] = new.eligible
         self._copies = max(self._copies, len(new.eligible & new.replicas))
+        is_next = old is not None and new.partition_epoch == old.partition_epoch + 1
         for node_id, replica in self.replicas.items():
             replica.is_discarded |= node_id not in new.replicas
+            if replica.must_leave and node_id not in new.eligible:
+                self._count("a damaged replica loses its eligibility")
+                replica.must_leave = False
+            # It may have left and returned between two looks, or be the last resort.
+            if not is_next or (new.eligible == {node_id} and new.leader == node_id):
+                replica.must_leave = False
         is_short = len(new.isr) < self._min_isr
         # After several steps at once, the ISR may have been large enough in between.
-        if self._has_elr and is_short and old and new.partition_epoch == old.partition_epoch + 1:
+        if self._has_elr and is_short and old and is_next:
             for node_id in (old.eligible - new.eligible) & new.replicas & self.replicas.keys():
                 if self.replicas[node_id].is_bystander:
                     raise Violation(
@@ -250,10 +287,8 @@ class History:
 
     def note_ready(self, replica: Replica) -> None:
         """Note that the replica's node has completed a start."""
-        for record, cause in replica.destroyed.items():
-            if cause is Cause.AFTER_STOP:
-                replica.destroyed[record] = Cause.NOTICED
-                replica.must_repair = True
+        if replica.must_leave:
+            raise Violation(f"{replica} has lost records of {self.name}, and stays eligible")
         if replica.is_bystander and self.state and replica.node.id in self.state.eligible:
             self._count("damage costs no other partition its eligibility")
         replica.is_bystander = False
@@ -281,6 +316,8 @@ class History:
         serving = [each for each in opened if _serves(*each)]
         for replica, partition in serving:
             self._compare(replica, partition.high_watermark)
+            self._check_epochs(replica, partition)
+            self._check_warned(replica)
             if partition.log_end_offset >= self.end_offset:
                 replica.has_lost_end = False
         for leader, partition in serving:
@@ -294,6 +331,9 @@ class History:
         gone = files.read()
         for record in replica.destroyed.keys() & files.records:
             del replica.destroyed[record]
+        replica.lost_end -= files.records
+        if replica.is_discarded:
+            replica.epochs.forget_from(0)
         if replica.recovers_from is not None:
             dropped = {each for each in gone if each.offset >= replica.recovers_from}
             self._destroy(replica, dropped, replica.last_cause, end_offset)
@@ -301,6 +341,12 @@ class History:
             if dropped & self.needed:
                 self._allow(Limit.RECOVERY, (replica, replica.node.lives))
         replica.recovers_from = None
+        if replica.lacks_marker and self._is_compacted and (misjudged := gone & self.needed):
+            # Kafka's cleaner too takes a transaction without a marker for a part of the next one.
+            self._allow(Limit.LOST_MARKER, replica)
+            self.ever_destroyed |= misjudged
+            replica.destroyed.update(dict.fromkeys(misjudged, Cause.LOST_MARKER))
+            gone -= misjudged
         if gone:
             self._count("a committed record is removed only for a reason", len(gone))
         if (lost := gone & self.needed) and not replica.is_discarded:
@@ -318,6 +364,8 @@ class History:
         if self._leaders[epoch].node is not replica.node:
             raise Violation(f"{self._leaders[epoch]} and {replica} lead {self.name} in {epoch}")
         self._count("an epoch has one leader")
+        for follower in self.replicas.values() if replica.lacks_marker else ():
+            follower.lacks_marker = True
         if epoch == max(self._leaders):
             self._last_leader = partition
         if self._rewinds and epoch < self._rewinds[-1][0]:
@@ -368,6 +416,15 @@ class History:
             self.end_offset, self.start_offset = end_offset, min(self.start_offset, end_offset)
             self.needed = {each for each in self.needed if each.offset < end_offset}
             self._committed = {k: v for k, v in self._committed.items() if k < end_offset}
+            self._latest = {k: v for k, v in self._latest.items() if v.offset < end_offset}
+            self._reopen_transactions()
+
+    def _reopen_transactions(self) -> None:
+        """Let new markers decide the transactions whose markers were lost with the end."""
+        markers, self._undecided = markers_of(self._committed.values()), {}
+        for _, record in sorted(self._committed.items()):
+            if not (record.transaction_of is None or record.is_marker or record in markers):
+                self._undecided.setdefault(record.transaction_of, []).append(record)
 
     def _commit(self, leader: Replica, end_offset: int) -> None:
         if end_offset <= self.end_offset:
@@ -381,13 +438,32 @@ class History:
             self._committed[record.offset] = record
             self.ever_committed.add(record)
             self.needed.add(record)
+            self._has_transactions |= record.transaction_of is not None
             if self._is_compacted:
-                self.needed -= {self._latest.get(record.key)} - {record}
-                self._latest[record.key] = record
-                if record.value is None and self._config.delete_retention_ms < RUN_MS_MAX:
-                    self.needed.discard(record)
+                self._release_superseded(record)
         self._copies = self._min_isr
         self.end_offset = end_offset
+
+    def _release_superseded(self, record: Record) -> None:
+        """Release the records that compaction may remove now that this one is committed."""
+        if record.transaction_of is None:
+            self._supersede(record)
+        elif not record.is_marker:
+            self._undecided.setdefault(record.transaction_of, []).append(record)
+        elif record.is_abort:
+            self.needed.difference_update(self._undecided.pop(record.transaction_of, ()))
+        else:
+            for each in self._undecided.pop(record.transaction_of, ()):
+                self._supersede(each)
+
+    def _supersede(self, record: Record) -> None:
+        other = self._latest.get(record.key, record)
+        older, latest = (other, record) if other.offset < record.offset else (record, other)
+        self._latest[record.key] = latest
+        if older is not latest:
+            self.needed.discard(older)
+        if record.value is None and self._config.delete_retention_ms < RUN_MS_MAX:
+            self.needed.discard(record)
 
     def _check_start(self, replica: Replica, partition: Partition) -> None:
         """Check the reason for a higher log start offset, and release the records below it."""
@@ -446,6 +522,71 @@ class History:
             self._count("replicas have the same committed records")
             if self._committed.setdefault(record.offset, record) is not record:
                 raise Violation(f"{replica} has another batch at {record.offset} of {self.name}")
+            replica.epochs.add(record)
+
+    def _check_epochs(self, replica: Replica, partition: Partition) -> None:
+        epochs = partition.log.epochs
+        rewinds, replica.rewinds = self._rewinds[replica.rewinds :], len(self._rewinds)
+        replica.epochs.forget_from(min([partition.log_end_offset, *(at for _, at in rewinds)]))
+        if epochs.verify is not None:
+            return  # the log compares the file with its batches when it is first used
+        for offset, epoch in replica.epochs.bounds(partition.log_start_offset):
+            self._count("an offset keeps its epoch")
+            if (found := epochs.epoch_for_offset(offset)) != epoch:
+                raise Violation(
+                    f"{replica} has epoch {found} for offset {offset} of {self.name}, which was "
+                    f"written in epoch {epoch}"
+                )
+
+    def _check_warned(self, replica: Replica) -> None:
+        silent = {x for x, cause in replica.destroyed.items() if cause is Cause.AFTER_STOP}
+        if silent := silent & self.needed:
+            raise Violation(f"{replica} has lost {_span(silent)} of {self.name} without a warning")
+
+    def check_read_committed(self) -> None:
+        """Check what the segments and transaction indexes of each member of the ISR would serve.
+
+        Call it after `check`, and not within a disk call of a broker.
+        """
+        if not self._has_transactions or self._last_read is self._checked:
+            return
+        self._last_read = self._checked
+        markers = markers_of(self._committed.values())
+        for replica in self.members:
+            if not (replica.is_discarded or replica.files.is_swapping):
+                aborted = [each[:2] for each in replica.files.aborted()]
+                compared = self._check_dropped(replica, replica.files.records, aborted, markers)
+                self._count("the ISR agrees on what read_committed sees", compared)
+
+    def check_fetched(
+        self, replica: Replica, fetched: set[Record], aborted: list[tuple[int, int]]
+    ) -> None:
+        """Check a read_committed response, with its (producer id, first offset) of each abort."""
+        markers = markers_of(self._committed.values())
+        compared = self._check_dropped(replica, fetched, aborted, markers)
+        self._count("a read_committed fetch gets no aborted record, and skips no other", compared)
+
+    def _check_dropped(
+        self,
+        replica: Replica,
+        records: set[Record],
+        aborted: list[tuple[int, int]],
+        markers: dict[Record, Record],
+    ) -> int:
+        """Check the records whose markers the replica has, and return their number."""
+        end_offset = replica.partition.high_watermark if replica.partition else 0
+        decided = [
+            each
+            for each in records & markers.keys()
+            if each.offset >= replica.start_offset
+            and markers[each].offset < end_offset
+            and markers[each] in replica.files.records
+        ]
+        if what := misread(decided, skipped(records, aborted), markers):
+            if not replica.lacks_marker:
+                raise Violation(f"on {replica}, {what} of {self.name}")
+            self._allow(Limit.LOST_MARKER, replica)
+        return 0 if replica.lacks_marker else len(decided)
 
     def _check_eligible(
         self, leader: Replica, led: Partition, serving: list[tuple[Replica, Partition]]
@@ -479,25 +620,18 @@ class History:
         by_cause: dict[Cause | None, set[Record]] = {}
         for record in lacking - self.gaps:
             cause = replica.destroyed.get(record)
-            if cause and is_in_isr and leader.files.invalid_from is not None:
-                cause = replica.destroyed[record] = Cause.INVALID_LEADER
             # Until it has fetched its end again, it also lacks what was committed meanwhile.
             if cause is not None or not replica.has_lost_end:
                 by_cause.setdefault(cause, set()).add(record)
-        has_joined = is_in_isr and replica.has_left_isr
+        if is_in_isr and replica.has_left_isr and (lost := replica.lost_end & lacking - self.gaps):
+            raise Violation(
+                f"{replica} has joined the ISR of {self.name} without its lost end, {_span(lost)}, "
+                f"which {leader} has"
+            )
         for cause, records in by_cause.items():
-            if cause in _UNREPAIRED:
-                self._allow(_UNREPAIRED[cause], replica)
-            elif cause in (None, Cause.POWER_LOSS):
+            if cause not in _LASTING:
                 raise Violation(f"{replica} may lead {self.name}, and lacks {_span(records)}")
-            elif has_joined:
-                raise Violation(
-                    f"{replica} has joined the ISR of {self.name} without {_span(records)}, which "
-                    f"it knew to be lost and {leader} has"
-                )
-        if has_joined and replica.must_repair:
-            self._count("a replica repairs a known loss before it joins the ISR")
-            replica.must_repair = False
+            self._allow(_LASTING[cause], replica)
 
     def note_members(self) -> None:
         """Note which replicas have left or joined the ISR. Call it after `check`."""
@@ -526,6 +660,7 @@ class History:
             self._count("replicas are equal in the end", bool(expected) and len(replicas) > 1)
             if lacking := expected - replica.files.records:
                 raise Violation(f"in the end, {replica} lacks {_span(lacking)} of {self.name}")
+        self.check_read_committed()
         if self.is_whole and not self._is_compacted:
             self._check_aborted(replicas, start_offset)
 
@@ -547,11 +682,11 @@ class History:
                 continue
             if not record.is_marker:
                 first_offsets.setdefault(producer_id, offset)
-            elif first_offsets.pop(producer_id, -1) >= start_offset and record.key == ABORT_KEY:
+            elif first_offsets.pop(producer_id, -1) >= start_offset and record.is_abort:
                 expected.add(offset)
         for replica in replicas:
             self._count("transaction indexes list the aborted transactions", len(expected))
-            if unlisted := expected - replica.files.aborted():
+            if unlisted := expected - {each.marker_offset for each in replica.files.aborted()}:
                 raise Violation(f"{replica} does not index the aborts {unlisted} of {self.name}")
 
 

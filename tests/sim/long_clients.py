@@ -8,12 +8,13 @@ from typing import TYPE_CHECKING
 
 import trio
 
+from kbroker.client.records import Isolation
 from kbroker.compat.kit import request_for
 from kbroker.storage import formats
 from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.delete_records import DeleteRecordsResponse
-from kbroker.wire.messages.fetch import FetchResponse
+from kbroker.wire.messages.fetch import FetchResponse, PartitionData
 from kbroker.wire.messages.produce import ProduceResponse
 from kbroker.wire.messages.write_txn_markers import (
     WritableTxnMarker,
@@ -23,13 +24,20 @@ from kbroker.wire.messages.write_txn_markers import (
 )
 
 from .clients import FETCH, MAY_PASS, TryAgain, new_producer
-from .cluster import BEGAN_MS
+from .cluster import BEGAN_MS, PORT
+from .features import COMPACTED_TRANSACTIONS
 from .model import Violation
 
 if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from kbroker.storage.batch import BatchHeader
+
     from .broker import Caller
     from .clients import Scene
+    from .history import Replica
     from .replicas import Replicas
+    from .stored import Record
 
 PRODUCE = 11  # the last version that does not ask a transaction coordinator
 TIMEOUT_S = 2.0
@@ -48,13 +56,18 @@ class Client:
     It writes the markers of its transactions itself, so that no coordinator can lose them.
     """
 
-    def __init__(self, scene: Scene, replicas: Replicas, topic: str, policy: str) -> None:
+    def __init__(
+        self, scene: Scene, replicas: Replicas, topic: str, policy: str, features: tuple[str, ...]
+    ) -> None:
         self._scene = scene
         self._replicas = replicas
         self._where = (topic, 0)
         rng = self._rng = scene.cluster.world.rng(topic)
         self._deletes = "delete" in policy and rng.random() < 0.3
-        self._is_transactional = policy == "delete" and rng.random() < 0.5
+        if policy == "delete":
+            self._is_transactional = rng.random() < 0.5
+        else:
+            self._is_transactional = COMPACTED_TRANSACTIONS in features
         self._numbers = count()
         self._producer: tuple[int, int] | None = None
         self._sequence = 0
@@ -160,6 +173,30 @@ class Client:
             if offset == asked:
                 await trio.sleep(AGAIN_S)
 
+    async def read_committed(self) -> None:
+        """Read each replica as a read_committed consumer does. Call it when all are in sync."""
+        history = self._replicas.history_of(self._where)
+        for replica in history.members if self._is_transactional else ():
+            async with self._scene.caller(replica.node.name, PORT) as caller:
+                asked, offset = -1, replica.start_offset
+                while offset > asked:
+                    asked, offset = offset, await self._fetch_committed(caller, replica, offset)
+
+    async def _fetch_committed(self, caller: Caller, replica: Replica, offset: int) -> int:
+        """Fetch and check records as read_committed, and return the next offset."""
+        request = request_for.fetch(
+            self._where[0], offset, isolation_level=Isolation.READ_COMMITTED
+        )
+        result = (await caller.call(request, FetchResponse, FETCH)).responses[0].partitions[0]
+        aborted = [(x.producer_id, x.first_offset) for x in result.aborted_transactions or ()]
+        history = self._replicas.history_of(self._where)
+        history.check_fetched(replica, self._records_of(result), aborted)
+        return max((header.next_offset for header, _ in _batches_of(result)), default=offset)
+
+    def _records_of(self, result: PartitionData) -> set[Record]:
+        parser = self._replicas.history_of(self._where).records
+        return {record for _, batch in _batches_of(result) for record in parser.of(bytes(batch))}
+
     async def _fetch(self, leader: Caller, offset: int) -> int:
         """Fetch and check records, and return the next offset."""
         needed = set(self._replicas.history_of(self._where).needed)
@@ -167,12 +204,7 @@ class Client:
             request_for.fetch(self._where[0], offset), FetchResponse, FETCH
         )
         history = self._replicas.history_of(self._where)
-        fetched = response.responses[0].partitions[0].records or memoryview(b"")
-        served = {
-            record
-            for _, batch in formats.batches(fetched, check_crc=False, partial_tail=True)
-            for record in history.records.of(bytes(batch))
-        }
+        served = self._records_of(response.responses[0].partitions[0])
         if not served:
             return offset
         self._scene.model.count("a reader gets the committed records", self._where[0])
@@ -184,3 +216,7 @@ class Client:
             if offset <= record.offset < end_offset:
                 raise Violation(f"a reader of {history.name} skips {record}")
         return end_offset
+
+
+def _batches_of(result: PartitionData) -> Iterator[tuple[BatchHeader, memoryview]]:
+    return formats.batches(result.records or memoryview(b""), check_crc=False, partial_tail=True)

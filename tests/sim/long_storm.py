@@ -1,7 +1,7 @@
 """The long life of a cluster: dozens of restarts, and damage to the files of stopped nodes.
 
 The seed chooses each topic's policy, replicas, min.insync.replicas, retention and throttles, and
-some kinds of restarts and damage. Some faults wait for a replica that is repairing a loss,
+some kinds of restarts and damage. Some faults wait for a replica that is rejoining after a loss,
 truncating, or in the ELR. As in `aimed_storm`, a fourth node is the only voter, so that elections
 go on while the others are down.
 """
@@ -27,6 +27,7 @@ from .clients import Scene
 from .cluster import DATA, SYNC_S
 from .damage import DAMAGES, Damages
 from .faults import SLOW_SYNC_S, Fault, befall, end_process
+from .features import AUTHORIZER, COMPACTED_TRANSACTIONS, FULL_DISK
 from .long_clients import Client
 from .model import Violation
 from .record_storm import CALM_S, WHOLE_S, check_settled, until_none
@@ -52,8 +53,11 @@ RESTARTS = ("stop", "kill", "power", ROLL)
 ROLL_TIMEOUT_S = 3.0
 OTHER_KINDS = ("pause", "isolation", "isolation", "cut", "reset", "slow disk")
 SESSION_S = 3
+FULL_DISKS = (3, 8)  # in one life
+FULL_S_MAX = 10.0
+ROOM_BYTES_MAX = 2000  # that a full disk has left at first
 # For how many seconds a fault waits for each moment. Truncations are rare.
-MOMENTS = {"repairing": 8.0, "truncating": 40.0, "in the ELR": 8.0}
+MOMENTS = {"rejoining": 8.0, "truncating": 40.0, "in the ELR": 8.0}
 
 
 def long_faults_of(seed: int) -> Iterator[Fault]:
@@ -69,10 +73,19 @@ def long_faults_of(seed: int) -> Iterator[Fault]:
         if kind in RESTARTS and damages and node != CONTROLLER and rng.random() < 0.4:
             kind += f" with {rng.choice(damages)}"
             if rng.random() < 0.5:
-                yield Fault(round(at_s + for_s, 3), f"{rng.choice(restarts)} when repairing", 0.0)
+                yield Fault(round(at_s + for_s, 3), f"{rng.choice(restarts)} when rejoining", 0.0)
         elif rng.random() < 0.3:
             kind += f" when {rng.choice(list(MOMENTS))}"
         yield Fault(at_s, kind, for_s, node)
+
+
+def full_disks_of(seed: int) -> Iterator[Fault]:
+    """Yield the times at which a disk is full. They overlap the other faults at random."""
+    rng = Random(f"{seed} full disks")
+    for _ in range(rng.randint(*FULL_DISKS)):
+        at_s, for_s = rng.uniform(WARM_UP_S, LIFE_S - FULL_S_MAX), rng.uniform(0, FULL_S_MAX)
+        node = CONTROLLER if rng.random() < 0.1 else rng.choice(BROKERS)
+        yield Fault(round(at_s, 3), "full disk", round(for_s, 3), node)
 
 
 @dataclass(frozen=True)
@@ -80,7 +93,12 @@ class LongStorm(AimedStorm):
     clients: tuple[str, ...] = ()
 
     def _own_faults(self) -> tuple[Fault, ...]:
-        return tuple(long_faults_of(self.seed))
+        full_disks = full_disks_of(self.seed) if FULL_DISK in self.features else ()
+        return (*long_faults_of(self.seed), *full_disks)
+
+    @property
+    def possible_features(self) -> tuple[str, ...]:
+        return COMPACTED_TRANSACTIONS, AUTHORIZER, FULL_DISK
 
     @property
     def comparisons(self) -> Expected:
@@ -89,12 +107,15 @@ class LongStorm(AimedStorm):
             "a committed record is removed only for a reason",
             "a reader gets the committed records",
             "an acknowledged record is committed",
-            "a replica repairs a known loss before it joins the ISR",
+            "a replica warns of the records that it lost while it was stopped",
             "a replica that has lost its end leads only as the last resort",
             kinds=kinds,
         )
-        wanted |= audit.expected(
-            "fault: a power loss leaves a gap", kinds=("ordinary", "compacted")
+        wanted |= audit.OF_AUTHORIZER | audit.expected(
+            "the ISR agrees on what read_committed sees",
+            "a read_committed fetch gets no aborted record, and skips no other",
+            "fault: a power loss after a roll with slow syncs",
+            kinds=("ordinary", "compacted"),
         )
         wanted |= audit.expected(
             "transaction indexes list the aborted transactions", kinds=("ordinary",)
@@ -102,12 +123,15 @@ class LongStorm(AimedStorm):
         wanted |= audit.expected(
             "the log start moves only for a reason",
             "a refused start names the file",
+            "a broker stops only for an injected error",
+            "fault: a full disk refuses a write",
             *(f"fault: {damage}" for damage in DAMAGES),
             *(f"fault: aimed at a replica that is {moment}" for moment in MOMENTS),
         )
         if self.release == DEFAULT.name:
             wanted |= audit.expected(
                 "the ELR has all committed records",
+                "a damaged replica loses its eligibility",
                 "damage costs no other partition its eligibility",
                 kinds=kinds,
             )
@@ -140,7 +164,7 @@ class LongStorm(AimedStorm):
             policies = {topic: await self._create_topic(scene, topic, rng) for topic in TOPICS}
             await _throttle(scene, rng.choice((500, 5000, 1 << 30)))
             await until_none(lambda: replicas.missing or replicas.unopened)
-            clients = [Client(scene, replicas, *each) for each in policies.items()]
+            clients = [Client(scene, replicas, *each, self.features) for each in policies.items()]
             async with trio.open_nursery() as work:
                 for client in clients:
                     work.start_soon(client.write)
@@ -163,6 +187,8 @@ class LongStorm(AimedStorm):
             if calm.cancelled_caught or reading.cancelled_caught:
                 raise Violation("after the last fault, a node does not start or serve its records")
             await check_settled(replicas)
+            for client in clients:
+                await client.read_committed()
             watchers.cancel_scope.cancel()
 
     async def _create_topic(self, scene: Scene, topic: str, rng: Random) -> str:
@@ -232,9 +258,23 @@ class _Life:
             self._cluster.network.cut([node.id], others)
             await trio.sleep(SESSION_S + 1 + fault.for_s)
             self._cluster.network.reconnect([node.id], others)
+        elif kind == "full disk":
+            await self._fill_disk(node, fault.for_s, rng)
         else:
             self._damages.keep_copy(node)
             await befall(self._cluster, Fault(0.0, kind, fault.for_s, node.id))
+
+    async def _fill_disk(self, node: Node, for_s: float, rng: Random) -> None:
+        """Fill a node's disk for a while. Then start the node if that has ended it."""
+        disk, earlier_errors = node.disk, len(node.errors)
+        disk.refused.clear()
+        disk.capacity = disk.used() + rng.randrange(ROOM_BYTES_MAX)
+        await trio.sleep(for_s)
+        disk.capacity = None
+        self._model.count("fault: a full disk refuses a write", times=bool(disk.refused))
+        await node.settled()
+        if len(node.errors) > earlier_errors:
+            await self._start(node)
 
     async def _next(self, moment: str) -> list[tuple[History, Replica]]:
         """Wait until some replicas are in this state, and return them."""
@@ -264,7 +304,7 @@ class _Life:
             return  # another fault has started it meanwhile
         self._model.count("fault: restart")
         others = [each for each in BROKERS if each != node.id]
-        is_isolated = bool(damage) and rng.random() < 0.5  # which makes its repair last
+        is_isolated = bool(damage) and rng.random() < 0.5  # which delays its return to the ISR
         if damage:
             self._damages.inflict(node, damage, rng)
         elif fault.kind == "stop" and rng.random() < 0.3:
@@ -278,21 +318,21 @@ class _Life:
             self._cluster.network.reconnect([node.id], others)
 
     async def _doom_finished_segment(self, node: Node, rng: Random) -> None:
-        """Slow the syncs down until a segment other than a log's last is unsynced, and doom it."""
+        """Slow the syncs down until a segment other than a log's last is unsynced, and doom it.
+
+        A broker that syncs each segment before it creates the next has none, however often it
+        rolls.
+        """
         disk = node.disk
         disk.sync_s = SLOW_SYNC_S
+        earlier = finished = _finished_segments(node)
         with trio.move_on_after(ROLL_TIMEOUT_S):
-            while True:
-                paths = [
-                    f"{DATA}/{partition}/{name}"
-                    for partition in node.partitions
-                    if disk.is_dir(f"{DATA}/{partition}")
-                    for name in segment_names(node, partition)[:-1]
-                ]
-                if unsynced := list(filter(disk.has_unsynced_bytes, paths)):
-                    disk.doom(rng.choice(unsynced))
-                    break
+            while not (unsynced := list(filter(disk.has_unsynced_bytes, finished))):
                 await trio.sleep(LOOK_S)
+                finished = _finished_segments(node)
+            disk.doom(rng.choice(unsynced))
+        for path in finished.keys() - earlier.keys():
+            self._model.count("fault: a power loss after a roll with slow syncs", finished[path])
         disk.sync_s = SYNC_S
 
     async def _start(self, node: Node) -> None:
@@ -331,7 +371,20 @@ class _Life:
         await cluster.ready()
 
 
+def _finished_segments(node: Node) -> dict[str, str]:
+    """Return the topic of each segment but a log's last, by the segment's path."""
+    return {
+        f"{DATA}/{partition}/{name}": partition.topic
+        for partition in node.partitions
+        if node.disk.is_dir(f"{DATA}/{partition}")
+        for name in segment_names(node, partition)[:-1]
+    }
+
+
 def _is_at(moment: str, history: History, replica: Replica) -> bool:
-    if moment == "repairing":
-        return not history.needed.isdisjoint(replica.destroyed.keys() - history.gaps)
-    return history.state is not None and replica.node.id in history.state.elr
+    state = history.state
+    if state is None:
+        return False
+    if moment == "rejoining":
+        return replica.node.id not in state.isr and not history.needed.isdisjoint(replica.destroyed)
+    return replica.node.id in state.elr

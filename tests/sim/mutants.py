@@ -65,36 +65,53 @@ class Mutant(NamedTuple):
     storm: str | None = None
 
 
-# Truncates a follower's log to its first gap that meets a condition, and so fetches the gap again.
-TRUNCATION_TO_GAP = (
-    "        for gap in [each for each in self._log.gaps if {}][:1]:\n"
-    "            from kbroker.storage.truncation import truncate_to\n"
-    "            truncate_to(self._log, gap.start_offset, 0)\n"
-    "        for gap in self._log.gaps:\n"
-)
-
 MUTANTS = [
     Mutant(
-        "a follower truncates to a gap that compaction may have left",
-        "kbroker/broker/replication/repair.py",
-        "        for gap in self._log.gaps:\n",
-        TRUNCATION_TO_GAP.format("not each.is_certain"),
+        "recovery rebuilds the leader epochs from the surviving batches",
+        "storage/epoch_rebuild.py",
+        "if each[1] >= from_offset)",
+        "if False)",
         nodes=4,
         storm="long",
     ),
     Mutant(
-        "a follower truncates to a gap that a lost segment has left",
-        "kbroker/broker/replication/repair.py",
-        "        for gap in self._log.gaps:\n",
-        TRUNCATION_TO_GAP.format("each.is_certain"),
+        "recovery does not index the aborted transactions of a compacted log",
+        "storage/recovery.py",
+        "            self.producers.complete_transaction(completed, segment.txn_index)\n",
+        "            self.producers.complete_transaction(completed, segment.txn_index)\n"
+        "            if segment._config.compacts:\n                segment.txn_index.reset()\n",
         nodes=4,
         storm="long",
     ),
     Mutant(
-        "after a power loss, every gap of a compacted log is put down to compaction",
-        "storage/log_opening.py",
-        "if end_offset > (cleaned_to or 0) or any(",
-        "if is_certain or any(",
+        "a fetch lists only the aborted transactions that end in its own segment",
+        "storage/log_reader.py",
+        "        if is_complete:\n",
+        "        if True:\n",
+        nodes=4,
+        storm="long",
+    ),
+    Mutant(
+        "a follower needs Describe to learn its leader's log start",
+        "kbroker/broker/access_rules/records.py",
+        "if request.replica_id >= 0 and",
+        "if False and",
+        nodes=4,
+        storm="long",
+    ),
+    Mutant(
+        "a start does not warn of a lost segment",
+        "storage/lost_records.py",
+        "        if near:\n",
+        "        if False:\n",
+        nodes=4,
+        storm="long",
+    ),
+    Mutant(
+        "a damaged replica stays eligible",
+        "kbroker/broker/node/registration.py",
+        "if damaged and request.previous_broker_epoch >= 0:",
+        "if False:",
         nodes=4,
         storm="long",
     ),
@@ -103,14 +120,6 @@ MUTANTS = [
         "storage/closed_logs.py",
         "        return is_complete\n",
         "        return is_complete and not self.damaged\n",
-        nodes=4,
-        storm="long",
-    ),
-    Mutant(
-        "a gap is forgotten at the next start",
-        "storage/log_opening.py",
-        "known = read_gaps(disk, self._directory) if found.has_gaps_file else []",
-        "known = []",
         nodes=4,
         storm="long",
     ),
@@ -504,8 +513,8 @@ OF_DIRECTED_TESTS = [
     Mutant(
         "the cleaner goes up to the high watermark instead of the last stable offset",
         "kbroker/broker/log_dirs/cleaner.py",
-        "return partition.last_stable_offset",
-        "return partition.high_watermark",
+        "min(partition.last_stable_offset, limit)",
+        "min(partition.high_watermark, limit)",
         scenario="tests/kbroker/broker/log_dirs/test_cleaner_transactions.py",
     ),
     Mutant(

@@ -40,6 +40,7 @@ from .faults import (
     overloads_of,
     syncs,
 )
+from .features import AUTHORIZER, COMPACTED_TRANSACTIONS
 from .lulls import Lulls
 from .model import Violation
 from .producer import Producer
@@ -108,12 +109,17 @@ class RecordStorm(Storm):
         return tuple(fault for source in sources for fault in source(self.seed, self.nodes))
 
     @property
+    def possible_features(self) -> tuple[str, ...]:
+        return (COMPACTED_TRANSACTIONS, AUTHORIZER) if self.nodes > 1 else (COMPACTED_TRANSACTIONS,)
+
+    @property
     def comparisons(self) -> Expected:
         kinds = ("ordinary", "compacted", "internal")
         wanted = audit.OF_RECORDS | audit.OF_TRANSACTIONS | audit.of_leaders(*kinds)
         wanted |= audit.expected(
             "a committed record is removed only for a reason",
             "a table has its last values",
+            "the ISR agrees on what read_committed sees",
             kinds=("compacted",),
         )
         wanted |= audit.expected(
@@ -126,6 +132,7 @@ class RecordStorm(Storm):
         )
         if self.nodes > 1:
             wanted |= audit.of_replicas(*kinds) | audit.expected("the metadata logs agree")
+            wanted |= audit.OF_AUTHORIZER
         return wanted
 
     def settings_of(self, node_id: int) -> dict[str, str]:
@@ -197,9 +204,11 @@ class RecordStorm(Storm):
         wheres = [(TOPIC, i) for i in range(PARTITIONS if self.has("more producers") else 1)]
         others: list[Transactor | table.Table] = []
         if self.has("transactions"):
-            await self.create(scene, TRANSFERS, PARTITIONS, SMALL_SEGMENTS)
+            is_compacted = COMPACTED_TRANSACTIONS in self.features
+            configs = table.REPLICATED if is_compacted else SMALL_SEGMENTS
+            await self.create(scene, TRANSFERS, PARTITIONS, configs)
             others += [
-                Transactor(scene, TRANSFERS, PARTITIONS, f"g{name}", name, cluster.world.rng(name))
+                Transactor(scene, TRANSFERS, PARTITIONS, name, has_keys=is_compacted)
                 for name in ("t0", "t1")
             ]
         if self.has("compaction"):

@@ -11,6 +11,7 @@ import json
 import logging
 import re
 from contextlib import contextmanager
+from itertools import count
 from typing import TYPE_CHECKING
 
 import trio
@@ -34,10 +35,11 @@ if TYPE_CHECKING:
     from .model import Where
 
 LOOK_S = 0.05
+LOOKS_PER_READ = 10  # of the transaction indexes, which costs more than a look
 CLEAN_STOP = f"{DATA}/.kafka_cleanshutdown"
 LOSS = re.compile(r"(\S+) has lost the records from offset (\d+) to (\d+)")
-# The side files by which a start notices or remembers a loss.
-WITNESSES = ("kbroker.sizes", "kbroker.gaps", ".kafka_cleanshutdown")
+LOST_DIRECTORY = re.compile(r"(\S+) was deleted or moved since .* end offset was (\d+)")
+WITNESSES = ("kbroker.sizes", ".kafka_cleanshutdown")  # by which a start notices a loss
 REMOVALS = ("truncate", "write_at", "rename", "unlink")
 
 Key = tuple[bytes, int]  # topic id, partition
@@ -64,8 +66,10 @@ class Replicas(Observer):
         for node in self._cluster.nodes:
             node.observe(self)
         try:
-            while True:
+            for looks in count():
                 self.look()
+                for history in () if looks % LOOKS_PER_READ else self.histories.values():
+                    history.check_read_committed()
                 await trio.sleep(LOOK_S)
         finally:
             logger.removeHandler(handler)
@@ -177,6 +181,8 @@ class Replicas(Observer):
                     replica.recovers_from = replica.files.invalid_from
             elif operation == "truncate" and name.endswith(SEGMENT) and self.on_truncation:
                 self.on_truncation(history, replica)
+        elif replica.partition is not None:  # it may have truncated since the last look
+            replica.epochs.forget_from(replica.partition.log_end_offset)
         replica.is_changed = True
 
     def before_start(self, node: Node) -> None:
@@ -216,14 +222,22 @@ class Replicas(Observer):
             replica.is_bystander = False
             if kind in WITNESSES:
                 history.forget_losses(replica)
+            elif kind == "leader-epoch-checkpoint":
+                # As in Apache Kafka, only that file has the epochs of removed records.
+                replica.epochs.forget_from(0)
 
     def _note_warning(self, record: logging.LogRecord) -> None:
         if found := LOSS.match(record.getMessage()):
-            name = at_work[-1].process_name if at_work else current[-1].name
-            (node,) = (each for each in self._cluster.nodes if each.name == name)
-            if (node.id, found[1]) in self._by_directory:
-                history, replica = self._by_directory[node.id, found[1]]
-                history.note_warning(replica, range(int(found[2]), int(found[3]) + 1))
+            offsets = range(int(found[2]), int(found[3]) + 1)
+        elif found := LOST_DIRECTORY.match(record.getMessage()):
+            offsets = range(int(found[2]))
+        else:
+            return
+        name = at_work[-1].process_name if at_work else current[-1].name
+        (node,) = (each for each in self._cluster.nodes if each.name == name)
+        if (node.id, found[1]) in self._by_directory:
+            history, replica = self._by_directory[node.id, found[1]]
+            history.note_warning(replica, offsets)
 
     # The state after the faults
 

@@ -22,7 +22,7 @@ SWAPPED = ".log.swap"  # complete and synced: a start puts it in place
 BATCH = Struct(">qi11xi")
 BEFORE_LENGTH = 12
 HEADER_BYTES = 61
-ABORTED = Struct(">18xq8x")  # the marker's offset in an entry of a transaction index
+ABORTED = Struct(">2xqqq8x")  # an entry of a transaction index
 ABORT_KEY = bytes(4)  # of a marker
 
 
@@ -38,6 +38,18 @@ class Record:
     transaction_of: int | None = None  # the producer id, also of a marker
     is_marker: bool = False
     is_corrupt: bool = False  # it stands for a whole batch whose checksum is wrong
+
+    @property
+    def is_abort(self) -> bool:
+        return self.is_marker and self.key == ABORT_KEY
+
+
+class Aborted(NamedTuple):
+    """An entry of a transaction index."""
+
+    producer_id: int
+    first_offset: int
+    marker_offset: int
 
 
 class Records:
@@ -106,12 +118,17 @@ class Files:
         self.invalid_from = min(invalid, default=None)
         return before - self.records
 
-    def aborted(self) -> set[int]:
-        """Return the offsets of the markers that the transaction indexes list."""
+    @property
+    def is_swapping(self) -> bool:
+        """Return whether compaction is replacing segments, so that their indexes may be missing."""
+        return any(name.endswith(".swap") for name in self._node.disk.names(self.directory))
+
+    def aborted(self) -> list[Aborted]:
+        """Return the entries of the transaction indexes."""
         disk = self._node.disk
         names = [each for each in disk.names(self.directory) if each.endswith(".txnindex")]
         contents = [bytes(disk.seen(f"{self.directory}/{name}")) for name in names]
-        return {offset for content in contents for (offset,) in ABORTED.iter_unpack(content)}
+        return [Aborted(*each) for content in contents for each in ABORTED.iter_unpack(content)]
 
     def _parse(self, name: str, known: _Segment | None) -> _Segment:
         seen = self._node.disk.seen(f"{self.directory}/{name}")

@@ -7,6 +7,8 @@
     python -m tests.sim.storm --seeds 1000 --consumers           # a consumer group of KIP-848
     python -m tests.sim.storm --seeds 1000 --streams             # a streams group of KIP-1071
 
+Each seed also draws its features (`features.py`), such as an authorizer.
+
 A run that fails is repeated with fewer and fewer faults. What is left of them is printed as a
 storm that a test can keep (`tests/sim/test_storms.py`), and the next seed follows. In the end, a
 table shows how often each invariant had something to compare. 100 seeds or more fail if one never
@@ -28,14 +30,14 @@ from collections import Counter
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from math import inf
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING, Self, TypeVar
 
-from kbroker.broker.node.errors import BrokerStopped
 from kbroker.common.releases.release import DEFAULT, NAMES
 
 from .audit import table, uncompared
+from .broker_rights import allow_cluster_action, checking_denials, with_authorizer
 from .cluster import simulate
-from .faults import FATAL_KINDS
+from .features import AUTHORIZER, features_of
 from .model import Model, Violation
 from .trace import Trace
 
@@ -57,12 +59,25 @@ YOUNG_OBJECTS_MAX = 500_000  # more than most runs create, so collection happens
 
 @dataclass(frozen=True)
 class Storm:
-    """One simulation run. If `faults` is None, they are drawn from the seed."""
+    """One simulation run. If `faults` is None, they are drawn from the seed.
+
+    It has only the `features` that it is given. `with_drawn_features` takes them from the seed.
+    """
 
     seed: int
     faults: tuple[Fault, ...] | None = None
     nodes: int = 1
     release: str = field(default=DEFAULT.name, kw_only=True)
+    features: tuple[str, ...] = field(default=(), kw_only=True)
+
+    @property
+    def possible_features(self) -> tuple[str, ...]:
+        """Return the features that this kind of simulation can have."""
+        return ()
+
+    def with_drawn_features(self) -> Self:
+        """Return this simulation with the features that its seed draws."""
+        return replace(self, features=features_of(self.seed, self.possible_features))
 
     @property
     def all_faults(self) -> tuple[Fault, ...]:
@@ -129,9 +144,19 @@ def run(storm: Storm, trace: Trace | None = None, counts: Counts | None = None) 
         rng = cluster.world.rng("speeds")
         for node in cluster.nodes:
             node.look_s = rng.choice((1e-6, 1e-5, 1e-4))  # from its next start on
-        await storm.happen(cluster, model)
+        if AUTHORIZER in storm.features:
+            await cluster.ready()
+            await allow_cluster_action(cluster)
+        with checking_denials(cluster, model):
+            await storm.happen(cluster, model)
         for node in cluster.nodes:
-            _check_ends(node, storm)
+            _check_ends(node, model)
+
+    def settings_of(node_id: int) -> dict[str, str]:
+        settings = {**storm.settings_of(node_id), "kbroker.release": storm.release}
+        if AUTHORIZER in storm.features:
+            return with_authorizer(settings, f"node{node_id}")
+        return settings
 
     with _log_in(trace) as log:
         model = Model(log.remark, counts)
@@ -139,7 +164,7 @@ def run(storm: Storm, trace: Trace | None = None, counts: Counts | None = None) 
             story,
             nodes=storm.nodes,
             seed=storm.seed,
-            settings=lambda node: {**storm.settings_of(node), "kbroker.release": storm.release},
+            settings=settings_of,
             prepare=storm.prepare,
             trace=trace,
             limit_s=LIMIT_S,
@@ -149,16 +174,15 @@ def run(storm: Storm, trace: Trace | None = None, counts: Counts | None = None) 
     return model
 
 
-def _check_ends(node: Node, storm: Storm) -> None:
-    """Raise Violation if a node's process ended for any reason but a fault of its own disk.
+def _check_ends(node: Node, model: Model) -> None:
+    """Raise Violation if a node's process ended for any reason but a lasting fault of its disk.
 
     Ended nodes are restarted, so clients would not notice such a crash.
     """
-    has_reason = any(each.node == node.id and each.kind in FATAL_KINDS for each in storm.all_faults)
     for error in node.errors:
-        for each in _leaves(error):
-            if not (has_reason and isinstance(each, BrokerStopped)):
-                raise Violation(f"{node.name} has crashed: {each!r}") from error
+        model.count("a broker stops only for an injected error")
+        if not node.is_excused(error):
+            raise Violation(f"{node.name} has crashed: {next(_leaves(error))!r}") from error
 
 
 def failure(storm: Storm, trace: Trace | None = None, counts: Counts | None = None) -> str | None:
@@ -264,7 +288,7 @@ def main() -> int:
             storm = QuorumStorm.of(seed)
         else:
             storm = RecordStorm.of(seed, options.nodes)
-        storm = replace(storm, release=options.release)
+        storm = replace(storm, release=options.release).with_drawn_features()
         found = failure(storm, trace, counts)
         done += 1
         if options.trace is not None:
@@ -274,7 +298,7 @@ def main() -> int:
             return 1
         if found is not None:
             failed += 1
-            print(f"seed {seed}: {found}", flush=True)
+            print(f"seed {seed} with {list(storm.features)}: {found}", flush=True)
             if not options.no_shrink:
                 print(f"    {shrunk(storm)}", flush=True)
     print(table(counts))

@@ -195,9 +195,15 @@ def test_a_three_node_fault_simulation_as_3_9_violates_no_invariant():
 
 @pytest.mark.slow_seeds
 @pytest.mark.parametrize("seed", [1, 2, 3])
-@pytest.mark.parametrize("first", [0, 10])
+@pytest.mark.parametrize("first", [0, 15])
 def test_long_lives_with_damaged_files_violate_no_invariant(first, seed):
-    assert failure(LongStorm(first + seed)) is None
+    assert failure(LongStorm(first + seed).with_drawn_features()) is None
+
+
+@pytest.mark.slow
+def test_transactions_on_a_compacted_topic_under_an_authorizer_violate_no_invariant():
+    storm = RecordStorm(1, nodes=3, clients=("transactions", "group"))
+    assert failure(replace(storm, features=storm.possible_features)) is None
 
 
 @pytest.mark.slow
@@ -259,7 +265,7 @@ def test_fault_simulations_with_random_seeds_violate_no_invariant(
     ends_s = time.monotonic() + STORM_S
     counts, first = Counter(), random.SystemRandom().randrange(SEEDS)
     for done in count(1):
-        storm = storm_of(first + done)
+        storm = storm_of(first + done).with_drawn_features()
         found = failure(storm, counts=counts)
         if found is not None:
             # Reducing dozens of faults would outlast the watchdog.

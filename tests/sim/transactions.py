@@ -49,7 +49,6 @@ from .stored import segments_of
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Awaitable, Callable
-    from random import Random
 
     from .broker import Caller
     from .clients import Scene
@@ -75,16 +74,20 @@ class Refused(Exception):
 
 
 class Transactor:
-    """One transactional id. Each value that it writes names its transaction."""
+    """One transactional id. Each value that it writes names its transaction.
+
+    With `has_keys`, each value is also its key, so that compaction removes only aborted records.
+    """
 
     def __init__(
-        self, scene: Scene, topic: str, partitions: int, group: str, name: str, rng: Random
+        self, scene: Scene, topic: str, partitions: int, name: str, *, has_keys: bool
     ) -> None:
         self._scene = scene
         self._wheres = [(topic, i) for i in range(partitions)]
-        self._group = group
+        self._group = f"g{name}"
         self._name = name
-        self._rng = rng
+        self._has_keys = has_keys
+        rng = self._rng = scene.cluster.world.rng(name)
         # Producers of either kind: since transaction.version 2 partitions add themselves.
         self._is_implicit = rng.random() < 0.7 and "transaction.version" in scene.release.features
         self._timeout_ms = rng.choice((SHORT_TIMEOUT_MS, LONG_TIMEOUT_MS))
@@ -194,7 +197,7 @@ class Transactor:
     async def _write(self, where: Where, value: bytes) -> None:
         sequence = self._sequences.get(where, 0)
         batch = build_batch(
-            [NewRecord(BEGAN_MS, None, value)],
+            [NewRecord(BEGAN_MS, value if self._has_keys else None, value)],
             producer_id=self._producer[0],
             producer_epoch=self._producer[1],
             base_sequence=sequence,
@@ -319,7 +322,7 @@ class Transactor:
         for header, batch in formats.batches(memoryview(log)):
             if header.is_control:
                 open_numbers.pop(header.producer_id, None)
-            elif header.is_transactional:
+            elif header.is_transactional and header.record_count:
                 value = next(formats.records(batch, header)).value or b""
                 name, number, _ = value.decode().split(":", 2)
                 before = open_numbers.setdefault(header.producer_id, number)

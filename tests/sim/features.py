@@ -1,0 +1,19 @@
+"""The optional features of a simulation, which a seed draws independently of each other.
+
+Each has a random stream of its own. So a simulation without features is the same run whatever is
+added here, and a seed that once found a bug keeps its scenario.
+"""
+
+from __future__ import annotations
+
+from random import Random
+
+COMPACTED_TRANSACTIONS = "transactions on compacted topics"
+AUTHORIZER = "authorizer"
+FULL_DISK = "full disk"
+SHARE = 0.5  # of the seeds, for each feature
+
+
+def features_of(seed: int, possible: tuple[str, ...]) -> tuple[str, ...]:
+    """Return those of the `possible` features that the seed draws."""
+    return tuple(each for each in possible if Random(f"{seed} {each}").random() < SHARE)

@@ -1,0 +1,41 @@
+"""The leader epochs of the committed records that one replica has held.
+
+An offset keeps its epoch after compaction has removed its record: a diverged follower truncates by
+those epochs (KIP-101). Records that the replica never held prove nothing. In Apache Kafka too, a
+follower that copies a compacted log learns only the epochs of the batches that are left.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from .stored import Record
+
+
+class HeldEpochs:
+    """The first and the last offset that the replica has held of each epoch."""
+
+    def __init__(self) -> None:
+        self._spans: dict[int, tuple[int, int]] = {}
+
+    def add(self, record: Record) -> None:
+        first, last = self._spans.get(record.epoch, (record.offset, record.offset))
+        self._spans[record.epoch] = min(first, record.offset), max(last, record.offset)
+
+    def forget_from(self, end_offset: int) -> None:
+        """Forget the offsets from `end_offset` on, which the replica may have to fetch again."""
+        self._spans = {
+            epoch: (first, min(last, end_offset - 1))
+            for epoch, (first, last) in self._spans.items()
+            if first < end_offset
+        }
+
+    def bounds(self, start_offset: int) -> Iterator[tuple[int, int]]:
+        """Yield (offset, epoch) for both ends of each epoch, from `start_offset` on."""
+        for epoch, (first, last) in self._spans.items():
+            if last >= start_offset:
+                yield max(first, start_offset), epoch
+                yield last, epoch
