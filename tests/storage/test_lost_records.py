@@ -218,6 +218,7 @@ def test_a_log_with_a_file_of_gaps_is_recovered_whole_and_reports_the_certain_on
     assert (readable(log), aborted_in(log)) == ([0, 1, 4, 5], [(7, 1, 4)])
     is_reported = "t-0 has lost the records from offset 2 to 3" in caplog.text
     assert is_reported == ("has lost" in caplog.text) == (b"true" in gaps)
+    assert log.recovery_point == log.log_end_offset
     lose_all_unsynced(disk)
     assert not disk.exists(GAPS)
 
@@ -390,6 +391,7 @@ def test_a_power_loss_after_a_roll_leaves_a_gap_only_in_a_log_without_other_repl
         disk.power_loss(Random(seed))
         log = open_in(start(disk))
         with_gaps += readable(log) != list(range(log.log_end_offset))
+        assert log.log_end_offset >= 6 or not is_replicated  # where the last segment begins
     assert bool(with_gaps) != is_replicated
 
 

@@ -28,6 +28,7 @@ from tests.kbroker.broker.scene import COMPACTED, NOW_MS, SETTINGS, TrioClock, p
 from tests.sim.broker import DATA, Machine
 
 if TYPE_CHECKING:
+    from kbroker.storage.log_dir import LogDir
     from tests.sim.broker import Client
 
 EAGER = {**SETTINGS, **COMPACTED, "log.index.size.max.bytes": "4096"}
@@ -125,6 +126,29 @@ async def test_a_deleted_key_does_not_reappear_after_a_truncation_during_compact
         await pass_time(20)
     kept = [record for batch in partition.log.batches(0) for record in records(batch)]
     assert {record.key for record in kept} == {b"other"}
+
+
+async def test_segments_that_roll_while_the_recovery_point_is_stored_are_not_compacted_yet(
+    nursery: trio.Nursery, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    rig = await new_topic_logs({"cleanup.policy": "compact", "internal.segment.bytes": "1000"})
+    partition, write_checkpoints = rig.partition, rig.store.write_offset_checkpoints
+
+    def append() -> None:
+        for _ in range(5):
+            batch = bytearray(build_batch([NewRecord(NOW_MS, b"key", bytes(400))]))
+            partition.append(memoryview(batch), NOW_MS, Origin.COORDINATOR)
+
+    async def write_and_append(directory: LogDir) -> None:
+        await write_checkpoints(directory)
+        append()
+
+    append()
+    monkeypatch.setattr(rig.store, "write_offset_checkpoints", write_and_append)
+    await nursery.start(rig.flusher.run)
+    cleaner = LogCleaner(rig.table, rig.store, rig.config, rig.clock)
+    assert await cleaner.clean_now(partition, is_forced=True)
+    assert (partition.log.cleaned_to, partition.log.segments.active.base_offset) == (4, 8)
 
 
 async def test_compaction_continues_in_its_thread_while_the_broker_is_idle(

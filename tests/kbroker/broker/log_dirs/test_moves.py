@@ -219,16 +219,16 @@ async def moved(rig: MovablePartition, nursery: trio.Nursery):
     rig.moves.begin(rig.partition, rig.target)
     await let_time_pass_until(lambda: rig.moves.get(rig.partition) is None)
     assert rig.partition.log.directory.log_dir == "/target"
+    assert rig.partition.log.is_replicated == rig.partition.is_replicated
     return rig.partition.log
 
 
 async def test_a_moved_log_keeps_the_leader_epochs_whose_first_batches_are_compacted_away(
     nursery: trio.Nursery,
 ) -> None:
-    rig = MovablePartition()
+    rig = MovablePartition(replicas=(2, NODE_ID))  # a follower, which begins no epoch of its own
     replicate(rig.partition.log, assigned((0, 1, 0), (7, 1, 3)))
     rig.partition.log.epochs.replace(epochs := [(0, 0), (2, 2), (3, 5)])
-    rig.partition.leader_id = 2  # a follower, which begins no epoch of its own
     log = await moved(rig, nursery)
     assert log.epochs.entries == LeaderEpochCache(rig.disk, log.directory.path).entries == epochs
 
