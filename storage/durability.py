@@ -87,25 +87,19 @@ class Durability:
         self._truncations += 1
         self.recovery_point = self._indexed_to = offset
 
-    def sync_before_roll(
-        self, segment: LogSegment, base_offset: int, *, is_replicated: bool
-    ) -> None:
-        """Sync the finished `segment` if that cannot wait until the next one has been created.
+    def sync_before_roll(self, segment: LogSegment, base_offset: int) -> None:
+        """Sync `segment` if recovery would skip it after a roll at `base_offset`.
 
-        Kafka always syncs it afterwards. A power loss can then take its end and spare the next
-        segment, and the replica would rejoin the ISR with a gap that nobody notices.
+        That happens if the checkpoint already has this offset: the log was closed here, reopened,
+        and truncated after a crash.
 
-        Any log also needs it if the checkpoint already has `base_offset`, since recovery would skip
-        the segment: the log was closed here, reopened, and truncated after a crash.
+        Other segments are synced in the background, as in Kafka, so a power loss can leave a gap.
+        Syncing them here would block the broker for seconds when many partitions roll by time.
         """
-        is_skipped = base_offset <= self._checkpointed_offset and segment.is_written
-        if is_skipped or (is_replicated and self.recovery_point < base_offset):
+        if base_offset <= self._checkpointed_offset and segment.is_written:
             plan = FlushPlan(self._disk, base_offset, segment.base_offset, self._truncations)
             plan.files.append(segment.file)
-            if is_skipped:
-                plan.paths += segment.index_paths()
-            if self.recovery_point <= segment.base_offset:
-                plan.directories.append(segment.directory)  # no flush has synced its name yet
+            plan.paths += segment.index_paths()
             plan.run()
 
     def is_roll_synced(self, base_offset: int) -> bool:

@@ -69,6 +69,10 @@ class LeaderEpochCache:
         return self._epochs[-1] if self._epochs else None
 
     @property
+    def has_several(self) -> bool:
+        return len(self._epochs) > 1
+
+    @property
     def entries(self) -> list[tuple[int, int]]:
         """(epoch, start offset), ascending."""
         return list(zip(self._epochs, self._start_offsets, strict=True))

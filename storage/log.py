@@ -17,7 +17,7 @@ import logging
 from contextlib import contextmanager, suppress
 from functools import partial
 from operator import call
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, TypeVar
 
 from . import names
 from .agreement import reconcile
@@ -58,9 +58,6 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-# A replicated log is flushed in the background this often, so that its roll has little to sync.
-FLUSH_AHEAD_BYTES: Final = 4 << 20
-
 logger = logging.getLogger(__name__)
 
 
@@ -77,7 +74,6 @@ class Log:
         "durability",
         "epochs",
         "free_descriptors",
-        "is_replicated",
         "is_tail_known",
         "last_append_bytes",
         "last_flush_ms",
@@ -137,7 +133,6 @@ class Log:
         self.offline_error: DiskError | None = None
         # Below this offset there is one record of each key (`cleaning`). None: it was not cleaned.
         self.cleaned_to: int | None = None
-        self.is_replicated = False  # set by the partition; see `Durability.sync_before_roll`
         # Lets the partition fit its high watermark to the log (`agreement`).
         self.on_reconciled: Callable[[], None] | None = None
         # A cleaned segment that is not in place yet, but that crash recovery would swap in.
@@ -166,11 +161,6 @@ class Log:
     def unflushed_records(self) -> int:
         """The number of records that a power loss could lose, for flush.messages."""
         return self.log_end_offset - max(self.recovery_point, self.log_start_offset)
-
-    @property
-    def should_flush_ahead(self) -> bool:
-        """Whether the last append has completed another FLUSH_AHEAD_BYTES of the active segment."""
-        return self.segments.active.size % FLUSH_AHEAD_BYTES < self.last_append_bytes
 
     @property
     def is_offline(self) -> bool:
@@ -455,11 +445,8 @@ class Log:
         # After DiskFull it may be tried again, whether the segment has been begun or not.
         with self.offline_after_error(but_disk_full=True):
             self.checkpoint_queue[self] = None
-            if self.is_replicated:
-                self._save_epochs()
-            self.directory.roll(
-                self.segments, base_offset, self.config, now_ms, is_replicated=self.is_replicated
-            )
+            self._save_epochs()
+            self.directory.roll(self.segments, base_offset, self.config, now_ms)
             producers = self.producers
             producers.map_end_offset = base_offset
             snapshot = producers.take_snapshot(sync=False)
@@ -470,11 +457,12 @@ class Log:
     def _save_epochs(self) -> None:
         """Sync the leader epochs before a roll, if the leader has changed since the last flush.
 
-        Kafka writes them at once. A replica that lost a closed segment together with its epochs
-        would, as a leader, make its followers truncate those.
+        A power loss may take the old segment and spare the new one. A leader that did not know the
+        epochs in that gap would make its followers truncate them.
         """
-        with suppress(DiskFull):  # retention rolls to free space
-            self.epochs.flush(self.log_end_offset)
+        if self.epochs.has_several:
+            with suppress(DiskFull):  # retention rolls to free space
+                self.epochs.flush(self.log_end_offset)
 
     def begin_cut(self) -> None:
         """Abort any cleaning before a truncation. The caller syncs the directory."""

@@ -73,19 +73,11 @@ class PartitionDirectory:
         self._durability.note_names(self.path)
         return segment
 
-    def roll(
-        self,
-        segments: Segments,
-        base_offset: int,
-        config: LogConfig,
-        now_ms: int,
-        *,
-        is_replicated: bool,
-    ) -> None:
+    def roll(self, segments: Segments, base_offset: int, config: LogConfig, now_ms: int) -> None:
         """Finish the active segment and begin one at `base_offset`."""
         active = segments.active
         active.deactivate()
-        self._durability.sync_before_roll(active, base_offset, is_replicated=is_replicated)
+        self._durability.sync_before_roll(active, base_offset)
         # Each mapping holds a descriptor, and is reopened on demand.
         active.release_indexes()
         segments.add(self.create_segment(base_offset, config, now_ms))

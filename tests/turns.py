@@ -78,7 +78,7 @@ MAY_WAIT = frozenset(
         # Likewise, a topic that was deleted while the broker was down gives way to a new one.
         "storage/log_dir.py:LogDir.set_aside",
         "storage/offset_checkpoints.py:OffsetCheckpoints.write_without",
-        # The last megabytes of a replicated segment, or one that recovery has truncated.
+        # Once, when a segment follows one that recovery has truncated.
         "storage/durability.py:Durability.sync_before_roll",
         # Once, at the first roll after a change of leader.
         "storage/log.py:Log._save_epochs",

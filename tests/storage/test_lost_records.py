@@ -3,7 +3,6 @@
 import errno
 import json
 from dataclasses import replace
-from random import Random
 
 import pytest
 
@@ -15,7 +14,6 @@ from kbroker.storage.checkpoints import (
 )
 from kbroker.storage.closed_logs import SIZES_FILE
 from kbroker.storage.errors import DiskError
-from kbroker.storage.flush import flush
 from kbroker.storage.truncation import (
     increment_log_start_offset,
 )
@@ -365,34 +363,14 @@ def test_after_a_kill_a_replica_keeps_what_lies_behind_a_gap_and_the_epochs_in_i
     assert ("has lost" in caplog.text) == bool(caplog.text) == is_loss
 
 
-def test_a_replica_that_loses_a_segment_after_a_kill_keeps_the_epochs_that_began_in_it():
+def test_a_power_loss_that_takes_a_whole_segment_leaves_the_epochs_that_began_in_it():
     disk = new_disk()
     log = open_in(start(disk))
-    log.is_replicated = True
     for leader_epoch in (0, 0, 1, 3, 3):
         append(log, leader_epoch=leader_epoch)
     disk.process_ended()
     harm(disk, [2], "emptied")
     assert open_in(start(disk)).epochs.entries == [(0, 0), (1, 2), (3, 3)]
-
-
-@pytest.mark.parametrize("is_replicated", [True, False])
-def test_a_power_loss_after_a_roll_leaves_a_gap_only_in_a_log_without_other_replicas(is_replicated):
-    with_gaps = 0
-    for seed in range(40):
-        disk = new_disk()
-        log = open_in(start(disk))
-        log.is_replicated = is_replicated
-        for count in range(7):
-            append(log)
-            if count == seed % 10:
-                flush(log)
-        disk.fsync_dir("/data")
-        disk.power_loss(Random(seed))
-        log = open_in(start(disk))
-        with_gaps += readable(log) != list(range(log.log_end_offset))
-        assert log.log_end_offset >= 6 or not is_replicated  # where the last segment begins
-    assert bool(with_gaps) != is_replicated
 
 
 def test_after_a_kill_offsets_that_were_compacted_under_an_earlier_policy_are_no_loss(caplog):

@@ -412,7 +412,6 @@ class Moves:
         """
         partition, future = move.partition, move.future
         source = partition.log
-        future.is_replicated = source.is_replicated
         copied_bytes = 0
         self._follow_start(move)
         while future.log_end_offset < source.log_end_offset:

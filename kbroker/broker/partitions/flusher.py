@@ -2,8 +2,7 @@
 
 Appends that come during a flush share the next one (group commit). A log is flushed as in Kafka:
 after `flush.messages` (a produce request then waits for it), after `flush.ms` (in the background),
-and whenever a segment is finished. A replicated log is also flushed every few megabytes, because
-its roll waits for the disk (`Durability.sync_before_roll`).
+and whenever a segment is finished.
 """
 
 from __future__ import annotations

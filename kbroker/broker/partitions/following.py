@@ -41,7 +41,7 @@ def append_fetched(
         flush_messages = log.config.flush_messages
         if flush_messages < INT64_MAX and log.unflushed_records >= flush_messages:
             partition.begin_flush(info.first_offset)
-        elif info.rolled or log.should_flush_ahead:
+        elif info.rolled:
             partition.request_flush(partition)
     high_watermark = min(high_watermark, log.log_end_offset)
     if high_watermark > partition.high_watermark:

@@ -143,7 +143,6 @@ class Partition:
         self.leader_id = state.leader
         self.leader_epoch = state.leader_epoch
         self.replicas = state.replicas
-        self.log.is_replicated = self.is_replicated
         self._isr = state.isr
         leads = self.is_leader
         keeps_leading = led and leads and epochs_on in (0, 1)
@@ -294,8 +293,6 @@ class Partition:
                 self.begin_flush(info.first_offset)
             elif self.followers is not None:
                 self.settle()
-                if log.should_flush_ahead:
-                    self.request_flush(self)
             elif self.flushing is None:
                 self.advance(log.log_end_offset)
             if info.rolled:

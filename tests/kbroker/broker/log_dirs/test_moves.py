@@ -219,7 +219,6 @@ async def moved(rig: MovablePartition, nursery: trio.Nursery):
     rig.moves.begin(rig.partition, rig.target)
     await let_time_pass_until(lambda: rig.moves.get(rig.partition) is None)
     assert rig.partition.log.directory.log_dir == "/target"
-    assert rig.partition.log.is_replicated == rig.partition.is_replicated
     return rig.partition.log
 
 

@@ -4,7 +4,6 @@ import pytest
 import trio
 
 from kbroker.controller.model import DAMAGED_DIRECTORY, LOST_DIRECTORY
-from kbroker.storage.log import FLUSH_AHEAD_BYTES
 
 from .damaged import (
     BIG,
@@ -70,22 +69,6 @@ def test_a_kill_soon_after_compaction_has_removed_a_marker_does_not_reopen_its_t
         await start(cluster, B)
         await until(lambda: replica(cluster, B).high_watermark > 42)
         assert replica(cluster, B).last_stable_offset == replica(cluster, B).high_watermark
-
-    run(story)
-
-
-def test_leaders_and_followers_sync_a_segment_before_its_roll_and_most_of_it_earlier():
-    async def story(cluster):
-        await filled(cluster, {"internal.segment.bytes": str(2 * FLUSH_AHEAD_BYTES)})
-        logs = [replica(cluster, each).log for each in (A, B)]
-        while logs[0].size < FLUSH_AHEAD_BYTES:
-            assert [log.recovery_point for log in logs] == [0, 0]
-            await write(cluster, b"k", bytes(900_000))
-        await until(lambda: all(log.recovery_point == log.log_end_offset for log in logs))
-        await write(cluster, b"last")
-        for node_id, log in zip((A, B), logs, strict=True):
-            log.roll(0)
-            assert not cluster.node(node_id).disk.has_unsynced_bytes(f"{FOLDER}/{0:020}.log")
 
     run(story)
 
