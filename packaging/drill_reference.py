@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 from kbroker.drills.catalogue import NAMED
 from kbroker.drills.suite.plans import DRILLS
 from kbroker.drills.troubles.definitions import TROUBLES
@@ -23,6 +25,7 @@ _HEADS = {
     Target.INPUT: "the input or start",
     Target.LOAD: "the load",
 }
+_USUAL_RANGE = " (0.3s to 312s)"  # the page gives it once
 
 
 def tables() -> dict[str, str]:
@@ -53,9 +56,12 @@ def _drills() -> str:
 
 
 def _troubles(target: Target) -> str:
-    rows = [f"| {_HEADS[target]} | moments | what happens | sizes |", "|---|---|---|---|"]
+    """Render a table, in which troubles that differ only in their HTTP status share a row."""
+    names_by_row: dict[str, list[str]] = {}
     for each in (each for each in TROUBLES.values() if each.target is target):
         text = each.manual
+        if status := re.match(r"status-(\d+)", each.name):
+            text = text.replace(f"the status {status[1]}", "that status")
         if warned := _warned(each):
             text += f" Warns of {warned}."
         elif Excuse.EXITS in each.excuses:
@@ -63,9 +69,11 @@ def _troubles(target: Target) -> str:
         for callee, excuse in each.fault.excuses_at.items() if each.fault else ():
             if Excuse.STALLS in excuse:
                 text += f" At `{callee}`, a service that stalls gets only a warning."
-        mark = " †" * each.is_absorbed
-        rows.append(f"| `{each.name}`{mark} | {_moments(each)} | {text} | {_sizes(each)} |")
-    return "\n".join(rows)
+        row = f"{_moments(each)} | {text} | {_sizes(each).replace(_USUAL_RANGE, '')}"
+        names_by_row.setdefault(row, []).append(f"`{each.name}`" + " †" * each.is_absorbed)
+    rows = (f"| {', '.join(names)} | {row} |" for row, names in names_by_row.items())
+    head = f"| {_HEADS[target]} | moments | what happens | sizes |"
+    return "\n".join([head, "|---|---|---|---|", *rows])
 
 
 def _warned(trouble: Trouble) -> str:

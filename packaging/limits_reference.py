@@ -24,9 +24,9 @@ from kbroker.drills.search import suspicions
 from kbroker.drills.suite import command, plans, runs
 from kbroker.drills.troubles import trouble
 from kbroker.drills.troubles.definitions import loads
-from kbroker.harness.control import journal, rules, seed
+from kbroker.harness.control import journal, rules
 from kbroker.harness.control.chaos import cautions, director
-from kbroker.harness.control.operations import clock, parameters, records, state
+from kbroker.harness.control.operations import parameters, records, state
 from kbroker.security.authentication import settings
 from kbroker.security.authentication.sasl import endpoint, exchange, signed_tokens
 from kbroker.security.authentication.tls import contexts, trust
@@ -36,8 +36,6 @@ from kbroker.services.registry.api import app, call
 from kbroker.services.registry.formats import protobuf_parser
 from kbroker.services.web import guards
 from kbroker.services.web.console import lag, rows, scan
-from kbroker.services.web.console.app import CALL_TIMEOUT_S
-from kbroker.services.web.console.context import OPTIONAL_TIMEOUT_S
 
 _PREFIXES = {"Gi": 1 << 30, "Mi": 1 << 20, "Ki": 1 << 10}
 _PERIODS_S = {"year": 365 * 86_400, "hour": 3600}
@@ -73,6 +71,7 @@ def _chaos() -> dict[str, str]:
 
 
 def _drill_reports() -> dict[str, str]:
+    output_bytes = _shared(command.OUTPUT_BYTES_MAX, supervisor.OUTPUT_BYTES_MAX)
     return {
         "errors and troubles shown for a drill": (
             f"{_shared(text.FINDINGS_MAX, text.TROUBLES_MAX):,} of each in the terminal, and "
@@ -105,6 +104,24 @@ def _drill_reports() -> dict[str, str]:
         "the wait for a second instance": (
             f"{_time(processes.JOIN_S)}, plus {waiting.GAPS:,} times the start of the first"
         ),
+        "connections of a link": f"{relay.CONNECTIONS_MAX:,}; further ones are reset",
+        "distinct failures to confirm": (
+            f"{suspicions.CONFIRMATIONS_MAX:,} beyond those of the essential troubles; further "
+            "ones are warnings"
+        ),
+        "a backlog that is larger than the default": f"{loads.BACKLOG_RECORDS_MAX:,} records",
+        "a backlog that the service is still working off": (
+            f"the end of the budget, or {_time(ranking.BACKLOG_S)} if its cell was drawn. The cell "
+            "is then `not reached`."
+        ),
+        "the headers of `large`": (
+            f"{_size(load.PADDING_BYTES_MAX)} in a round; further records get none"
+        ),
+        "output of the command": f"the last {_size(output_bytes)}, shown only for a failure",
+        "the waits for progress and results, after a long trouble": (
+            "longer by as much as the trouble has lasted, if that is over "
+            f"{_time(2 * trouble.OUTAGE_S)}"
+        ),
         "memory": (
             "the results of one start of the service, and the timelines of named drills and of "
             "findings"
@@ -119,19 +136,11 @@ def _console() -> dict[str, str]:
             f"{_size(rows.PREVIEW.field_bytes)} in the table, {_size(rows.DETAIL.field_bytes)} "
             "when opened; the filter searches the whole key or value"
         ),
-        "headers of an opened record": (
-            f"{rows.DETAIL.headers:,} headers, {_size(rows.DETAIL.header_bytes)} each"
-        ),
-        "a search without a match": f"pauses after {_time(_in_script('SEARCH_MS') / 1000)}",
         "merging by timestamp": (
             f"{scan.MERGED_MAX:,} partitions, or as many as can be read in about "
             f"{_time(scan.SCAN_S)}; beyond that, records are in order only within each partition"
         ),
         "groups searched for a topic's consumers": f"the first {lag.GROUPS_MAX:,}",
-        "the wait for the cluster or the registry": (
-            f"{_time(CALL_TIMEOUT_S)}; {_time(OPTIONAL_TIMEOUT_S)} for sizes, offsets, groups, "
-            "outcomes of transactions and the quorum, which are then left out with a warning"
-        ),
     }
 
 
@@ -145,21 +154,12 @@ def _control() -> dict[str, str]:
             "object"
         ),
         "active fault rules": f"{rules.RULES_MAX:,}",
-        "a gap or a batch": f"{seed.GAP_MAX:,} offsets",
-        "the offsets skipped before a batch": f"{seed.SKIPPED_MAX:,}",
         "a wait or a delay": _time(parameters.WAIT_MAX_S),
-        "the clock": (
-            f"{_time(clock.STEP_MAX_S)} per advance, {clock.STEPS_MAX:,} advances and expiries "
-            "between resets"
-        ),
         "snapshots": (
             f"{state.SNAPSHOTS_MAX:,} snapshots, and {_size(state.SNAPSHOT_BYTES_MAX)} in total; "
             "they are kept in memory"
         ),
-        "the result of `records`": (
-            f"{_size(records.READ_BYTES_MAX)}, also for a topic in `fail_over`; each record counts "
-            f"as its size plus {_size(records.RECORD_BYTES)}"
-        ),
+        "the result of `records`": _size(records.READ_BYTES_MAX),
         "`requests`": (
             f"the last {journal.ENTRIES_MAX:,} requests of each API on each node; "
             f"{journal.ITEMS_MAX:,} list items per request, {journal.TEXT_MAX:,} characters per "
@@ -169,7 +169,6 @@ def _control() -> dict[str, str]:
 
 
 def _drills() -> dict[str, str]:
-    output_bytes = _shared(command.OUTPUT_BYTES_MAX, supervisor.OUTPUT_BYTES_MAX)
     return {
         "the wait for a service to start or make progress": (
             f"`--patience` ({_time(waiting.PATIENCE_S)} by default), plus twice the calm run's "
@@ -179,12 +178,7 @@ def _drills() -> dict[str, str]:
         "the wait for a missing result": (
             f"{_time(waiting.LOST_S)} plus the service's start time while kbroker confirms a "
             "failure, or `--patience` while the service has input left. If results can come late, "
-            "as after the lease of an outbox, give a `--patience`: it then replaces this limit, "
-            "also for a failing `--invariant`. The wait ends as soon as the results have come."
-        ),
-        "both waits above, after a long trouble": (
-            "longer by as much as the trouble has lasted, if that is over "
-            f"{_time(2 * trouble.OUTAGE_S)}"
+            "as from an outbox, give a `--patience`: it then replaces this limit."
         ),
         "the wait in a drill whose service may rightly stop": (
             f"{_time(waiting.WARNED_STUCK_S)}. Raise `--patience` if the service retries for "
@@ -200,20 +194,6 @@ def _drills() -> dict[str, str]:
             f"{_size(FILE_BYTES_MAX)}"
         ),
         "`--feed`": f"{_time(feeding.FEED_S)} for each record, one record at a time",
-        "connections of a link": f"{relay.CONNECTIONS_MAX:,}; further ones are reset",
-        "distinct failures to confirm": (
-            f"{suspicions.CONFIRMATIONS_MAX:,} beyond those of the essential troubles; further "
-            "ones are warnings"
-        ),
-        "a backlog that is larger than the default": f"{loads.BACKLOG_RECORDS_MAX:,} records",
-        "a backlog that the service is still working off": (
-            f"the end of the budget, or {_time(ranking.BACKLOG_S)} if its cell was drawn. The cell "
-            "is then `not reached`."
-        ),
-        "the headers of `large`": (
-            f"{_size(load.PADDING_BYTES_MAX)} in a round; further records get none"
-        ),
-        "output of the command": f"the last {_size(output_bytes)}, shown only for a failure",
     }
 
 

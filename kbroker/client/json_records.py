@@ -10,6 +10,10 @@ those of another registry. `exports/` converts the records of other tools to thi
 
 A key or value with a schema is JSON, or bytes that hold JSON text. The fields in SCHEMA_FIELDS name
 the schema. Parsing leaves such a part in `unencoded`, for the registry's encoder.
+
+An unknown field is refused, except in an exported record. There it is ignored if it is null, false
+or []. The record is refused if the field has nearly the name of a known one, or is true or a list,
+which may report lost bytes. Any other is ignored with a warning.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""The outcome of drills, from which all reports are made."""
+"""The outcome of drills, from which all reports are made.
+
+The JSON report has these fields under the same names, so users rely on them.
+"""
 
 from __future__ import annotations
 
@@ -49,6 +52,10 @@ class DrillFinding(Finding):
     The drill's own rules are `command-failed`, `lost`, `wrong`, `repeated`, `reordered`, `stuck`,
     `uncommitted` and `set-aside`. For them, `results` has the first of the `count` results, and
     `cause` is the likely mistake, or empty if the trace shows none.
+
+    `is_of_setup` marks a service that exits before it has done any work, a test suite that fails
+    before any client has produced, fetched or committed, a --results that fails in the calm run,
+    and an --invariant whose program or module is missing.
     """
 
     results: list[str] = field(default_factory=list)
@@ -58,7 +65,8 @@ class DrillFinding(Finding):
     # The causes of all its results, as an accepted failure names them. An unnamed one is empty.
     causes: list[str] = field(default_factory=list)
     diagnoses: list[Diagnosis] = field(default_factory=list)  # of all its results
-    sources: list[str] = field(default_factory=list)  # of its results: topics, or "--results"
+    # Where its results are: topics, "--results", "NAME:results" or "--invariant".
+    sources: list[str] = field(default_factory=list)
     # The numbers of the accepted failures that cover it, from 1. Its level is then "note".
     accepted_by: list[int] = field(default_factory=list)
     library_bug: str = ""  # a sentence, if this is a library's known bug; `fix` is then that bug's

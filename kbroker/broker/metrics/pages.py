@@ -6,6 +6,9 @@ one copy, and gives the garbage collector nothing to walk.
 A source yields bundles: the samples of one thing, such as a partition, read at one moment. Other
 tasks run between two bundles, so a source iterates over copies. One that only counts things yields
 an empty bundle for each.
+
+A scrape has 6 series for each replica and 7 for each partition, which are thus not from one
+instant.
 """
 
 from __future__ import annotations

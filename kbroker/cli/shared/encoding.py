@@ -1,4 +1,8 @@
-"""The options of `produce` for schemas, and the records that wait for the end of its input."""
+"""The options of `produce` for schemas, and the records that wait for the end of its input.
+
+If `produce --json` is given no registry, it looks for a topic's subject in the cluster's topic
+`_schemas`, and refuses an object or a list if the subject is there.
+"""
 
 from __future__ import annotations
 

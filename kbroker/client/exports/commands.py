@@ -2,6 +2,17 @@
 
 The forms are those of kcat's json.c, kaf's consume.go, kafkactl's MessagePrinter.go and rpk's
 topic/consume.go.
+
+Their limits:
+
+- rpk: binary data is refused, as is an export without values. An empty key becomes null. A missing
+  value becomes a tombstone and a null header becomes empty, each with a warning.
+- kafkactl: a key or value that could be base64 is refused until the user names its encoding; such a
+  header stays text, with a warning. Repeated headers are lost, and null ones become empty.
+- kaf: binary data is refused. An empty key becomes null. A tombstone becomes an empty value, with a
+  warning. `--output json` also rewrites JSON.
+- Other tools: strings are stored as text. One that could be base64 or hex, or has U+FFFD, causes a
+  warning.
 """
 
 from __future__ import annotations

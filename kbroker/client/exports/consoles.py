@@ -2,6 +2,15 @@
 
 The forms are those of kafka-ui's Message.tsx and TopicMessage, and of Redpanda Console's
 save-messages-dialog.tsx.
+
+Their limits:
+
+- Redpanda Console: without "Include raw data", binary data is refused, and JSON loses its spaces
+  and has its long numbers in quotes, with a warning.
+- kafka-ui's file has only the text that was shown, so it causes a warning. Text in which bytes were
+  replaced is refused.
+- kafka-ui's API: the serdes String, Base64, Hex, UUIDBinary, SchemaRegistry and those for integers
+  are undone. Others are refused, as is a record whose sizes show that bytes or headers were lost.
 """
 
 from __future__ import annotations

@@ -4,6 +4,13 @@ A join may rightly wait for the quiet topic, and another order of the topics may
 results. So these copies of the seed are not compared with the calm run like others. The service is
 compared with itself instead: if it waits after the trouble, it gets the same input again without
 the trouble.
+
+- If it then does not wait, it fails. With a changelog, as in Kafka Streams, it gets a warning.
+- If it waits again, that is a warning when each topic has results of its own and none combines two
+  records. Otherwise it may be a join, and passes.
+- If it ends with other results than in the calm run, the cell is not reached.
+
+A compacted topic gets its records before its turn, so that a table is complete when it is needed.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""Starts the services of a system, and waits until they can get input."""
+"""Starts the services of a system, and waits until they can get input.
+
+The input is written only once a service reads all input partitions, so that a consumer that starts
+at `latest` gets it too.
+"""
 
 from __future__ import annotations
 

@@ -2,6 +2,9 @@
 
 It takes samples. So it can miss a connection that lasts only a moment, and a file outside the
 working directory that is open as briefly.
+
+It works on Linux and macOS, where an open file counts only once it has changed. It cannot watch a
+service in a container, or a working directory with more than `ENTRIES_MAX` files.
 """
 
 from __future__ import annotations

@@ -2,6 +2,16 @@
 
 It never cancels a rerun, since a hang shows only at the end of a whole wait. It only decides
 whether another one begins.
+
+So a hang is usually confirmed by a single rerun. The limit never drops a failure that recurs, and
+these may exceed it:
+
+- the first full rerun of the cell, or of a simpler form that has failed. After a stall, a rerun in
+  which the service only crawls through a backlog is cut short.
+- one replay of all rounds since the service's start, unless the failure is a stall, and up to three
+  more if that fails
+- with several jobs, the wait for their rounds to end, and up to six reruns without them
+- the reruns of a kept sequence of cells
 """
 
 from __future__ import annotations

@@ -1,6 +1,9 @@
 """The named drills that test suites have, and the requests at which their troubles happen.
 
 What happens at such a request follows from the definitions of the drill's troubles.
+
+They avoid the same faults as --chaos, with two exceptions: `early-eviction` can make a consumer
+skip records, and `short-outage` also refuses the writes of idempotent producers.
 """
 
 from __future__ import annotations

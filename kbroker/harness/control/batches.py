@@ -2,6 +2,8 @@
 
 Each form is one that Apache Kafka can have in a log. Those of compaction are as in
 MemoryRecords.filterTo: a batch keeps its base offset and its last offset, whichever records remain.
+
+Of the topic's settings, only the limits on sizes apply to such a batch.
 """
 
 from __future__ import annotations

@@ -14,6 +14,9 @@ It can also be a gap in the offsets, a whole transaction, or a batch in a chosen
 `seed_schemas.py` describes the lines that register schemas. The objects may also be indented, or be
 the items of an array. Records may be the exports of other tools, and those that name no topic
 belong to the topic that was last described.
+
+If the default retention would delete a record of the seed within a day, the age of the oldest
+record is added to the topic's `retention.ms`. That record then stays as long as a new one would.
 """
 
 from __future__ import annotations

@@ -4,6 +4,9 @@ JSON has its topic's schema if there is one. An exported record has an id of the
 came from, which may mean another schema here. Its schema is found by the hash that `--decode`
 prints, or else by trying the versions of its topic's subject. The id is kept unless there is
 evidence against it, and the record is refused if the evidence points two ways.
+
+If no schema fits, decoded JSON is refused, and bytes are stored unchanged with a warning. Bytes
+also keep their ids, with a warning, if `produce` has no registry or cannot reach it.
 """
 
 from __future__ import annotations

@@ -2,6 +2,10 @@
 
 The schema id precedes the payload or is in a header. It is a zero byte and a 4-byte number, or, in
 a header, a byte of 1 and a 16-byte GUID. For Protobuf, the indexes of the message follow it.
+
+Avro's local and nanosecond timestamps, and times outside the years 1 to 9999, become numbers. For
+Protobuf, a hyphen in a name becomes `_`, proto2 groups are skipped, and a schema that repeats a
+field's number or name cannot be used.
 """
 
 from __future__ import annotations

@@ -1,4 +1,9 @@
-"""Finds out which harm even a correct service may show after a round's troubles."""
+"""Finds out which harm even a correct service may show after a round's troubles.
+
+Results without ids may depend on other records or on offsets. A wrong one is then excused after a
+bad record, `gaps`, `transactions`, `aborted-input` or `compaction`. Totals may also differ if an
+input record went to a dead-letter topic, or --feed could not deliver it.
+"""
 
 from __future__ import annotations
 

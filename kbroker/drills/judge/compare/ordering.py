@@ -4,7 +4,7 @@ Only the first occurrence of a result counts, because a redelivery repeats earli
 later ones, and a reader that drops repeats still sees them in order. A result is assigned to the
 key of the seed that appears in it. An output record without such a key is assigned to the key of
 the input record that it was made from. Kafka keeps no order between partitions, so the results of a
-key must lie in one partition.
+key must lie in one partition. If no key has two results, the calm run fails.
 """
 
 from __future__ import annotations

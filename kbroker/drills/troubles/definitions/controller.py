@@ -1,6 +1,9 @@
 """The troubles of the admin requests that a broker passes on to the controller.
 
 The errors of other admin requests belong to the states in responses.py.
+
+For a cell such as `first.create-topics+no-controller`, the drill deletes the empty topics that the
+service has created, so that it creates them again.
 """
 
 from __future__ import annotations

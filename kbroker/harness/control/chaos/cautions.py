@@ -1,4 +1,12 @@
-"""Rules out faults that a correct application would not survive, or that Kafka never causes."""
+"""Rules out faults that a correct application would not survive, or that Kafka never causes.
+
+- The application can finish: no client is hit more than twice in a row in one API, and after an
+  eviction no other member is evicted until the group has committed.
+- Nothing acknowledged is lost: writes with acks=0 are not hit, and the leaders of a topic that was
+  written with acks=1 are not moved.
+- No consumer is forced to skip records: if a group starts at a partition's latest offset, no member
+  is evicted until the group has committed for that partition.
+"""
 
 from __future__ import annotations
 

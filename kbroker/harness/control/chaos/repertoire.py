@@ -8,6 +8,9 @@ ProducerIdManager for transactions, and the lists of errors in the classes of th
 Some things are missing on purpose. A lost JoinGroup or LeaveGroup leaves a member behind that
 stalls its group for a whole session. A loading coordinator accepts every Heartbeat. Errors of
 Metadata, ListOffsets and the admin APIs reach the application in several clients.
+
+A Produce is refused after a short delay, so that later batches can overtake it. An eviction or a
+move comes just before the request is served, so an evicted member's commit fails.
 """
 
 from __future__ import annotations

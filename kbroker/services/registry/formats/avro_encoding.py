@@ -2,6 +2,14 @@
 
 The library writes the primitive types. Its writer of whole values is not used, because it ignores
 defaults and a decimal's scale, cannot be told a union's branch, and names no field in its errors.
+
+If several branches of a union fit, it prefers int or long for 5, double for 5.0, a string or an
+enum for text, and a record for an object, even one that looks like a choice of branch.
+
+A Python float fits a decimal only if it has at most 15 digits, counting all the schema's decimal
+places. Java prints a decimal as the bytes of its unscaled number, which can look like another
+number: 0.50 at scale 2 is "2". So by default a plain string is read as text, one in a union's
+branch as bytes, and one that could be misread is refused. A JSON number is always a number.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""Validates a value with the library `jsonschema`, within the budget and without the network."""
+"""Validates a value with the library `jsonschema`, within the budget and without the network.
+
+It ignores `unevaluatedProperties` if the schema has `patternProperties`.
+"""
 
 from __future__ import annotations
 

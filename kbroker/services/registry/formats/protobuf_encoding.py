@@ -2,6 +2,10 @@
 
 The library converts the value. A walk before it counts the cost, which the library cannot be
 stopped for, and refuses what the library would let through, such as a field that is given twice.
+
+Unlike in Java's JsonFormat, a string field refuses numbers and booleans, and a field that is not
+repeated refuses lists. Whole numbers are never rounded, except in Struct and Value, which store
+doubles. Two fields with the same camel-case name must be given by their declared names.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""Recognizes a known bug of a client library, if the library, the trouble and the signs all fit."""
+"""Recognizes a known bug of a client library, if the library, the trouble and the signs all fit.
+
+It says "may be" if requests do not show the version, or if a mistake of the service could look the
+same.
+"""
 
 from __future__ import annotations
 
