@@ -35,6 +35,7 @@ class EpochReplay:
     def __init__(self, epochs: LeaderEpochCache, from_offset: int) -> None:
         """Begin at `from_offset`. `epochs` is incomplete until `finish`, and is not written."""
         self._epochs = epochs
+        self._first = next(iter(epochs.entries), None)
         self._stored = deque(each for each in epochs.entries if each[1] >= from_offset)
         epochs.truncate_from_end(from_offset, write=False)
 
@@ -43,6 +44,8 @@ class EpochReplay:
         epoch, stored = header.leader_epoch, self._stored
         if epoch < 0:
             return
+        if self._first and header.last_offset < self._first[1] and epoch > self._first[0]:
+            return  # a lower epoch has replaced it, as behind a segment from a backup
         while stored and stored[0][1] <= header.last_offset:
             stored_epoch, start_offset = stored.popleft()
             # Our file is written later than Kafka's, so it may still have an epoch that was

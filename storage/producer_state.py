@@ -429,6 +429,14 @@ class ProducerState:
         self._clear()
         self._load(entries, now_ms)
 
+    def forget_ended_transactions(self, later_entries: memoryview) -> None:
+        """Forget the open transactions that the entries of a later snapshot no longer have."""
+        later = {each.current_transaction_first_offset for each in restored_entries(later_entries)}
+        for first_offset in self._ongoing.keys() - later:
+            entry = self._producers[self._ongoing.pop(first_offset)]
+            self._note_changed(entry)
+            entry.current_transaction_first_offset = None
+
     def on_log_start_offset_incremented(self, log_start_offset: int) -> None:
         """Apply a higher log start offset. Producers stay until they expire."""
         self.on_high_watermark(log_start_offset)

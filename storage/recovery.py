@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 
 from . import names
 from .aside import Aside
+from .batch import MAGIC
 from .checkpoints import PARTITION_METADATA, read_partition_metadata
 from .epoch_rebuild import EpochReplay, add_missing_epochs, lacks_last_epoch
 from .errors import CorruptBatch, CorruptFile, CorruptSnapshot, DiskFull, InvalidRecord
@@ -41,6 +42,7 @@ class Recovery:
 
     `skipped` has the start and end of the offsets that are missing between two checked segments.
     Either the log was compacted, or a power loss took unsynced records and spared later ones.
+    `is_compacted` means that offsets are missing within a segment, which no power loss causes.
     `discarded` lists the renamed files that the caller must delete, at any later time.
     """
 
@@ -78,6 +80,7 @@ class Recovery:
         self.epochs: LeaderEpochCache | None = None
         self.producers: ProducerState | None = None
         self.skipped: list[tuple[int, int]] = []
+        self.is_compacted = False
         self.discarded: list[str] = []
 
     def recover(self, recovery_point: int, log_start_offset: int) -> int:
@@ -89,10 +92,10 @@ class Recovery:
         end_offset = suspects[0].base_offset
         # The segments before this one are deleted, so nothing may depend on what is left of them.
         first_kept = Segments(suspects).from_offset(log_start_offset)[0]
-        stored = None
-        if first_kept is not suspects[0]:
-            with suppress(FileNotFoundError, CorruptSnapshot):
-                stored = producers.snapshots.read(first_kept.base_offset)
+        stored = None if first_kept is suspects[0] else self._read_snapshot(first_kept.base_offset)
+        latest = None
+        if suspects[0] is self._found.segments[0] and end_offset < self._trusted_below:
+            latest = self._read_snapshot(producers.snapshots.latest_offset)
         self._discard_snapshots_after(producers.snapshots, end_offset)
         self._found.indexed_to = min(self._found.indexed_to, end_offset)
         try:
@@ -102,6 +105,10 @@ class Recovery:
             raise CorruptFile(
                 self._directory, f"the log is damaged below the recovery point: {error}"
             ) from error
+        if latest is not None:
+            # Compaction may have removed the marker of a transaction that began in a deleted
+            # segment. If any of its records are left, they open it again.
+            producers.forget_ended_transactions(latest)
         for slot, segment in enumerate(suspects):
             if slot:
                 if segment.base_offset != end_offset:
@@ -151,6 +158,13 @@ class Recovery:
             names=self._found.snapshot_names,
         )
 
+    def _read_snapshot(self, offset: int | None) -> memoryview | None:
+        """Return the entries of a snapshot, or None if it is missing or damaged."""
+        assert self.producers is not None
+        with suppress(FileNotFoundError, CorruptSnapshot):
+            return None if offset is None else self.producers.snapshots.read(offset)
+        return None
+
     def _discard_snapshots_after(self, snapshots: SnapshotFiles, offset: int) -> None:
         """Rename the snapshots that the replay would delete, such as that of the last clean stop.
 
@@ -198,6 +212,7 @@ class Recovery:
                 self._check(segment, header, batch, end_offset, leader_epoch)
                 self._update_producers(segment, header, batch)
                 epoch_replay.add(header)
+                self.is_compacted |= header.magic == MAGIC and header.base_offset > end_offset
                 leader_epoch = max(leader_epoch, header.leader_epoch)
                 segment.reindex(position, header)
                 end_offset = header.next_offset
@@ -263,7 +278,7 @@ class Recovery:
         if (
             not known
             or known[0][1] > start_offset
-            or lacks_last_epoch(epochs, synced, start_offset)
+            or (known[-1][1] < checked_from and lacks_last_epoch(epochs, synced, start_offset))
         ):
             add_missing_epochs(epochs, synced)
         return epochs

@@ -7,6 +7,7 @@ from dataclasses import replace
 import pytest
 
 from kbroker.storage import names
+from kbroker.storage.builder import build_marker
 from kbroker.storage.checkpoints import (
     CLEANER_OFFSET_CHECKPOINT,
     RECOVERY_POINT_CHECKPOINT,
@@ -14,9 +15,12 @@ from kbroker.storage.checkpoints import (
 )
 from kbroker.storage.closed_logs import SIZES_FILE
 from kbroker.storage.errors import DiskError
+from kbroker.storage.origin import Origin
+from kbroker.storage.retention import delete_old_segments
 from kbroker.storage.truncation import (
     increment_log_start_offset,
 )
+from tests.storage.compacting import COMPACT, HOUR_MS, clean
 from tests.storage.kills import kill_at_each_call, lose_all_unsynced
 from tests.storage.log_dirs import ID, PAIRS, start
 from tests.storage.logs import (
@@ -24,6 +28,7 @@ from tests.storage.logs import (
     NOW_MS,
     abort_of,
     append,
+    base_offsets,
     batch_of,
     new_disk,
     offsets,
@@ -229,6 +234,32 @@ def test_a_power_loss_at_any_call_of_that_recovery_leaves_no_abort_out_of_the_in
         assert (readable(log), aborted_in(log)) == ([0, 1, 4, 5], [(7, 1, 4)])
 
 
+@pytest.mark.parametrize("is_committed", [True, False])
+def test_that_recovery_reopens_no_transaction_of_deleted_segments_whose_marker_is_compacted_away(
+    is_committed,
+):
+    disk, config = new_disk(), replace(COMPACT, producer_id_expiration_ms=HOUR_MS)
+    log_dir = start(disk)
+    log = open_in(log_dir, config)
+    replicate(log, batch_of(producer_id=7, sequence=0, is_transactional=True))
+    log.roll(NOW_MS)
+    if is_committed:
+        marker = build_marker(7, 0, is_commit=True, coordinator_epoch=0, timestamp=NOW_MS)
+        log.append(memoryview(marker), leader_epoch=0, now_ms=NOW_MS, origin=Origin.COORDINATOR)
+    increment_log_start_offset(log, 1)
+    delete_old_segments(log, NOW_MS)
+    for now_ms in range(NOW_MS, NOW_MS + 8 * HOUR_MS, 2 * HOUR_MS):
+        append(log, now_ms=now_ms, timestamp=now_ms)
+        log.roll(now_ms)
+        log.remove_expired_producers(now_ms)
+        clean(disk, log, now_ms)
+    assert (1 not in readable(log)) == is_committed
+    log_dir.close(broker_epoch=EPOCH)
+    disk.write_file_atomic(GAPS, b"[[2, 4, false]]")
+    log = open_in(start(disk), config)
+    assert log.first_unstable_offset(log.log_end_offset) == (None if is_committed else 1)
+
+
 @pytest.mark.parametrize("content", [b"[[2, 4, true]]", b"[[]]"])
 def test_a_file_of_gaps_that_is_outdated_or_damaged_is_removed(caplog, content):
     disk = stopped()
@@ -377,6 +408,16 @@ def test_after_a_kill_offsets_that_were_compacted_under_an_earlier_policy_are_no
     disk = killed_with_a_gap(COMPACTED)
     write_offsets(disk, f"/data/{CLEANER_OFFSET_CHECKPOINT}", {("t", 0): 5})
     assert (readable(open_in(start(disk), PAIRS)), caplog.text) == ([0, 5], "")
+
+
+def test_a_killed_copy_of_a_log_that_was_once_compacted_reports_no_loss(caplog):
+    disk = new_disk()
+    log = open_in(start(disk))
+    for offset in (0, 2, 5, 6):
+        replicate(log, batch_of(base_offset=offset, leader_epoch=0))
+    disk.process_ended()
+    assert base_offsets(open_in(start(disk))) == [0, 5]
+    assert not caplog.text
 
 
 def test_a_future_log_reports_no_loss_if_a_kill_left_the_checkpoints_of_a_longer_one(caplog):

@@ -185,6 +185,23 @@ def test_only_a_raft_log_is_truncated_at_a_batch_with_an_older_leader_epoch(
     assert (log.log_end_offset, log.epochs.entries) == (end_offset, [(5, 0)])
 
 
+@pytest.mark.parametrize("recovery_point", [0, 13])
+@pytest.mark.parametrize("first_epoch", [1, 4])
+def test_stored_epochs_are_kept_behind_segments_of_a_higher_one_from_a_backup(
+    recovery_point: int, first_epoch: int
+) -> None:
+    disk = new_disk()
+    log = open_at(disk)
+    for leader_epoch in (first_epoch, *9 * [4], 2, 2, 3, 3):
+        append(log, leader_epoch=leader_epoch)
+    flush(log)
+    stored = log.epochs.entries
+    assert stored[-2:] == [(2, 10), (3, 12)]
+    disk.process_ended()
+    log = open_at(disk, recovery_point=recovery_point)
+    assert (log.log_end_offset, log.epochs.entries) == (14, stored)
+
+
 @pytest.mark.parametrize("how", ["recovered", "below the recovery point", "clean"])
 @pytest.mark.parametrize(
     ("stored", "expected"),

@@ -163,8 +163,10 @@ class LogCleaner:
         name = f"{cleaned.topic}-{cleaned.partition}"
         try:
             idleness = Idleness(self._bytes_at_once)
-            synced_to = await self._checkpoint_closed_segments(partition)
-            cleaning = self._begin(partition, idleness, choose, synced_to)
+            cleaning = None
+            if choose(partition, self._clock.wall_ms(), INT64_MAX) is not None:
+                synced_to = await self._checkpoint_closed_segments(partition)
+                cleaning = self._begin(partition, idleness, choose, synced_to)
             if cleaning is not None:
                 await self._carry_out(cleaning, idleness, partition)
                 log.info(
@@ -200,10 +202,8 @@ class LogCleaner:
         Raises CleaningAborted if the log changes meanwhile, and DiskError on failure.
         """
         cleaned = partition.log
-        end_offset, truncations = (
-            cleaned.segments.active.base_offset,
-            cleaned.durability.truncations,
-        )
+        end_offset = min(cleaned.segments.active.base_offset, cleaned.log_end_offset)
+        truncations = cleaned.durability.truncations
 
         def unchanged_directory() -> LogDir:
             directory = self._store.directory_of(cleaned)
