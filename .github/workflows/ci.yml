@@ -13,8 +13,8 @@ jobs:
           - { os: macos-latest, python-version: "3.14" }
     runs-on: ${{ matrix.os }}
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-python@v5
+      - uses: actions/checkout@v6
+      - uses: actions/setup-python@v6
         with:
           python-version: ${{ matrix.python-version }}
       - run: .ci/quick
@@ -35,8 +35,8 @@ jobs:
         python-version: ["3.11", "3.14"]
     runs-on: windows-latest
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-python@v5
+      - uses: actions/checkout@v6
+      - uses: actions/setup-python@v6
         with:
           python-version: ${{ matrix.python-version }}
       - run: python -m venv .venv; .venv\Scripts\pip install -q -e '.[test]'
@@ -56,19 +56,19 @@ jobs:
       options: --privileged --volume /tmp --volume /github/home/.cache
     timeout-minutes: 45
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-java@v4
+      - uses: actions/checkout@v6
+      - uses: actions/setup-java@v5
         with:
           distribution: temurin
           java-version: "17"
-      - uses: actions/setup-go@v5
+      - uses: actions/setup-go@v6
         with:
           go-version: stable
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@v6
         with:
           node-version: "20"
       - run: apt-get update -q && apt-get install -q -y maven python3-venv
-      - uses: mamba-org/setup-micromamba@v2    # .ci/installs gets Python 3.14 with it
+      - uses: mamba-org/setup-micromamba@v3    # .ci/installs gets Python 3.14 with it
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none

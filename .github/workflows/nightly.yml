@@ -9,7 +9,7 @@ jobs:
     outputs:
       names: ${{ steps.list.outputs.names }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       - id: list
         run: echo "names=$(.ci/full --list | jq -Rcn '[inputs]')" >> "$GITHUB_OUTPUT"
   full:
@@ -21,28 +21,28 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 40    # 20 for a part, and the installs
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       - id: part
         run: echo "needs=,$(.ci/full ${{ matrix.part }} --needs | tr ' ' ,)," >> "$GITHUB_OUTPUT"
-      - uses: actions/setup-python@v5
+      - uses: actions/setup-python@v6
         with:
           python-version: |    # the last is the default; an old client needs 3.10
             3.10
             3.11
-      - uses: actions/setup-java@v4
+      - uses: actions/setup-java@v5
         if: contains(steps.part.outputs.needs, ',java,')
         with:
           distribution: temurin
           java-version: "17"
-      - uses: actions/setup-go@v5
+      - uses: actions/setup-go@v6
         if: contains(steps.part.outputs.needs, ',go,')
         with:
           go-version: stable
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@v6
         if: contains(steps.part.outputs.needs, ',node,')
         with:
           node-version: "20"
-      - uses: mamba-org/setup-micromamba@v2    # for a newer Node.js, and programs for Windows
+      - uses: mamba-org/setup-micromamba@v3    # for a newer Node.js, and programs for Windows
         if: contains(steps.part.outputs.needs, ',node22,') || contains(steps.part.outputs.needs, ',micromamba,')
         with:
           init-shell: none

@@ -6,20 +6,29 @@ jobs:
   archive:
     strategy:
       matrix:
-        # The oldest Linux that GitHub offers, because the archive needs its builder's glibc.
-        os: [ubuntu-22.04, ubuntu-22.04-arm, macos-15-intel, macos-15]
+        # The archive needs its builder's glibc, so Linux builds it in Ubuntu 22.04, which has 2.35.
+        include:
+          - { os: ubuntu-24.04, container: "buildpack-deps:22.04" }
+          - { os: ubuntu-24.04-arm, container: "buildpack-deps:22.04" }
+          - { os: macos-15-intel }
+          - { os: macos-15 }
     runs-on: ${{ matrix.os }}
+    container: ${{ matrix.container }}
     timeout-minutes: 20
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-python@v5
+      - uses: actions/checkout@v6
+      - if: matrix.container
+        run: apt-get update -q && apt-get install -q -y --no-install-recommends maven
+      - uses: actions/setup-python@v6
         with:
           python-version: "3.14"
-      - uses: actions/setup-java@v4
+        env:    # the runner's own cache has a Python that needs the runner's glibc
+          AGENT_TOOLSDIRECTORY: ${{ matrix.container && '/opt/tools' || '' }}
+      - uses: actions/setup-java@v5
         with:
           distribution: temurin
           java-version: 17
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@v6
         with:
           node-version: 22
       - run: packaging/build dist java node go --go-module "$GO_MODULE"
@@ -38,8 +47,8 @@ jobs:
       - name: the jars serve
         run: |
           cp -R dist/maven/. ~/.m2/repository
-          mvn -B -f docs/examples/junit test
-      - uses: actions/upload-artifact@v4
+          mvn -B -Dmaven.repo.local="$HOME/.m2/repository" -f docs/examples/junit test    # in a container, Java has another home
+      - uses: actions/upload-artifact@v7
         with:
           name: archive-${{ matrix.os }}
           path: |
@@ -51,15 +60,15 @@ jobs:
     runs-on: windows-latest
     timeout-minutes: 30
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-python@v5
+      - uses: actions/checkout@v6
+      - uses: actions/setup-python@v6
         with:
           python-version: "3.14"
-      - uses: actions/setup-java@v4
+      - uses: actions/setup-java@v5
         with:
           distribution: temurin
           java-version: 17
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@v6
         with:
           node-version: 22
       - run: python packaging/build dist java node
@@ -67,7 +76,7 @@ jobs:
         run: |
           Copy-Item -Recurse -Force dist\maven\* ~\.m2\repository
           mvn -B -f docs/examples/junit test
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: archive-windows
           path: |
@@ -78,8 +87,8 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 20
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-python@v5
+      - uses: actions/checkout@v6
+      - uses: actions/setup-python@v6
         with:
           python-version: "3.11"
       - run: packaging/build dist python
@@ -93,8 +102,8 @@ jobs:
       - name: the sdist passes its own tests
         run: |
           mkdir /tmp/sdist && tar -xzf dist/python/*.tar.gz -C /tmp/sdist --strip-components 1
-          cd /tmp/sdist && python -m venv .venv && .venv/bin/pip install -e '.[test]' && .venv/bin/pytest
-      - uses: actions/upload-artifact@v4
+          cd /tmp/sdist && python -m venv .venv && .venv/bin/pip install -e '.[test]' && .venv/bin/pytest -n auto -m 'not slow and not full' tests
+      - uses: actions/upload-artifact@v7
         with:
           name: dist
           path: dist/python/
@@ -108,7 +117,7 @@ jobs:
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 20
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       # With --base, a failed pull is an error instead of a reason to make a local base.
       - run: packaging/build dist image --engine docker --base python:3.13-slim
       - name: the image serves
@@ -116,7 +125,7 @@ jobs:
           docker tag "kbroker:${GITHUB_REF_NAME#v}" kbroker
           docker compose -f packaging/image/examples/console.yaml up --wait
           docker compose -f packaging/image/examples/console.yaml exec -T kafka kafka-topics --bootstrap-server kafka:19092 --create --topic hello
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: image-${{ matrix.arch }}
           path: dist/image/
