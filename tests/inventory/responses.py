@@ -7,11 +7,10 @@ newest versions. An API or an error that no such pair has is a key by itself, as
 
 import re
 from importlib import import_module
+from typing import NamedTuple
 
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.errors import ErrorCode
-
-from . import covered, ruled_out
 
 READS = "Fetch ListOffsets OffsetForLeaderEpoch"
 SHARES = "ShareFetch ShareAcknowledge"
@@ -31,6 +30,24 @@ OF_TOPICS = "DescribeConfigs DescribeTopicPartitions"
 TELEMETRY = "GetTelemetrySubscriptions PushTelemetry"
 MOVED = "NOT_LEADER_OR_FOLLOWER"
 UNKNOWN = "UNKNOWN_TOPIC_OR_PARTITION"
+
+
+class Entry(NamedTuple):
+    """Keys that a client must treat alike, with either their troubles or a reason to have none."""
+
+    keys: tuple[str, ...]
+    troubles: tuple[str, ...] = ()
+    reason: str = ""
+
+
+def covered(keys, *troubles):
+    """Name the troubles that put a service through one key, or through each of a list."""
+    return Entry((keys,) if isinstance(keys, str) else tuple(keys), troubles)
+
+
+def ruled_out(keys, reason):
+    """Say in a sentence why no application can meet these, or their source cannot cause them."""
+    return covered(keys)._replace(reason=reason)
 
 
 def pairs(apis, errors):

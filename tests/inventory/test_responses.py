@@ -35,6 +35,11 @@ def returned_by(name):
     return found
 
 
+def test_each_error_api_and_field_has_an_entry_whose_troubles_exist():
+    assert responses.table() <= {key for each in responses.ENTRIES for key in each.keys}
+    assert {name for each in responses.ENTRIES for name in each.troubles} <= TROUBLES.keys()
+
+
 def test_each_pair_names_an_api_and_an_error_that_exist():
     assert {name for each in responses.PAIRS for name in each} <= responses.names()
 
