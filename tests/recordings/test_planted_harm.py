@@ -1,4 +1,4 @@
-"""Harm that is planted in a recorded round is reported, or is counted as not checked."""
+"""Harm that is planted in a recorded round never counts as a promise that held."""
 
 import random
 from dataclasses import replace
@@ -7,7 +7,6 @@ import pytest
 
 from kbroker.drills.accepting.suggesting import Error, entries_to_accept
 from kbroker.drills.judge.account import promised_places
-from kbroker.drills.judge.calm.blind_spots import unnoticed_harm
 from kbroker.drills.judge.calm.planting import planted
 from kbroker.drills.judge.compare.outputs import fields_of, short_name
 from kbroker.drills.judge.rounds import judge_start
@@ -80,10 +79,7 @@ def test_a_promise_does_not_count_as_held_for_a_record_with_planted_harm(name):
     for recording in [load(name), *(with_drawn_options(load(name), rng) for _ in range(DRAWS))]:
         if (found := replay(recording)).calm.errors:
             continue  # the run fails before any round, and so is not silent
-        unnoticed = unnoticed_harm(recording.options, recording.calm, found.reference)
         for harm, place, before, after in plantings(recording, found.reference, rng):
             tried += 1
-            is_listed = any(f"A {harm} in" in each for each in found.reference.blind_spots)
-            is_foretold = is_listed and place in unnoticed[harm]
-            assert min(after) < before or is_foretold, (harm, recording.options)
+            assert min(after) < before, (harm, place, recording.options)
     assert tried

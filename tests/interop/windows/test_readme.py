@@ -1,6 +1,8 @@
 """The README's two commands, in their form for PowerShell."""
 
 import re
+import tomllib
+from xml.etree import ElementTree
 
 import pytest
 
@@ -20,9 +22,20 @@ def test_the_first_command_writes_and_reads_a_record(windows, clone):
     assert "b'tea'" in windows.powershell(command("start"), clone)
 
 
-def test_the_second_command_passes_the_tests(windows, clone):
-    shown = windows.powershell(command("test"), clone, timeout_s=7200)
+def test_the_second_command_passes_tests_in_each_of_its_folders(windows, clone, monkeypatch):
+    monkeypatch.setenv("PYTEST_ADDOPTS", "--junit-xml=report.xml")
 
-    (summary,) = re.findall(r"^\d+ passed.*", shown, re.M)
-    print(summary)
-    assert int(summary.split()[0]) > 13_000  # without the folders that on_windows.py skips
+    windows.powershell(command("test"), clone, timeout_s=7200)
+
+    assert paths_without_a_passed_test(clone) == []
+
+
+def paths_without_a_passed_test(clone):
+    settings = tomllib.loads((clone / "pyproject.toml").read_text(encoding="utf-8"))
+    cases = ElementTree.parse(clone / "report.xml").iter("testcase")
+    passed = " ".join(each.get("classname") for each in cases if len(each) == 0)
+    return [
+        path
+        for path in settings["tool"]["pytest"]["ini_options"]["testpaths"]
+        if path.removesuffix(".py").replace("/", ".") not in passed
+    ]

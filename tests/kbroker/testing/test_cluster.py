@@ -103,6 +103,8 @@ def test_a_transaction_commits_on_a_cluster_of_one_two_or_three_nodes(nodes: int
         producer.produce("orders", b"value")
         producer.commit_transaction(TIMEOUT_S)
 
+        assert [each.value for each in kafka.records("orders")] == [b"value"]  # read_committed
+
 
 @pytest.mark.slow
 def test_another_controller_is_elected_when_the_active_one_is_paused(is_thread: bool) -> None:

@@ -8,6 +8,7 @@ import trio
 from kbroker.broker.metadata_log.format import InitialVoters
 from kbroker.broker.node.errors import StartupError
 from kbroker.broker.node.quorum import initial_controllers, static_voters
+from kbroker.client.topics import create_topic
 from kbroker.config import BrokerConfig
 from kbroker.controller.raft.voters import VoterSet
 from kbroker.wire.uuids import uuid_text
@@ -86,14 +87,21 @@ def test_a_voter_that_has_lost_its_vote_starts_only_with_the_file_that_the_refus
     simulate(story, nodes=3, settings=settings)
 
 
-def test_the_only_voter_starts_without_its_quorum_state():
+def test_the_only_voter_starts_without_its_quorum_state_in_a_later_epoch_and_keeps_its_topics():
     async def story(cluster):
         await cluster.ready()
         node = cluster.node(1)
+        async with cluster.client() as client:
+            await create_topic(client, "orders", 1, 1, {})
+        epoch, topic_id = node.raft.epoch, node.image.topics["orders"].topic_id
         node.kill()
         node.disk.unlink(QUORUM_STATE)
         node.start()
         await cluster.ready()
+
+        assert node.raft.is_leader
+        assert node.raft.epoch > epoch
+        assert node.image.topics["orders"].topic_id == topic_id
 
     simulate(story, nodes=1)
 
