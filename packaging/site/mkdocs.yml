@@ -124,4 +124,3 @@ nav:
       - The compatibility suite: repository/compat/README.md
       - Tests with other software: repository/tests/interop/README.md
       - Faulty applications: repository/tests/interop/mistakes/README.md
-      - The blind counts: repository/tests/interop/blind/README.md

@@ -35,12 +35,13 @@ def commit(consumer):
         print(f"the records will come again: {error}", file=sys.stderr)
 
 
-def publish(orders, settings):
-    def check(error, _):
-        if error is not None:
-            raise KafkaException(error)
+def exit_on_error(error, _):
+    if error is not None:
+        raise KafkaException(error)
 
+
+def publish(orders, settings):
     producer = Producer({"bootstrap.servers": BOOTSTRAP, **settings})
     for key, value in orders:
-        producer.produce("invoices", value, key, on_delivery=check)
+        producer.produce("invoices", value, key, on_delivery=exit_on_error)
     producer.flush()
