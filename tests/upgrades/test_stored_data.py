@@ -4,59 +4,26 @@ import json
 import re
 import shutil
 import sys
-import tarfile
 from contextlib import contextmanager, suppress
-from pathlib import Path
 
 import pytest
 import trio
-from confluent_kafka import Producer
 
 from kbroker.client.cluster import connect
 from kbroker.client.cluster_state import ElectionType, elect_leaders, unregister_broker
 from kbroker.client.errors import BrokerError
 from kbroker.client.records import Isolation
 from kbroker.compat.kit.ports import free_ports
-from kbroker.compat.kit.waiting import TIMEOUT_S, until_async
+from kbroker.compat.kit.waiting import until_async
 from kbroker.storage.producer_snapshot import decode_snapshot
 from kbroker.testing import broker
 from tests.kbroker.broker.node.reading import read_to_end
 
 from . import half_repaired, later_state, more_state, three_nodes
+from .archives import assert_records_are_whole, unpack
 from .record import CLUSTER_SETTINGS, PARTITIONS, SETTINGS, observe
 
 GROUP_TYPES = {"classic", "consumer", "share", "streams"}
-
-
-def unpack(release, folder):
-    with tarfile.open(Path(__file__).with_name(f"{release}.tar.xz")) as tar:
-        tar.extraction_filter = getattr(tarfile, "data_filter", None)  # since Python 3.11.4
-        tar.extractall(folder)
-
-
-def assert_records_are_whole(bootstrap, folder):
-    """Check that a client sees what it saw of the old release, and that it can write."""
-    seen = json.loads((folder / "seen.json").read_text("utf-8"))
-    assert len(seen["records"]) >= 13
-    # It is created first, since it may wait 500 ms before it asks for its id.
-    producer = Producer({"bootstrap.servers": bootstrap, "enable.idempotence": True})
-    assert observe(bootstrap) == seen
-    offsets = []
-    producer.produce(
-        "latest", "new", "key", on_delivery=lambda _, sent: offsets.append(sent.offset())
-    )
-    producer.flush(TIMEOUT_S)
-    assert offsets == [5]
-
-
-@pytest.mark.parametrize("ending", ["stopped", "killed"])
-@pytest.mark.parametrize("release", ["987d2f2", "845df91"])
-def test_data_of_an_old_release_reads_back_unchanged_and_accepts_new_records(
-    tmp_path, release, ending
-):
-    unpack(release, tmp_path)
-    with broker(settings={**SETTINGS, "log.dirs": str(tmp_path / ending)}) as kafka:
-        assert_records_are_whole(kafka.bootstrap, tmp_path)
 
 
 @contextmanager
