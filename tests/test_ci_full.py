@@ -1,4 +1,4 @@
-"""`.ci/full` runs the parts that are named, and the mutants still apply."""
+"""The scripts in `.ci` run what is named and report failures, and the mutants still apply."""
 
 from __future__ import annotations
 
@@ -45,6 +45,38 @@ def test_only_the_named_parts_run_and_a_failed_one_fails_the_run(tmp_path):
     assert run("network") == (0, ["tests/network"])
     assert run() == (1, ["tests/disk", "tests/network"])
     assert run("nework") == (2, [])
+
+
+@on_linux
+def test_a_step_stops_at_a_failure_and_only_reports_an_exceeded_budget(tmp_path):
+    (tmp_path / ".ci").mkdir()
+    script = re.sub(r"\[readme-test\]=\d+", "[readme-test]=0", (ROOT / ".ci/step").read_text())
+    (tmp_path / ".ci/step").write_text(script)
+    busy = f"'{sys.executable}' -c 'import time\nwhile time.process_time() < 2.1: pass'"
+    block = "<!-- command: {} -->\n```sh\n{}\n```\n".format
+    (tmp_path / "README.md").write_text(block("start", "false\ntrue") + block("test", busy))
+
+    def run(step):
+        done = subprocess.run(["bash", tmp_path / ".ci/step", step], capture_output=True, text=True)
+        return done.returncode, re.findall(rf"^-- {step} (\w+)", done.stdout, re.M)
+
+    assert run("readme-start") == (1, ["begins", "failed"])
+    assert run("readme-test") == (0, ["begins", "exceeded", "passed"])
+
+
+@on_linux
+def test_every_path_that_the_parts_or_testpaths_name_exists(pytestconfig):
+    script = """
+        part() { :; }; needs() { :; }; check() { printf '%s\\n' "$@"; }; check_all() { check "$@"; }
+        source .ci/parts
+        for each in $(compgen -A function part_); do "$each"; done
+    """
+    words = subprocess.check_output(["bash", "-ec", script], cwd=ROOT, text=True)
+    paths = re.findall(r"^(?:--ignore=)?((?:tests|compat)\b.*)", words, re.M)
+
+    assert "tests/sim" in paths
+    paths += pytestconfig.getini("testpaths")
+    assert [each for each in paths if not (ROOT / each).exists()] == []
 
 
 def undefined_names(source: str) -> set[str]:

@@ -1,23 +1,25 @@
-"""Leaves the long tests out of a run, and says how many. CONTRIBUTING.md explains the marks."""
-
-from collections import Counter
+"""Leaves the long tests out of a run, and says so. CONTRIBUTING.md explains the marks."""
 
 import pytest
 
 # These folders need Java and more, so they run only if they are named (see pyproject.toml).
 # Their tiers are the markers `ci` and `full`.
 WITH_OTHER_SOFTWARE = ("bench", "compat", "interop")
-COMMANDS = {"slow": "pytest -n auto -m 'slow and not full'", "full": ".ci/full"}
+NOT_IN_TESTPATHS = """\
+These were the core tests. Left out are the slow ones, and the other folders of tests/: simulated
+clusters, most releases' data, the commands, the drills, security, the registry and the docs.
+Run all tests that need only Python with: pytest -n auto tests
+Those with Java and other software are in .ci/run, and the longest in .ci/full."""
 
 
 class Tiers:
     """A pytest plugin. `-m` overrides it, and a run that is given paths includes the slow tests."""
 
     def __init__(self):
-        self.left_out = Counter()
+        self.left_out = 0
 
     def pytest_configure(self, config):
-        config.addinivalue_line("markers", "slow: runs in .ci/run, or if pytest is given a path")
+        config.addinivalue_line("markers", "slow: runs only if pytest is given a path")
         config.addinivalue_line(
             "markers", "slow_seeds: all values of `seed` but the first are slow"
         )
@@ -30,31 +32,24 @@ class Tiers:
         if config.option.markexpr:
             return
         marks = ("full",) if _has_paths(config) else ("full", "slow")
-        long = {
-            item: mark for mark in marks[::-1] for item in ours if item.get_closest_marker(mark)
-        }
-        self.left_out = Counter(long.values())
+        long = {item for item in ours if any(map(item.get_closest_marker, marks))}
+        self.left_out = len(long)
         if hasattr(config, "workeroutput"):  # with -n, only the workers collect tests
-            config.workeroutput["left_out"] = dict(self.left_out)
+            config.workeroutput["left_out"] = self.left_out
         config.hook.pytest_deselected(items=list(long))
         items[:] = [item for item in items if item not in long]
 
     @pytest.hookimpl(optionalhook=True)
     def pytest_testnodedown(self, node):
-        """Take the counts from a worker. All have the same, and one that has crashed has none."""
-        self.left_out |= Counter(getattr(node, "workeroutput", {}).get("left_out"))
+        """Take the count from a worker. All have the same, and one that has crashed has none."""
+        self.left_out = getattr(node, "workeroutput", {}).get("left_out", self.left_out)
 
     @pytest.hookimpl(trylast=True)
     def pytest_terminal_summary(self, terminalreporter, config):
-        lines = [
-            f"Left out {self.left_out[mark]:,} tests marked `{mark}`. Run them with: {command}"
-            for mark, command in COMMANDS.items()
-            if self.left_out[mark]
-        ]
-        if not (_has_paths(config) or config.option.markexpr):
-            lines.append("Left out the tests that need Java and more. Run them with: .ci/run")
-        for line in lines:
-            terminalreporter.write_line(line)
+        if config.args_source is pytest.Config.ArgsSource.TESTPATHS:
+            terminalreporter.write_line(NOT_IN_TESTPATHS)
+        elif self.left_out:
+            terminalreporter.write_line(f"Left out {self.left_out:,} tests that .ci/full runs.")
 
 
 def _has_paths(config):

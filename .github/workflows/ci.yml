@@ -20,7 +20,7 @@ jobs:
       - run: .ci/quick
       - name: the slow tests
         if: runner.os == 'Linux'
-        run: .venv/bin/pytest -q -n auto -m 'slow and not full'
+        run: .venv/bin/pytest -q -n auto -m 'slow and not full' tests
       - name: a user's tests, and the slow tests that depend on the operating system
         if: runner.os == 'macOS'
         run: |
@@ -40,7 +40,7 @@ jobs:
         with:
           python-version: ${{ matrix.python-version }}
       - run: python -m venv .venv; .venv\Scripts\pip install -q -e '.[test]'
-      - run: .venv\Scripts\pytest -q -n auto
+      - run: .venv\Scripts\pytest -q -n auto -m 'not slow and not full' tests
       - name: a user's tests
         run: |
           Copy-Item tests\interop\installs\user_tests.py $env:RUNNER_TEMP

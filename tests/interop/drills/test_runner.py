@@ -1,4 +1,4 @@
-"""The runner of programs, whose other users run only in `.ci/full`."""
+"""The runner of programs returns what a drill has reported."""
 
 import sys
 from contextlib import nullcontext

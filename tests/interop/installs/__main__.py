@@ -165,7 +165,7 @@ class Install:
             raise SystemExit(f"Missing from the install, or extra: {sorted(map(str, different))}")
 
 
-def main(work: Path) -> None:
+def main(work: Path, *, is_only_wheel: bool) -> None:
     clone, unzipped, project = work / "clone", work / "unzipped", work / "project"
     _copy(SOURCES, clone)
     _copy(("tests", "pyproject.toml"), project)
@@ -184,6 +184,8 @@ def main(work: Path) -> None:
     newest.check_files(clone)
     newest.check_first_record()  # before the extras can hide a missing dependency
     newest.check_suite_needs_its_extra()
+    if is_only_wheel:
+        return
     uv = newest.cached("uv", (), "uv") / "bin" / "uv"
     newest.check_example(uv)
     newest.add_test_libraries(wheel)
@@ -253,4 +255,4 @@ def _zip_without_links(source: Path, target: Path) -> Path:
 
 if __name__ == "__main__":
     with tempfile.TemporaryDirectory(prefix="kbroker-installs-") as temporary:
-        main(Path(temporary))
+        main(Path(temporary), is_only_wheel="--wheel" in sys.argv)

@@ -18,22 +18,28 @@ def oldest_python() -> Path:
     for python in (*system, *sorted(pyenv.glob("versions/3.11.[0-3]/bin/python"))):
         if _version(python) in {f"3.11.{patch}" for patch in range(4)}:
             return python
-    raise SystemExit("Python 3.11.0 to 3.11.3 is needed, such as Debian 12's python3.")
+    return _from_conda("3.11.3")
 
 
 def newest_python() -> Path:
     """Return the newest Python from PATH or the cache, installing it if needed, or exit."""
-    prefix = CACHE / f"python{NEWEST}"
+    python = shutil.which(f"python{NEWEST}")
+    if python and _version(Path(python)).startswith(f"{NEWEST}."):
+        return Path(python)
+    return _from_conda(NEWEST)
+
+
+def _from_conda(version: str) -> Path:
+    prefix = CACHE / f"python{version}"
     cached = prefix / "bin" / "python"
-    for python in (Path(shutil.which(f"python{NEWEST}") or cached), cached):
-        if _version(python).startswith(f"{NEWEST}."):
-            return python
+    if f"{_version(cached)}.".startswith(f"{version}."):
+        return cached
     if shutil.which("micromamba") is None:
-        raise SystemExit(f"python{NEWEST} must be on PATH, or micromamba to install it.")
+        raise SystemExit(f"Python {version} is needed, or micromamba to install it.")
     shutil.rmtree(prefix, ignore_errors=True)  # an interrupted install
     create = ["micromamba", "create", "-qy", "-p", str(prefix), "--override-channels"]
-    if subprocess.run([*create, "-c", "conda-forge", f"python={NEWEST}"]).returncode:
-        raise SystemExit(f"micromamba could not install Python {NEWEST} from conda-forge.")
+    if subprocess.run([*create, "-c", "conda-forge", f"python={version}"]).returncode:
+        raise SystemExit(f"micromamba could not install Python {version} from conda-forge.")
     return cached
 
 
