@@ -7,6 +7,8 @@
 - A replica that has lost its end does not lead while an intact one is eligible.
 - A replica that was damaged after a clean stop warns of it, and loses its eligibility. It fetches
   a lost end again before it joins the ISR, and keeps a gap.
+- A power loss leaves a gap only before a later segment. The replica warns of it, unless the log is
+  compacted.
 - Damage to one partition costs no other partition an eligible replica.
 - Below their high watermarks, all replicas have the same records.
 - An offset keeps its leader epoch on each replica, also after compaction has removed its record.
@@ -49,6 +51,7 @@ class Limit(Enum):
     LEADER_GAP = "an eligible replica leads with a gap"
     COPIED_GAP = "a follower lacks what a leader lacked"
     KEPT_GAP = "a replica keeps the gap that damage has left"
+    ROLL = "a replica keeps the gap of a power loss during a roll"
     FLIPPED_BIT = "no start reads the flipped bit"
     LOST_MARKER = "a replica that lacks a marker misjudges transactions"
     OLDEST_SEGMENTS = "deleted oldest segments move the log start"
@@ -59,6 +62,7 @@ class Cause(Enum):
     """The reason why a replica lacks a record that it had."""
 
     POWER_LOSS = "a power loss"
+    ROLL = "a power loss that spared a later segment"
     AFTER_STOP = "damage after a clean stop"  # until a start has warned of it
     NOTICED = "damage that a start has warned of"
     UNNOTICED = "damage after a crash"
@@ -70,6 +74,7 @@ class Cause(Enum):
 # A replica may join the ISR without the records that these have destroyed. Apache Kafka too fetches
 # only from the end of its log.
 _LASTING = {
+    Cause.ROLL: Limit.ROLL,
     Cause.NOTICED: Limit.KEPT_GAP,
     Cause.UNNOTICED: Limit.KEPT_GAP,
     Cause.FLIPPED_BIT: Limit.FLIPPED_BIT,
@@ -111,6 +116,7 @@ class Replica:
         self.is_bystander = False  # only other partitions of its node were damaged
         self.has_left_isr = False  # since its last loss
         self.lost_end: set[Record] = set()  # destroyed, with nothing left behind them
+        self.unreported: set[Record] = set()  # lost during a roll, and no start has warned of them
         self.must_leave = False  # the ISR and the ELR, since it was damaged after a clean stop
         self.lacks_marker = False  # in a gap, or it may have copied a log that did
         self.epochs = HeldEpochs()
@@ -204,11 +210,12 @@ class History:
             replica.last_cause = cause
         self._destroy(replica, gone, cause, end_offset)
         valid_to = files.end_offset if files.invalid_from is None else files.invalid_from
-        if cause is Cause.POWER_LOSS and any(each.offset < valid_to for each in gone & self.needed):
-            self._count("fault: a power loss leaves a gap")
         replica.epochs.forget_from(valid_to)
         # Recovery ends at the torn batch of a power loss, but may never read other damage.
-        kept_to = valid_to if cause is Cause.POWER_LOSS else files.end_offset
+        is_torn = cause is Cause.POWER_LOSS and files.invalid_from != invalid_from
+        kept_to = valid_to if is_torn else files.end_offset
+        if cause is Cause.POWER_LOSS:
+            self._note_roll(replica, gone, min(kept_to, max(files.sizes, default=0)))
         start_offset = min(files.sizes, default=0)
         replica.lacks_marker |= any(
             x.is_marker and start_offset <= x.offset < kept_to for x in gone
@@ -221,6 +228,19 @@ class History:
                     replica.destroyed[record] = Cause.OLDEST_SEGMENTS
         if self._has_elr and self.state and replica.node.id in self.state.eligible:
             replica.must_leave |= any(replica.destroyed.get(x) is Cause.AFTER_STOP for x in gone)
+
+    def _note_roll(self, replica: Replica, gone: set[Record], kept_base_offset: int) -> None:
+        """Note the records that a power loss has taken before a segment that recovery keeps.
+
+        Apache Kafka too syncs a finished segment only after it has created the next. With
+        flush.messages=1 no committed record may be lost that way.
+        """
+        gap = {each for each in gone & replica.destroyed.keys() if each.offset < kept_base_offset}
+        self._count("fault: a power loss leaves a gap", bool(gap & self.needed))
+        replica.destroyed.update(dict.fromkeys(gap, Cause.ROLL))
+        self._model.may_skip(self.where, [each.offset for each in gap])
+        if not self._is_compacted:  # where a start cannot tell it from compaction
+            replica.unreported |= gap
 
     def _destroy(self, replica: Replica, gone: set[Record], cause: Cause, end_offset: int) -> None:
         self.ever_destroyed |= gone
@@ -250,6 +270,9 @@ class History:
 
     def note_warning(self, replica: Replica, offsets: range) -> None:
         """Note that the replica has warned of lost records."""
+        reported = {each for each in replica.unreported if each.offset in offsets}
+        self._count("a replica warns of the gap of a roll", bool(reported))
+        replica.unreported -= reported
         for record, cause in replica.destroyed.items():
             if record.offset in offsets and cause is Cause.AFTER_STOP:
                 replica.destroyed[record] = Cause.NOTICED
@@ -532,7 +555,12 @@ class History:
             return  # the log compares the file with its batches when it is first used
         for offset, epoch in replica.epochs.bounds(partition.log_start_offset):
             self._count("an offset keeps its epoch")
-            if (found := epochs.epoch_for_offset(offset)) != epoch:
+            found = epochs.epoch_for_offset(offset)
+            # Unlike Kafka, a log stores its only epoch no sooner than its records, so a fault can
+            # take both. No follower can tell: any earlier epoch ends where the first stored begins.
+            if found is None and any(each.epoch == epoch for each in replica.destroyed):
+                continue
+            if found != epoch:
                 raise Violation(
                     f"{replica} has epoch {found} for offset {offset} of {self.name}, which was "
                     f"written in epoch {epoch}"
@@ -540,6 +568,11 @@ class History:
 
     def _check_warned(self, replica: Replica) -> None:
         silent = {x for x, cause in replica.destroyed.items() if cause is Cause.AFTER_STOP}
+        silent |= {
+            each
+            for each in replica.unreported
+            if replica.destroyed.get(each) is Cause.ROLL and each.offset < replica.files.end_offset
+        }
         if silent := silent & self.needed:
             raise Violation(f"{replica} has lost {_span(silent)} of {self.name} without a warning")
 

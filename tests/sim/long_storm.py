@@ -114,7 +114,7 @@ class LongStorm(AimedStorm):
         wanted |= audit.OF_AUTHORIZER | audit.expected(
             "the ISR agrees on what read_committed sees",
             "a read_committed fetch gets no aborted record, and skips no other",
-            "fault: a power loss after a roll with slow syncs",
+            "fault: a power loss leaves a gap",
             kinds=("ordinary", "compacted"),
         )
         wanted |= audit.expected(
@@ -123,6 +123,7 @@ class LongStorm(AimedStorm):
         wanted |= audit.expected(
             "the log start moves only for a reason",
             "a refused start names the file",
+            "a replica warns of the gap of a roll",
             "a broker stops only for an injected error",
             "fault: a full disk refuses a write",
             *(f"fault: {damage}" for damage in DAMAGES),
@@ -318,21 +319,15 @@ class _Life:
             self._cluster.network.reconnect([node.id], others)
 
     async def _doom_finished_segment(self, node: Node, rng: Random) -> None:
-        """Slow the syncs down until a segment other than a log's last is unsynced, and doom it.
-
-        A broker that syncs each segment before it creates the next has none, however often it
-        rolls.
-        """
+        """Slow the syncs down until a segment other than a log's last is unsynced, and doom it."""
         disk = node.disk
         disk.sync_s = SLOW_SYNC_S
-        earlier = finished = _finished_segments(node)
         with trio.move_on_after(ROLL_TIMEOUT_S):
-            while not (unsynced := list(filter(disk.has_unsynced_bytes, finished))):
+            while True:
+                if unsynced := list(filter(disk.has_unsynced_bytes, _finished_segments(node))):
+                    disk.doom(rng.choice(unsynced))
+                    break
                 await trio.sleep(LOOK_S)
-                finished = _finished_segments(node)
-            disk.doom(rng.choice(unsynced))
-        for path in finished.keys() - earlier.keys():
-            self._model.count("fault: a power loss after a roll with slow syncs", finished[path])
         disk.sync_s = SYNC_S
 
     async def _start(self, node: Node) -> None:
@@ -371,14 +366,14 @@ class _Life:
         await cluster.ready()
 
 
-def _finished_segments(node: Node) -> dict[str, str]:
-    """Return the topic of each segment but a log's last, by the segment's path."""
-    return {
-        f"{DATA}/{partition}/{name}": partition.topic
+def _finished_segments(node: Node) -> list[str]:
+    """Return the paths of all segments but each log's last."""
+    return [
+        f"{DATA}/{partition}/{name}"
         for partition in node.partitions
         if node.disk.is_dir(f"{DATA}/{partition}")
         for name in segment_names(node, partition)[:-1]
-    }
+    ]
 
 
 def _is_at(moment: str, history: History, replica: Replica) -> bool:

@@ -30,6 +30,7 @@ class _Partition:
     seen: dict[int, bytes] = field(default_factory=dict)  # by offset
     offsets: dict[bytes, int] = field(default_factory=dict)  # by value, which is written once
     repeatable: set[bytes] = field(default_factory=set)  # see `may_repeat`
+    skippable: set[int] = field(default_factory=set)  # see `may_skip`
     stored: list[bytes] = field(default_factory=list)  # at offsets that no producer was told
     acknowledged_end: int = 0
     end: int = 0  # the highest that any client has seen
@@ -58,6 +59,10 @@ class Model:
     def may_delete(self, where: Where, offset: int) -> None:
         """Record that DeleteRecords is about to be sent."""
         self.deleted_to[where] = max(offset, self.deleted_to.get(where, 0))
+
+    def may_skip(self, where: Where, offsets: Iterable[int]) -> None:
+        """Let readers skip offsets that a replica has lost during a roll, as in Apache Kafka."""
+        self._of(where).skippable.update(offsets)
 
     def _of(self, where: Where) -> _Partition:
         return self._partitions.setdefault(where, _Partition())
@@ -114,10 +119,11 @@ class Model:
     ) -> int:
         """Check the records and high watermark of a fetch at `offset`. Return the next offset."""
         for found, value in records:
-            # A crash during a segment roll may leave a gap, but only of records that no client saw.
-            seen = self._of(where).seen
+            # A crash during a segment roll may also leave a gap of records that no client saw.
+            partition = self._of(where)
+            skipped = (each for each in range(offset, found) if each not in partition.skippable)
             self.count("a reader skips no record", where[0])
-            if found < offset or any(between in seen for between in range(offset, found)):
+            if found < offset or any(each in partition.seen for each in skipped):
                 raise Violation(f"a reader: {_at(where, found)} follows {offset - 1}")
             if found >= end:
                 raise Violation(f"a reader: {_at(where, found)} lies above the end, {end}")
