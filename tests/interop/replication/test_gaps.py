@@ -4,6 +4,7 @@ Two brokers with `min.insync.replicas=2` have a controller of their own, so both
 Apache Kafka passes all of these tests but the last.
 """
 
+import re
 import shutil
 import signal
 from contextlib import closing, suppress
@@ -111,20 +112,29 @@ def test_a_deleted_folder_costs_another_topic_neither_its_leader_nor_a_record(br
     assert [missing(KEYS[:15], brokers, each) for each in brokers] == [[], []]
 
 
-def test_a_follower_that_restarts_before_it_has_filled_a_gap_serves_all_records(brokers):
-    leader, follower = brokers
-    write(leader, KEYS)
-    follower.stop()
-    comes_to(lambda: state(leader), (leader.id, [leader.id]))
-    leader.stop()
-    delete_second_segment(follower)
-    follower.start()  # it notices the gap, but has no leader to fetch from
-    follower.stop()
+def test_a_replica_that_lost_a_segment_is_not_elected_and_has_a_gap_until_it_is_copied_anew(
+    brokers,
+):
+    whole, damaged = brokers
+    write(whole, KEYS)
+    damaged.stop()
+    comes_to(lambda: state(whole), (whole.id, [whole.id]))
+    whole.stop()  # both are in the ELR now
+    lost = delete_second_segment(damaged)
 
-    leader.start()
-    follower.start()
+    damaged.start()
 
-    assert [missing(KEYS, brokers, each) for each in (follower, leader)] == [[], []]
+    assert read_until(lambda: state(damaged), lambda found: found[0] is not None) == (-1, [])
+    whole.start()
+    assert [missing(KEYS, brokers, each) for each in (damaged, whole)] == [lost, []]
+    offsets = f"from offset {KEYS.index(lost[0])} to {KEYS.index(lost[-1])}"
+    assert re.search(f"WARNING .* lost the records {offsets}.* anew", damaged.log.read_text())
+
+    damaged.stop()
+    shutil.rmtree(damaged.data / f"{TOPIC}-0")
+    damaged.start()
+
+    assert missing(KEYS, brokers, damaged) == []
 
 
 def lose_the_leader_while_its_predecessor_catches_up(old, new):
@@ -221,9 +231,9 @@ def missing(keys, brokers, node):
 
 
 def log_sizes(node):
-    """Return the size of each segment of TOPIC, also of those that a repair writes."""
+    """Return the size of each segment of TOPIC."""
     sizes = {}
-    for path in node.data.glob(f"{TOPIC}-0/*.log*"):
+    for path in node.data.glob(f"{TOPIC}-0/*.log"):
         with suppress(FileNotFoundError):
             sizes[path] = path.stat().st_size
     return sizes
