@@ -183,7 +183,7 @@ def _read(
     aborted: set[tuple[int, int]] = set()
     offset = start
     while offset < end:
-        request = fetch_request(topic_id, offset, partition=index)
+        request = fetch_request(topic_id, offset, partition=index, max_wait_ms=0)
         found = [bytes(one) for one in whole_batches(fetch(raw, request))]
         request.isolation_level = 1
         for one in fetch(raw, request).aborted_transactions or []:
