@@ -11,7 +11,7 @@ from kbroker.compat import apache
 from kbroker.compat.clients.conftest import create_topic
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Callable, Mapping
 
 GROUP = "counting"
 PARTITIONS = 3
@@ -29,6 +29,7 @@ class Application:
         settings: Mapping[str, object],
         *,
         has_input: bool = True,
+        create: Callable[[str, str, int], object] = create_topic,
     ) -> None:
         self._bootstrap, self._folder, self._settings = bootstrap, folder, settings
         self._class_path = f"{apache.streams_libs()}/*{os.pathsep}{folder}"
@@ -37,7 +38,7 @@ class Application:
         subprocess.run([*javac, "-cp", self._class_path, "-d", folder, SOURCE], check=True)
         for topic, partitions in (("in", PARTITIONS), ("copied", PARTITIONS), ("counted", 1)):
             if has_input or topic != "in":
-                create_topic(bootstrap, topic, partitions)
+                create(bootstrap, topic, partitions)
 
     def start(self, name: str, *settings: str) -> subprocess.Popen[bytes]:
         """Start an instance with the state directory of this name, and more KEY=VALUE settings."""

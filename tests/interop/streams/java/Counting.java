@@ -1,4 +1,5 @@
 import java.util.Properties;
+import java.util.concurrent.locks.LockSupport;
 
 import org.apache.kafka.common.serialization.Serdes;
 import org.apache.kafka.streams.KafkaStreams;
@@ -12,7 +13,8 @@ import org.apache.kafka.streams.state.Stores;
 /**
  * Copies the topic "in" to "copied", and writes to "counted" how many values began with each
  * character, by default exactly once. Arguments: bootstrap address, directory for its state, and
- * settings as KEY=VALUE. A record with the value "fatal" shuts all instances down.
+ * settings as KEY=VALUE. A record with the value "fatal" shuts all instances down. With the
+ * setting stall.at.count, it stalls in the open transaction in which a count reaches that value.
  */
 public final class Counting {
     public static void main(String[] arguments) throws InterruptedException {
@@ -30,6 +32,7 @@ public final class Counting {
             config.put(setting[0], setting[1]);
         }
 
+        long stallAtCount = Long.parseLong(config.getProperty("stall.at.count", "" + Long.MAX_VALUE));
         StreamsBuilder builder = new StreamsBuilder();
         KStream<String, String> in = builder.stream("in");
         in.peek((key, value) -> {
@@ -41,6 +44,11 @@ public final class Counting {
             .groupByKey()
             .count(Materialized.as(Stores.inMemoryKeyValueStore("counts")))
             .toStream()
+            .peek((key, count) -> {
+                while (count >= stallAtCount) {
+                    LockSupport.park();
+                }
+            })
             .mapValues(String::valueOf)
             .to("counted");
         KafkaStreams streams = new KafkaStreams(builder.build(), config);
