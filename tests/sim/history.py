@@ -204,13 +204,15 @@ class History:
     def note_fault(self, replica: Replica, cause: Cause) -> None:
         """Learn what a fault has destroyed. Call `check` just before the fault."""
         files = replica.files
-        end_offset, invalid_from = files.end_offset, files.invalid_from
+        end_offset, invalid_from, before = files.end_offset, files.invalid_from, files.records
         gone = files.read()
         if files.invalid_from != invalid_from:
             replica.last_cause = cause
         self._destroy(replica, gone, cause, end_offset)
         valid_to = files.end_offset if files.invalid_from is None else files.invalid_from
-        replica.epochs.forget_from(valid_to)
+        # A power loss can undo a truncation, which Apache Kafka does not sync either.
+        revived = [each.offset for each in files.records - before if not each.is_corrupt]
+        replica.epochs.forget_from(min([valid_to, *revived]))
         # Recovery ends at the torn batch of a power loss, but may never read other damage.
         is_torn = cause is Cause.POWER_LOSS and files.invalid_from != invalid_from
         kept_to = valid_to if is_torn else files.end_offset

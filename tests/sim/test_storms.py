@@ -24,6 +24,7 @@ from .aimed_storm import AimedStorm
 from .audit import table, uncompared
 from .consumer_storm import ConsumerStorm
 from .faults import Fault, overloads_of
+from .features import FULL_DISK
 from .long_storm import LongStorm
 from .model import Model, Violation
 from .quorum_storm import QuorumStorm
@@ -129,6 +130,9 @@ KEPT = {
         QuorumStorm.of(1891354779), release="3.9"
     ),
     "an operator deleted a replica that a reassignment had removed": LongStorm(1174951445),
+    "a power loss undid a truncation, and brought back the records of an older epoch": LongStorm(
+        34, features=(FULL_DISK,)
+    ),
     "a start on a disk that was nearly full ended with a traceback": RecordStorm.of(80730),
     "a replica was away for longer than the storm kept tombstones": without_overload(1201, nodes=3),
     "the same after a power loss": RecordStorm.of(1216, nodes=3),
