@@ -178,6 +178,8 @@ class LongStorm(AimedStorm):
                         faults.start_soon(life.undergo, fault)
                 with trio.move_on_after(CALM_S) as calm:
                     await life.recover()
+                    for client in clients:
+                        await client.write_behind_gap()
                     await _throttle(scene, 1 << 30)
                     scene.finish.set()
                     await until_none(lambda: replicas.missing)
