@@ -1,6 +1,6 @@
 """KRaft's consensus as a state machine: events in, effects out (KIP-500, KIP-595, KIP-996).
 
-Imports point down, and pyproject.toml has the order:
+Imports point down, and .ci/imports.toml has the order:
 
 - `node` and `peers` pass each event to a rule. A single voter loads `peers` only when it is
   contacted.
