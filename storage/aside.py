@@ -20,7 +20,7 @@ from .errors import DiskError
 if TYPE_CHECKING:
     from .disk import Disk, File
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("kbroker.storage.aside")
 
 KEPT_RECOVERIES = 16
 

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from .disk import Disk
     from .log import Log
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("kbroker.storage.closed_logs")
 
 SIZES_FILE: Final = "kbroker.sizes"
 

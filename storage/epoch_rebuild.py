@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from .leader_epochs import LeaderEpochCache
     from .segment import LogSegment
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("kbroker.storage.epoch_rebuild")
 
 
 class EpochReplay:

@@ -41,7 +41,7 @@ if TYPE_CHECKING:
     from .log import Log
     from .log_config import LogConfig
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("kbroker.storage.log_dir")
 
 # Written to see whether the directory still works.
 PROBE_FILE: Final = ".probe"

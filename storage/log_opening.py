@@ -38,7 +38,7 @@ if TYPE_CHECKING:
     from .log_config import LogConfig
     from .recovery import Recovery
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("kbroker.storage.log_opening")
 # These modules are imported late, and an admin client can set only the levels of existing loggers.
 logging.getLogger("kbroker.storage.aside")
 logging.getLogger("kbroker.storage.recovery")

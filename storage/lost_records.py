@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from .disk import Disk
     from .segment import LogSegment
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("kbroker.storage.lost_records")
 
 _LOST = "%s has lost the records from offset %d to %d: its segments no longer have them"
 

@@ -36,7 +36,7 @@ if TYPE_CHECKING:
     from .hosted_logs import HostedLogs
     from .log import Log
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("kbroker.storage.offset_checkpoints")
 
 
 class OffsetCheckpoints:

@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 
     from .disk import DirectoryLock, Disk, File
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("kbroker.storage.open_files")
 
 T = TypeVar("T")
 

@@ -40,7 +40,7 @@ if TYPE_CHECKING:
     from .disk import Disk
     from .txn_index import TransactionIndex
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("kbroker.storage.producer_state")
 
 CHANGED_MAX = 1000  # encoding them takes two or three milliseconds
 CHECKED_A_STEP = 10  # producers, for expiry

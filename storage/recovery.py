@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from .segment import LogSegment
     from .segment_loading import FoundSegments
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("kbroker.storage.recovery")
 
 
 class Recovery:

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from .flush_plan import FlushPlan
     from .log import Log
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("kbroker.storage.retained_producers")
 
 
 def save_producers(log: Log, offset: int) -> FlushPlan | None:

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
     RetentionRule = Callable[[Log, int], Callable[[LogSegment], bool]]
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("kbroker.storage.retention")
 
 
 def delete_old_segments(log: Log, now_ms: int, high_watermark: int | None = None) -> int:

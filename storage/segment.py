@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from .disk import Disk, File
     from .log_config import LogConfig
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("kbroker.storage.segment")
 
 # Base offset, length, magic, and the last offset delta, which only format 2 has.
 _SEARCHED = struct.Struct(">qi4xb6xi")

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from .disk import Disk
     from .log_config import LogConfig
 
-logger = logging.getLogger(__name__)
+logger = logging.getLogger("kbroker.storage.segment_loading")
 
 # KRaft snapshots share the directory, and the Raft code manages them.
 _RAFT_SNAPSHOT_DELETED = ".checkpoint.deleted"
