@@ -15,7 +15,6 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from . import names
-from .directory_contents import METADATA_LOG
 from .errors import CorruptFile, DiskError, DiskFull
 
 if TYPE_CHECKING:
@@ -139,7 +138,7 @@ class ClosedLogs:
                 topic_id = log.directory.topic_id
                 closed[log.directory.path] = ClosedLog(log.log_end_offset, sizes, {}, topic_id)
         by_name = {path.rpartition("/")[2]: each for path, each in closed.items()}
-        by_name.pop(METADATA_LOG, None)  # every start reads it
+        by_name.pop(names.METADATA_LOG, None)  # every start reads it
         damaged = self.damaged if broker_epoch == self._epoch else []
         content = {
             "brokerEpoch": broker_epoch,

@@ -33,7 +33,6 @@ _NOBODYS: Final = re.compile(
 _OF_A_FORMAT: Final = frozenset(
     (LOCK_FILE_NAME, PID_FILE_NAME, LOG_FILE_NAME, "bootstrap.checkpoint")
 )
-METADATA_LOG: Final = "__cluster_metadata-0"
 _BOOTSTRAP_SNAPSHOT: Final = re.compile(r"0{20}-0{10}\.checkpoint(\.tmp)?")
 # Directories of Kafka's own beside the partitions'.
 _KAFKAS: Final = frozenset(("remote-log-index-cache",))
@@ -120,7 +119,7 @@ def _check_new(disk: Disk, path: str, contents: list[str]) -> None:
         and (is_kafkas_file(name) or disk.is_dir(f"{path}/{name}"))
         and not name.endswith(TEMPORARY_SUFFIX)
         and _NOBODYS.fullmatch(name) is None
-        and not (name == METADATA_LOG and _is_only_formatted(disk, f"{path}/{name}"))
+        and not (name == names.METADATA_LOG and _is_only_formatted(disk, f"{path}/{name}"))
     ]
     if not strange:
         return

@@ -20,7 +20,6 @@ from operator import call
 from typing import TYPE_CHECKING, TypeVar
 
 from . import names
-from .agreement import reconcile
 from .append_info import AppendInfo
 from .batch import NO_PRODUCER_ID, pack_batch_start
 from .epoch_rebuild import add_missing_epochs, lacks_last_epoch
@@ -133,7 +132,7 @@ class Log:
         self.offline_error: DiskError | None = None
         # Below this offset there is one record of each key (`cleaning`). None: it was not cleaned.
         self.cleaned_to: int | None = None
-        # Lets the partition fit its high watermark to the log (`agreement`).
+        # Lets the partition fit its high watermark to the log (`reconcile`).
         self.on_reconciled: Callable[[], None] | None = None
         # A cleaned segment that is not in place yet, but that crash recovery would swap in.
         self.swapped_in: LogSegment | None = None
@@ -187,6 +186,10 @@ class Log:
         """Return the offset at which the next segment begins, or the log ends."""
         behind = self.segments.after(segment)
         return self.log_end_offset if behind is None else behind.base_offset
+
+    def clamp(self, offset: int) -> int:
+        """Return the nearest offset from the log's start to its end."""
+        return max(min(offset, self.log_end_offset), self.log_start_offset)
 
     def age_ms(self, segment: LogSegment, now_ms: int) -> int:
         """Return the age of the newest record of a segment."""
@@ -528,7 +531,7 @@ class Log:
                 end_offset,
                 self.log_end_offset,
             )
-        if reconcile(self, end_offset):
+        if self.reconcile(end_offset):
             self.epochs.begin_write()()
 
     def _verify_epochs(self, end_offset: int) -> None:
@@ -542,6 +545,37 @@ class Log:
         epochs.truncate_from_start(self.log_start_offset)
         if elected and elected[0] > (epochs.latest_epoch or 0):
             epochs.assign(elected[0], end_offset, write=False)
+
+    def reconcile(self, end_offset: int) -> bool:
+        """Fit the log's state to segments that end at `end_offset`, and tell its partition.
+
+        It runs whenever the log is opened or shortened, and no other code lowers these: the log
+        start offset, the high watermark, the recovery point, the compacted part, the leader epochs
+        and the producers. Producers that are not loaded yet follow when they are.
+
+        Returns True if leader epochs were dropped at the end. The caller must then write them
+        before the next append. Raises DiskError if the producers cannot be rebuilt.
+        """
+        active_base_offset = self.segments.active.base_offset
+        assert active_base_offset <= end_offset, f"{self} has a segment behind offset {end_offset}"
+        is_shortened = end_offset < self.log_end_offset
+        if end_offset != self.log_end_offset:
+            self.log_end_offset = end_offset
+            self.durability.note_end(end_offset, active_base_offset)
+        self.log_start_offset = min(self.log_start_offset, end_offset)
+        if self.cleaned_to is not None:
+            self.cleaned_to = min(self.cleaned_to, end_offset)
+        self.checkpoint_queue[self] = None
+        # An epoch at an unchanged end is that of a leader which has not written yet.
+        drops_epochs = self.epochs.truncate_from_end(end_offset + (not is_shortened), write=False)
+        self.epochs.truncate_from_start(self.log_start_offset)
+        if self.on_reconciled is not None:
+            self.on_reconciled()
+        if (producers := self.loaded_producers) is not None:
+            if producers.map_end_offset > end_offset:
+                self.with_descriptors(partial(self.replay, producers))
+            producers.on_log_start_offset_incremented(self.log_start_offset)
+        return drops_epochs
 
     # Failure.
 

@@ -17,7 +17,6 @@ import logging
 from typing import TYPE_CHECKING, NamedTuple
 
 from . import names
-from .agreement import reconcile
 from .checkpoints import PARTITION_METADATA
 from .closing import release_descriptors
 from .deletions import Deletions
@@ -366,7 +365,7 @@ class _Opening:
 
 def _fit_to_segments(log: Log) -> None:
     """Fit the log's offsets, epochs and producers to its segments."""
-    if reconcile(log, log.log_end_offset):
+    if log.reconcile(log.log_end_offset):
         log.epochs.begin_write()()
     if not log.is_tail_known and log.epochs.latest_epoch is None and log.size:
         log.verify_tail()  # the epochs may be lost, and a follower's first fetch needs them

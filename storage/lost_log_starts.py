@@ -18,7 +18,6 @@ from .checkpoints import (
     RECOVERY_POINT_CHECKPOINT,
     read_leader_epochs,
 )
-from .directory_contents import METADATA_LOG
 from .errors import CorruptFile
 from .formats import read_header
 
@@ -41,7 +40,7 @@ def check_lost_log_starts(
     for directory in directories:
         name = directory.rpartition("/")[2]
         # The metadata log's start follows from its snapshots.
-        offset = None if name == METADATA_LOG else _hidden_below(disk, directory)
+        offset = None if name == names.METADATA_LOG else _hidden_below(disk, directory)
         if offset is not None:
             raise CorruptFile(
                 path,

@@ -146,9 +146,7 @@ class Recovery:
         """Return a context that replaces the indexes atomically if a later start may trust them."""
         if segment.base_offset >= self._trusted_below:
             return nullcontext()
-        from .index_rebuild import replacing_indexes  # a usual recovery does without it
-
-        return replacing_indexes(segment, with_txn_index=True)
+        return segment.replacing_indexes(with_txn_index=True)
 
     def _new_producers(self) -> ProducerState:
         return ProducerState(

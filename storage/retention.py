@@ -91,11 +91,9 @@ def _verify_ages(log: Log, segments: list[LogSegment]) -> Generator[Callable[[],
         if not (yield from _unchanged_by(log, check)):
             return False
         if is_wrong[0]:
-            from .index_rebuild import rebuild_indexes  # a usual start does without it
-
             logger.warning("%s: rebuilding the incomplete index", segment.time_index.path)
             with suppress(CorruptBatch):  # the file's modification time counts then
-                rebuild_indexes(segment)
+                segment.rebuild_indexes()
         segment.is_age_known = True
     return True
 

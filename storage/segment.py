@@ -538,20 +538,69 @@ class LogSegment:
             self._file = None  # so that the next use checks again
             raise
         if defect is not None:
-            from .index_rebuild import rebuild_indexes  # a usual start does without it
-
             logger.warning("%s: rebuilding the indexes: %s", self.path(names.LOG), defect)
             try:
-                rebuild_indexes(self)
+                self.rebuild_indexes()
             except CorruptBatch as error:
                 logger.warning("%s. The segment is read without indexes", error)
         self.are_indexes_checked = True
 
+    def rebuild_indexes(self) -> None:
+        """Rebuild the offset and time indexes from the batch headers, and sync them.
+
+        Raises CorruptBatch for a damaged log file. The segment then works without these indexes,
+        and their absence makes the next start recover it.
+        """
+        try:
+            with self.replacing_indexes():
+                self._index_headers()
+        except CorruptBatch:
+            self.disk.unlink(self.offset_index.path)
+            self.disk.unlink(self.time_index.path)
+            self.are_indexes_checked = True  # or each use would try again
+            raise
+
+    @contextmanager
+    def replacing_indexes(self, *, with_txn_index: bool = False) -> Iterator[None]:
+        """Let the block write new indexes, which replace the old ones once they are durable.
+
+        If the block fails, the old ones stay, and the segment's next use checks them again.
+        """
+        from .index_rebuild import IndexRebuild  # a usual start does without it
+
+        indexes = (self.txn_index, self.time_index, self.offset_index)
+        rebuild = IndexRebuild(self.disk, indexes if with_txn_index else indexes[1:])
+        was_written = self.is_written
+        self.release_indexes()
+        try:
+            rebuild.begin()
+            yield
+            self.release_indexes()
+            rebuild.install(self.file, self.directory)
+        except BaseException:
+            self.distrust_indexes()
+            self.is_written = was_written
+            rebuild.discard()
+            raise
+        finally:
+            rebuild.end()
+
+    def _index_headers(self) -> None:
+        self.reset_indexes()
+        last_offset = -1
+        for position, header in self.headers():
+            if header.last_offset <= last_offset or not self.fits(header.last_offset):
+                raise CorruptBatch(
+                    f"{self.file.path}: invalid offset {header.last_offset} at position {position}"
+                )
+            last_offset = header.last_offset
+            self.reindex(position, header)
+        self.deactivate()
+
     def reset_indexes(self) -> None:
         """Reset both indexes for `reindex`. Old entries stay on disk until `deactivate`.
 
-        Use it within `index_rebuild.replacing_indexes`, unless the next start repeats an
-        interrupted rebuild.
+        Use it within `replacing_indexes`, unless the next start repeats an interrupted rebuild.
         """
         self.are_indexes_checked = self.is_age_known = True
         self.is_written = True

@@ -152,15 +152,13 @@ class FoundSegments:
                 logger.warning("%s: rebuilding the index: %s", segment.txn_index.path, defect)
                 self._suspect(segment)
             elif missing and segment.size:
-                from .index_rebuild import rebuild_indexes  # a usual start does without it
-
                 logger.warning(
                     "%s: rebuilding the missing indexes %s",
                     segment.path(names.LOG),
                     sorted(missing),
                 )
                 try:
-                    rebuild_indexes(segment)
+                    segment.rebuild_indexes()
                 except CorruptBatch:
                     self._suspect(segment)
 

@@ -15,7 +15,6 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING
 
-from .agreement import reconcile
 from .disk import syncing
 from .errors import OffsetOutOfRange
 
@@ -67,7 +66,7 @@ def truncation(log: Log, offset: int, now_ms: int) -> Iterator[Callable[[], None
             yield from restart(log, offset, now_ms)
             return
     active = log.segments.active
-    if reconcile(log, log.with_descriptors(partial(active.truncate_to, offset, now_ms))):
+    if log.reconcile(log.with_descriptors(partial(active.truncate_to, offset, now_ms))):
         yield log.epochs.begin_write()
     yield partial(_sync, active.file.fsync)
     yield partial(_sync, log.directory.sync)
@@ -99,7 +98,7 @@ def restart(
     log.cleaned_to = None
     log.is_tail_known = True
     log.epochs.verify = None
-    reconcile(log, offset)
+    log.reconcile(offset)
     if had_epochs:
         yield log.epochs.begin_write()
     yield partial(_sync, log.directory.sync)
@@ -130,7 +129,7 @@ def increment_log_start_offset(log: Log, offset: int) -> bool:
     # The recovery point stays: deletions are durable only after a flush, and a segment that
     # reappears after a power loss must be checked.
     log.log_start_offset = offset
-    reconcile(log, log.log_end_offset)
+    log.reconcile(log.log_end_offset)
     return True
 
 

@@ -5,7 +5,6 @@ from dataclasses import replace
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from kbroker.storage.agreement import reconcile
 from kbroker.storage.offset_index import OffsetIndex
 from kbroker.storage.segment import BOOKMARKS_MAX
 from tests.storage.logs import NOW_MS, SMALL, batch_of, new_disk, open_at
@@ -34,7 +33,7 @@ def test_offset_lookups_match_a_scan_after_appends_and_truncations(steps):
                 assert segment.locate(offset) == (position, header.size_bytes)
         assert segment.locate(log.log_end_offset) is None
         if keep < log.log_end_offset:
-            reconcile(log, segment.truncate_to(keep, NOW_MS))
+            log.reconcile(segment.truncate_to(keep, NOW_MS))
 
 
 def test_sequential_reads_do_not_consult_the_offset_index(monkeypatch):

@@ -16,7 +16,6 @@ from __future__ import annotations
 import logging
 from typing import TYPE_CHECKING
 
-from kbroker.storage.agreement import within
 from kbroker.storage.batch import INT64_MAX
 from kbroker.storage.errors import (
     DecompressedBatchTooLarge,
@@ -106,7 +105,7 @@ class Partition:
         self.topic_id = topic_id
         self.log = log
         self.node_id = node_id
-        self.high_watermark = within(log, high_watermark)
+        self.high_watermark = log.clamp(high_watermark)
         log.on_reconciled = self._fit_to_log
         self.offline = False
         # Set on a follower, whose leader must learn of these events.
@@ -397,12 +396,12 @@ class Partition:
             _tell(self._end_waiters, 0)  # followers hear of it with the next records
 
     def _fit_to_log(self) -> None:
-        """Keep this replica's offsets within a log that was shortened (`agreement.reconcile`)."""
+        """Keep this replica's offsets within a log that was shortened (`Log.reconcile`)."""
         log = self.log
         end_offset = log.log_end_offset
         if self.flushing is not None:
             self.flushing.truncate(end_offset)
-        high_watermark = within(log, self.high_watermark)
+        high_watermark = log.clamp(self.high_watermark)
         if high_watermark != self.high_watermark:
             self.high_watermark = high_watermark
             self.unsaved_high_watermarks[self] = None
