@@ -8,11 +8,11 @@ from __future__ import annotations
 from functools import cache
 from typing import TYPE_CHECKING
 
-from kbroker.storage import legacy
-from kbroker.storage.batch import ATTRIBUTES_AT, HEADER, BatchHeader, TimestampType, records
-from kbroker.storage.compression import Codec
-from kbroker.storage.crc import crc32c
 from kbroker.storage.errors import StorageError
+from kbroker.storage.record import legacy_batch
+from kbroker.storage.record.batch import ATTRIBUTES_AT, HEADER, BatchHeader, TimestampType, records
+from kbroker.storage.record.compression import Codec
+from kbroker.storage.record.crc import crc32c
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.fetch import PartitionData
 from kbroker.wire.messages.produce import PartitionProduceData
@@ -134,9 +134,9 @@ def _old_messages(view: memoryview) -> list[Tree]:
     """Convert messages of formats 0 and 1, and then whatever follows them."""
     found: list[Tree] = []
     is_compressed = False
-    while len(view) >= legacy.SIZE_MIN and legacy.is_legacy(view):
-        header = legacy.LegacyHeader(view)
-        if not legacy.SIZE_MIN <= header.size_bytes <= len(view):
+    while len(view) >= legacy_batch.SIZE_MIN and legacy_batch.is_legacy(view):
+        header = legacy_batch.LegacyHeader(view)
+        if not legacy_batch.SIZE_MIN <= header.size_bytes <= len(view):
             break
         found.append(_old_message(header, view[: header.size_bytes]))
         is_compressed |= header.is_compressed
@@ -148,7 +148,7 @@ def _old_messages(view: memoryview) -> list[Tree]:
 def _old_message(header: BatchHeader, view: memoryview) -> Tree:
     stamped = header.timestamp_type is TimestampType.LOG_APPEND_TIME
     try:
-        legacy.verify_crc(view)
+        legacy_batch.verify_crc(view)
         shown: list[Tree] = [
             {
                 "offset": record.offset,
@@ -156,10 +156,10 @@ def _old_message(header: BatchHeader, view: memoryview) -> Tree:
                 "key": _hex(record.key),
                 "value": _hex(record.value),
             }
-            for record in legacy.records(view, header, check_crc=True)
+            for record in legacy_batch.records(view, header, check_crc=True)
         ]
         if header.codec is Codec.LZ4:
-            _, compressed = legacy.key_and_value(view)
+            _, compressed = legacy_batch.key_and_value(view)
             assert compressed is not None  # its records were just read
             shown.append({"lz4_header": _hex(compressed[:7])})
     except StorageError as error:

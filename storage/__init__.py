@@ -1,7 +1,7 @@
 """Keeps partition logs in Apache Kafka's files, with blocking calls behind the `Disk` interface.
 
 The segments are the truth about a log (`Log.reconcile`). Any other file can be valid in form and
-still be outdated, so it is compared with them: see `closed_logs`, `index_checks` and
+still be outdated, so it is compared with them: see `clean_shutdown_sizes`, `index_checks` and
 `epoch_rebuild`. `tests/kbroker/broker/node/side_files.py` lists every kind of file, and its test
 damages each.
 """

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from .compression import DECOMPRESSED_BYTES_MAX
-from .record import RECORD_BYTES_MAX
+from .record.compression import DECOMPRESSED_BYTES_MAX
+from .record.record import RECORD_BYTES_MAX
 
 DELETE = "delete"
 COMPACT = "compact"

@@ -61,10 +61,12 @@ SEAMS = {
     "kbroker/common/network/binding.py": {"socket"},  # for that transport
     "kbroker/common/network/connection_info.py": {"socket"},  # only formats an address
     "kbroker/client/json_records.py": {"datetime"},  # only parses a time
-    "storage/leader_epochs.py": {"threading"},
-    "storage/offset_checkpoints.py": {"threading"},
-    "storage/open_files.py": {"threading", "time"},  # locks, and a sleep that is replaced
-    "storage/reserve.py": {"threading", "random"},  # a lock, and filling from a fixed seed
+    "storage/checkpoint/leader_epoch_cache.py": {"threading"},
+    "storage/log_dir/offset_checkpoints.py": {"threading"},
+    # Locks, and a sleep that is replaced.
+    "storage/disk/windows_open_files.py": {"threading", "time"},
+    # A lock, and filling from a fixed seed.
+    "storage/disk/reserved_space.py": {"threading", "random"},
 }
 
 

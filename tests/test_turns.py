@@ -15,7 +15,7 @@ import pytest
 import trio
 
 from kbroker.broker.partitions.turns import TimedTurn
-from kbroker.storage.os_disk import OsDisk
+from kbroker.storage.disk.os_disk import OsDisk
 
 from .conftest import turns
 from .turns import ROOT, TURN_S_MAX, user_time

@@ -27,7 +27,7 @@ import trio.testing
 from _pytest.assertion.rewrite import AssertionRewritingHook
 
 from kbroker.broker.partitions.turns import TimedTurn
-from kbroker.storage.os_disk import OsDisk, OsFile
+from kbroker.storage.disk.os_disk import OsDisk, OsFile
 
 from .sim.disk import SimDisk, SimFile
 
@@ -74,18 +74,18 @@ START_OVER = "kbroker/broker/metadata_log/log.py:MetadataLog.start_over_at"
 MAY_WAIT = frozenset(
     (
         # Before any client is served: logs are opened after a crash.
-        *("storage/log_opening.py", "storage/log_dir.py:LogDir.promote_found_future"),
+        *("storage/loader/log_loader.py", "storage/log_dir/log_dir.py:LogDir.promote_found_future"),
         # Likewise, a topic that was deleted while the broker was down gives way to a new one.
-        "storage/log_dir.py:LogDir.set_aside",
-        "storage/offset_checkpoints.py:OffsetCheckpoints.write_without",
+        "storage/log_dir/log_dir.py:LogDir.set_aside",
+        "storage/log_dir/offset_checkpoints.py:OffsetCheckpoints.write_without",
         # Once, when a segment follows one that recovery has truncated.
-        "storage/durability.py:Durability.sync_before_roll",
+        "storage/log/recovery_point.py:Durability.sync_before_roll",
         # Once, at the first roll after a change of leader.
-        "storage/log.py:Log._save_epochs",
+        "storage/log/unified_log.py:Log._save_epochs",
         "kbroker/broker/log_dirs/moves.py:Moves.resume",
         # A future log replaces the current one between two requests, and may restart once.
         "kbroker/broker/log_dirs/moves.py:Moves._exchange",
-        "storage/truncation.py:truncate_fully_and_start_at",
+        "storage/log/truncation.py:truncate_fully_and_start_at",
         # After an election, where a follower's metadata log gives way to its leader's.
         *("kbroker/broker/metadata_log/log.py:MetadataLog.truncate_to", START_OVER),
         # Trio looks up numbers at once, which waits for nothing, and names in a thread.

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 import pytest
 
 from kbroker.compat.kit import request_for
-from kbroker.storage.batch import BatchHeader, records
-from kbroker.storage.builder import NewRecord, build_batch
+from kbroker.storage.record.batch import BatchHeader, records
+from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.create_topics import (
     CreateTopicsResponse,
@@ -29,7 +29,7 @@ from .topic_requests import (
 
 if TYPE_CHECKING:
     from kbroker.compat.raw import RawClient
-    from kbroker.storage.compression import Codec
+    from kbroker.storage.record.compression import Codec
 
 REFUSED = (ErrorCode.INVALID_CONFIG, ErrorCode.INVALID_REQUEST, ErrorCode.POLICY_VIOLATION)
 EAGER = {

@@ -35,7 +35,7 @@ from kbroker.compat.behaviour.topic_requests import (
 )
 from kbroker.compat.kit.waiting import WaitTimeout, attempts
 from kbroker.compat.raw import RawClient
-from kbroker.storage.compression import Codec
+from kbroker.storage.record.compression import Codec
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -18,7 +18,7 @@ from kbroker.compat.behaviour.topic_requests import (
     records_of,
 )
 from kbroker.compat.kit.batches import batch
-from kbroker.storage.compression import Codec
+from kbroker.storage.record.compression import Codec
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -17,7 +17,7 @@ from kbroker.compat.behaviour.topic_requests import (
     produce,
 )
 from kbroker.compat.kit.batches import batch
-from kbroker.storage.compression import Codec
+from kbroker.storage.record.compression import Codec
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.list_offsets import ListOffsetsRequest
 

@@ -17,8 +17,8 @@ from kbroker.compat.behaviour.topic_requests import (
     records_of,
 )
 from kbroker.compat.kit.batches import batch
-from kbroker.storage.batch import TimestampType, verify_crc
-from kbroker.storage.compression import Codec
+from kbroker.storage.record.batch import TimestampType, verify_crc
+from kbroker.storage.record.compression import Codec
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -17,7 +17,7 @@ from kbroker.compat.behaviour.topic_requests import (
 from kbroker.compat.behaviour.transactions import ends
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.waiting import comes_to
-from kbroker.storage.batch import ControlType, control_type
+from kbroker.storage.record.batch import ControlType, control_type
 from kbroker.wire.messages.describe_producers import (
     DescribeProducersRequest,
     DescribeProducersResponse,

@@ -26,8 +26,8 @@ from kbroker.compat.behaviour.topic_requests import (
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.raw import ConnectionClosed, RawClient
-from kbroker.storage.batch import batch_crc
-from kbroker.storage.compression import Codec
+from kbroker.storage.record.batch import batch_crc
+from kbroker.storage.record.compression import Codec
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.produce import ProduceRequest, ProduceResponse
 

@@ -27,7 +27,7 @@ from kbroker.compat.behaviour.transactions import ends
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.waiting import comes_to
-from kbroker.storage.batch import BatchHeader, records
+from kbroker.storage.record.batch import BatchHeader, records
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.fetch import FetchRequest, FetchResponse
 

@@ -9,8 +9,8 @@ import pytest
 from confluent_kafka import Producer
 
 from kbroker.compat.raw import RawClient
-from kbroker.storage.builder import encode_batch
-from kbroker.storage.compression import Codec
+from kbroker.storage.record.builder import encode_batch
+from kbroker.storage.record.compression import Codec
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.produce import (
     PartitionProduceData,

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.waiting import attempts
 from kbroker.compat.placing import placed
-from kbroker.storage.batch import HEADER, BatchHeader, Record, records
+from kbroker.storage.record.batch import HEADER, BatchHeader, Record, records
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.create_topics import (
     CreatableTopic,

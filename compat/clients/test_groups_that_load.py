@@ -14,14 +14,14 @@ from kbroker.compat.clients.records import Record
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.waiting import attempts
 from kbroker.compat.raw import RawClient
-from kbroker.storage.assigned_batches import append_assigned
-from kbroker.storage.batch import set_base_offset
-from kbroker.storage.builder import NewRecord, build_batch
-from kbroker.storage.closing import close
+from kbroker.storage.append_origin import Origin
+from kbroker.storage.disk.os_disk import OsDisk
+from kbroker.storage.loader.log_loader import open_log
+from kbroker.storage.log.follower_append import append_assigned
+from kbroker.storage.log.lifecycle import close
 from kbroker.storage.log_config import LogConfig
-from kbroker.storage.log_opening import open_log
-from kbroker.storage.origin import Origin
-from kbroker.storage.os_disk import OsDisk
+from kbroker.storage.record.batch import set_base_offset
+from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.offset_fetch import (
     OffsetFetchResponse,

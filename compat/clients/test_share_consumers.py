@@ -25,7 +25,7 @@ from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.waiting import comes_to
 from kbroker.compat.raw import RawClient
 from kbroker.compat.tool_process import run_tool
-from kbroker.storage.batch import records
+from kbroker.storage.record.batch import records
 from kbroker.wire.messages.share_fetch import ShareFetchRequest
 
 if TYPE_CHECKING:

@@ -15,7 +15,7 @@ from itertools import groupby
 from typing import TYPE_CHECKING
 
 from kbroker.common.security.acl import Acl
-from kbroker.storage.batch import CODEC_MASK, TIMESTAMP_TYPE_MASK
+from kbroker.storage.record.batch import CODEC_MASK, TIMESTAMP_TYPE_MASK
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence

@@ -10,8 +10,8 @@ import zlib
 from base64 import b64decode
 from typing import NamedTuple
 
-from kbroker.storage.batch import TimestampType
-from kbroker.storage.compression import Codec, compress
+from kbroker.storage.record.batch import TimestampType
+from kbroker.storage.record.compression import Codec, compress
 
 LAST_OFFSET = 8
 STAMP = 1000

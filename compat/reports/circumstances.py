@@ -6,7 +6,7 @@ from collections import Counter
 from typing import TYPE_CHECKING, Any
 
 from kbroker.compat.compare import path_below
-from kbroker.storage.batch import TIMESTAMP_TYPE_MASK
+from kbroker.storage.record.batch import TIMESTAMP_TYPE_MASK
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

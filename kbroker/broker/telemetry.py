@@ -20,7 +20,7 @@ from kbroker.common.network.connection_info import java_host_address
 from kbroker.common.releases.release import DEFAULT
 from kbroker.config.client_metrics import ClientMetricsConfig, match_patterns
 from kbroker.config.errors import ConfigError
-from kbroker.storage.crc import crc32c
+from kbroker.storage.record.crc import crc32c
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.message import ZERO_UUID

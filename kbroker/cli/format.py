@@ -30,8 +30,8 @@ from kbroker.controller.features import (
 from kbroker.controller.raft.voters import VoterSet
 from kbroker.local.settings import broker_settings
 from kbroker.security.authentication.scram_users import credential_of, parse_users
+from kbroker.storage.disk.os_disk import OsDisk
 from kbroker.storage.errors import StorageError
-from kbroker.storage.os_disk import OsDisk
 from kbroker.wire.uuids import random_uuid
 
 from .shared.local import add_settings, start_logging

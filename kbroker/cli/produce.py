@@ -31,7 +31,7 @@ from kbroker.client.json_records import (
 from kbroker.client.notes import Notes
 from kbroker.client.producer import ALL_REPLICAS, Producer
 from kbroker.common.inputs import UserError
-from kbroker.storage.compression import Codec
+from kbroker.storage.record.compression import Codec
 
 from .shared.arguments import at_least, parse_settings
 

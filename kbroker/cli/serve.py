@@ -31,10 +31,10 @@ from kbroker.local.late_imports import reserve_for_imports
 from kbroker.local.settings import broker_settings
 from kbroker.local.stop_signals import receiving_stop_signals
 from kbroker.local.variables.environment import cluster_id_from
-from kbroker.storage.directory_contents import check_contents
+from kbroker.storage.disk.os_disk import OsDisk
+from kbroker.storage.disk.reserved_space import RESERVE_BYTES
 from kbroker.storage.errors import StorageError
-from kbroker.storage.os_disk import OsDisk
-from kbroker.storage.reserve import RESERVE_BYTES
+from kbroker.storage.log_dir.directory_contents import check_contents
 from kbroker.system.processes import (
     STOP_SIGNALS,
     Parent,

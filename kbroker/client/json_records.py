@@ -26,7 +26,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from kbroker.common.inputs import PARTITION_COUNT_MAX, UserError
 from kbroker.common.text import cut, suggestion
-from kbroker.storage.batch import TimestampType
+from kbroker.storage.record.batch import TimestampType
 
 from .exports import FORM_FIELDS, convert
 from .exports.source import PARTS as PARTS

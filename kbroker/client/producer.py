@@ -8,16 +8,16 @@ from __future__ import annotations
 from collections import deque
 from typing import TYPE_CHECKING
 
-from kbroker.storage.batch import (
+from kbroker.storage.record.batch import (
     NO_LEADER_EPOCH,
     BatchHeader,
     set_base_offset,
     set_leader_epoch,
     set_producer,
 )
-from kbroker.storage.builder import BatchBuilder
-from kbroker.storage.compression import Codec
-from kbroker.storage.varint import VARINT_BYTES_MAX, VARLONG_BYTES_MAX
+from kbroker.storage.record.builder import BatchBuilder
+from kbroker.storage.record.compression import Codec
+from kbroker.storage.record.varint import VARINT_BYTES_MAX, VARLONG_BYTES_MAX
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
 from kbroker.wire.messages.produce import (

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, NamedTuple
 
 import trio
 
-from kbroker.storage import formats
 from kbroker.storage.errors import StorageError
+from kbroker.storage.record import any_format
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.fetch import FetchPartition, FetchRequest, FetchResponse, FetchTopic
 from kbroker.wire.messages.list_offsets import (
@@ -27,8 +27,8 @@ from .schema_ids import schema_header_name
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping
 
-    from kbroker.storage.batch import BatchHeader, TimestampType
-    from kbroker.storage.record import Record
+    from kbroker.storage.record.batch import BatchHeader, TimestampType
+    from kbroker.storage.record.record import Record
 
     from .cluster import Cluster, TopicPartition
 
@@ -176,7 +176,7 @@ class FetchedBatch(NamedTuple):
 
     def records(self) -> Iterator[Record]:
         """Yield the records from `position` on. Raises StorageError if the batch is corrupt."""
-        for record in formats.records(self.content, self.header, check_crc=True):
+        for record in any_format.records(self.content, self.header, check_crc=True):
             if record.offset >= self.position:
                 yield record
 
@@ -348,7 +348,7 @@ class Reader:
         where = part.where
         aborting: set[int] = set()
         pending = sorted(part.aborted, key=lambda transaction: transaction[1])
-        for header, batch in formats.batches(part.batches, check_crc=True, partial_tail=True):
+        for header, batch in any_format.batches(part.batches, check_crc=True, partial_tail=True):
             position = self.positions[where]
             if header.last_offset < position:
                 continue

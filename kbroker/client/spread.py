@@ -13,10 +13,10 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 import trio
 
-from kbroker.storage.batch import MAGIC, TimestampType, payload, time_base
-from kbroker.storage.compression import Codec
-from kbroker.storage.record import RECORD_BYTES_MAX, keyed
-from kbroker.storage.varint import VARLONG_BYTES_MAX, read_varint
+from kbroker.storage.record.batch import MAGIC, TimestampType, payload, time_base
+from kbroker.storage.record.compression import Codec
+from kbroker.storage.record.record import RECORD_BYTES_MAX, keyed
+from kbroker.storage.record.varint import VARLONG_BYTES_MAX, read_varint
 from kbroker.wire.errors import ErrorCode
 
 from .errors import BrokerError, ClientError

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 import trio
 
-from kbroker.storage.record import RECORD_BYTES_MAX
+from kbroker.storage.record.record import RECORD_BYTES_MAX
 from kbroker.wire.codes import ConfigOperation, ConfigSource, ResourceType
 
 from .configs import Change, Resource, alter_configs, describe_configs

@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     import random
     from collections.abc import Awaitable, Callable, Mapping
 
-    from kbroker.storage.compression import Codec
+    from kbroker.storage.record.compression import Codec
 
     from .cluster import Cluster, TopicPartition
 

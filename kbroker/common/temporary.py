@@ -87,7 +87,7 @@ def _remove_abandoned(root: str) -> None:
 
 def _has_broker(path: str) -> bool:
     """Return True if a broker has locked a log directory in `path`, as one started by hand does."""
-    from kbroker.storage.disk import LOCK_FILE_NAME
+    from kbroker.storage.disk.interface import LOCK_FILE_NAME
 
     for folder, _, names in os.walk(files.native_path(path)):
         if LOCK_FILE_NAME in names:

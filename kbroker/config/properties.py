@@ -7,7 +7,7 @@ import re
 from typing import TYPE_CHECKING
 
 from kbroker.common.text import split_byte_order_mark
-from kbroker.storage.properties import ESCAPES, MalformedEscape, parse
+from kbroker.storage.checkpoint.java_properties import ESCAPES, MalformedEscape, parse
 
 from .errors import ConfigError
 

@@ -30,8 +30,8 @@ if TYPE_CHECKING:
 LATE_MODULES = (
     "kbroker.broker.coordinators.group.choice",
     "kbroker.broker.coordinators.transaction.coordinator",
-    "kbroker.storage.cleaning",
-    "kbroker.storage.retained_producers",
+    "kbroker.storage.cleaner.cleaner",
+    "kbroker.storage.log.retained_producers",
 )
 
 

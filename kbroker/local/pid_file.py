@@ -14,9 +14,9 @@ from functools import partial
 from typing import TYPE_CHECKING, Final, TypeVar
 
 from kbroker.common.inputs import UserError
-from kbroker.storage.directory_contents import PID_FILE_NAME
+from kbroker.storage.disk.reserved_space import RESERVE_FILE
 from kbroker.storage.errors import LogDirLocked
-from kbroker.storage.reserve import RESERVE_FILE
+from kbroker.storage.log_dir.directory_contents import PID_FILE_NAME
 from kbroker.system import files
 from kbroker.system.files.errors import is_held, outwait
 

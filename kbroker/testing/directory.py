@@ -15,8 +15,8 @@ from typing import TYPE_CHECKING
 
 from kbroker.harness.control.hosting import HubPort
 from kbroker.harness.control.messages import encode, receive
+from kbroker.storage.disk.os_disk import OsDisk
 from kbroker.storage.errors import LogDirLocked, StorageError
-from kbroker.storage.os_disk import OsDisk
 from kbroker.system.files import native_path
 from kbroker.wire.uuids import random_uuid, uuid_text
 

@@ -88,7 +88,8 @@ def for_a_start() -> None:
     import_module("kbroker.controller.state.cluster_stop")
     import_module("kbroker.controller.state.create_topics")
     import_module("kbroker.controller.state.producer_ids")
-    import_module("kbroker.storage.recovery")  # opens the metadata log that was just formatted
+    # Opens the metadata log that was just formatted.
+    import_module("kbroker.storage.loader.recovery")
     descriptor_limit()  # imports what it needs
     apis_of(DEFAULT)
     levels_of(DEFAULT)

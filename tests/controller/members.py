@@ -27,7 +27,7 @@ from kbroker.controller.raft.voters import Endpoint, ReplicaKey, Voter, VoterSet
 from kbroker.controller.records import encode_records
 from kbroker.controller.rpcs.table import BY_QUESTION, question_of
 from kbroker.controller.snapshot import snapshot_batches, snapshot_records
-from kbroker.storage.log_dir_opening import open_log_dir
+from kbroker.storage.log_dir.startup import open_log_dir
 from kbroker.wire.codec import decode, encode
 from tests.sim.disk import SimDisk
 

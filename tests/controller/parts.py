@@ -29,7 +29,7 @@ from kbroker.controller.state.brokers import (
 )
 from kbroker.controller.state.features import decide_update_features
 from kbroker.controller.state.sessions import BrokerSessions
-from kbroker.storage.log_dir_opening import open_log_dir
+from kbroker.storage.log_dir.startup import open_log_dir
 from kbroker.wire.messages.broker_heartbeat import BrokerHeartbeatRequest, BrokerHeartbeatResponse
 from kbroker.wire.messages.broker_registration import (
     BrokerRegistrationRequest,

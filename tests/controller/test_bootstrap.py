@@ -26,7 +26,7 @@ from kbroker.controller.raft.log import NewBatch
 from kbroker.controller.raft.voters import Endpoint, Membership, ReplicaKey, Voter, VoterSet
 from kbroker.controller.records import decode_record
 from kbroker.controller.snapshot import snapshot_batches
-from kbroker.storage.checkpoints import MetaProperties, write_meta_properties
+from kbroker.storage.checkpoint.checkpoint_files import MetaProperties, write_meta_properties
 from kbroker.storage.errors import CorruptFile, StorageError
 from kbroker.wire.codes import CLUSTER_DEFAULT, ResourceType, UpgradeType
 from kbroker.wire.messages.create_topics import CreateTopicsRequest, CreateTopicsResponse

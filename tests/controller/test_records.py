@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 from kbroker.controller.image import MetadataImage
 from kbroker.controller.records import decode_record, encode_record, record_version
 from kbroker.controller.snapshot import snapshot_records
-from kbroker.storage.batch import batches, records
+from kbroker.storage.record.batch import batches, records
 from kbroker.wire.errors import ProtocolError
 from kbroker.wire.records.broker_registration_change_record import BrokerRegistrationChangeRecord
 from kbroker.wire.records.partition_record import PartitionRecord

@@ -20,8 +20,8 @@ from kbroker.client.records import BEGINNING, Isolation, Reader
 from kbroker.common.releases.release import DEFAULT, RELEASES
 from kbroker.compat.kit import request_for
 from kbroker.controller.topic_names import CONSUMER_OFFSETS
-from kbroker.storage import formats
-from kbroker.storage.builder import NewRecord, build_batch
+from kbroker.storage.record import any_format
+from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.fetch import FetchResponse
 from kbroker.wire.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
@@ -296,8 +296,8 @@ async def _fetch(
     assert isinstance(fetched, memoryview)
     found = [
         (record.offset, record.value or b"")
-        for header, batch in formats.batches(fetched, check_crc=True, partial_tail=True)
-        for record in formats.records(batch, header, check_crc=True)
+        for header, batch in any_format.batches(fetched, check_crc=True, partial_tail=True)
+        for record in any_format.records(batch, header, check_crc=True)
         if record.offset >= offset
     ]
     return model.read_from(where, offset, found, answer.high_watermark), answer.high_watermark

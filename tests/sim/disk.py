@@ -25,9 +25,9 @@ import threading
 from functools import lru_cache
 from typing import TYPE_CHECKING
 
-from kbroker.storage.disk import TEMPORARY_SUFFIX, disk_error
+from kbroker.storage.disk.interface import TEMPORARY_SUFFIX, disk_error
+from kbroker.storage.disk.windows_open_files import OpenFiles, Reopening
 from kbroker.storage.errors import LogDirLocked, OutOfInodes
-from kbroker.storage.open_files import OpenFiles, Reopening
 
 from .windows_rules import WindowsRules
 

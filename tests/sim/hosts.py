@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     import re
     from collections.abc import Callable, Iterable
 
-    from kbroker.storage.disk import File
+    from kbroker.storage.disk.interface import File
 
     from .process import Process
     from .world import World

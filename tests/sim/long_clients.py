@@ -10,8 +10,8 @@ import trio
 
 from kbroker.client.records import Isolation
 from kbroker.compat.kit import request_for
-from kbroker.storage import formats
-from kbroker.storage.builder import NewRecord, build_batch
+from kbroker.storage.record import any_format
+from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.delete_records import DeleteRecordsResponse
 from kbroker.wire.messages.fetch import FetchResponse, PartitionData
@@ -31,7 +31,7 @@ from .model import Violation
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from kbroker.storage.batch import BatchHeader
+    from kbroker.storage.record.batch import BatchHeader
 
     from .broker import Caller
     from .clients import Scene
@@ -236,7 +236,7 @@ class Client:
 
 
 def _batches_of(result: PartitionData) -> Iterator[tuple[BatchHeader, memoryview]]:
-    return formats.batches(result.records or memoryview(b""), check_crc=False, partial_tail=True)
+    return any_format.batches(result.records or memoryview(b""), check_crc=False, partial_tail=True)
 
 
 def _ends_with_gap(log) -> bool:

@@ -36,7 +36,7 @@ ROOT = Path(__file__).resolve().parent.parent.parent
 COPIED = ("pyproject.toml", "kbroker", "wire", "storage", "controller", "compat", "tests")
 
 FOUND = re.compile(r"found after (\d+) seeds: (.*)")
-CLEANINGS = "tests/storage/test_cleaning.py"
+CLEANINGS = "tests/storage/cleaner/test_cleaner.py"
 SCENARIOS = "tests/kbroker/broker/node"
 FAILED = re.compile(r"FAILED \S+?::(\S+)(?:.*\n)*.*?1 failed(?:, (\d+) passed)?")
 # A replacement that uses a name which has moved fails too, but not because of its bug.
@@ -68,7 +68,7 @@ class Mutant(NamedTuple):
 MUTANTS = [
     Mutant(
         "recovery rebuilds the leader epochs from the surviving batches",
-        "storage/epoch_rebuild.py",
+        "storage/log/epoch_rebuild.py",
         "if each[1] >= from_offset)",
         "if False)",
         nodes=4,
@@ -76,7 +76,7 @@ MUTANTS = [
     ),
     Mutant(
         "recovery does not index the aborted transactions of a compacted log",
-        "storage/recovery.py",
+        "storage/loader/recovery.py",
         "            self.producers.complete_transaction(completed, segment.txn_index)\n",
         "            self.producers.complete_transaction(completed, segment.txn_index)\n"
         "            if segment._config.compacts:\n                segment.txn_index.reset()\n",
@@ -85,7 +85,7 @@ MUTANTS = [
     ),
     Mutant(
         "a fetch lists only the aborted transactions that end in its own segment",
-        "storage/log_reader.py",
+        "storage/log/reader.py",
         "        if is_complete:\n",
         "        if True:\n",
         nodes=4,
@@ -101,7 +101,7 @@ MUTANTS = [
     ),
     Mutant(
         "a start does not warn of a lost segment",
-        "storage/lost_records.py",
+        "storage/loader/lost_records.py",
         "        if near:\n",
         "        if False:\n",
         nodes=4,
@@ -117,7 +117,7 @@ MUTANTS = [
     ),
     Mutant(
         "a gap in one log makes the whole broker count as crashed",
-        "storage/closed_logs.py",
+        "storage/loader/clean_shutdown_sizes.py",
         "        return is_complete\n",
         "        return is_complete and not self.damaged\n",
         nodes=4,
@@ -165,7 +165,7 @@ MUTANTS = [
     ),
     Mutant(
         "a producer snapshot keeps only the last batch of each producer",
-        "storage/producer_entry.py",
+        "storage/producer/state_entry.py",
         "for batch in batches:",
         "for batch in batches[-1:]:",
         nodes=3,
@@ -268,13 +268,13 @@ MUTANTS = [
     ),
     Mutant(
         "producers are forgotten at a restart",
-        "storage/producer_state.py",
+        "storage/producer/state.py",
         "self._load(entries, now_ms)\n            self.map_end_offset",
         "self._load([], now_ms)\n            self.map_end_offset",
     ),
     Mutant(
         "a repeated batch is not recognized",
-        "storage/producer_state.py",
+        "storage/producer/state.py",
         "appended.last_sequence == last_sequence",
         "appended.last_sequence == -2",
     ),
@@ -294,7 +294,7 @@ MUTANTS = [
     ),
     Mutant(
         "a flush does not sync the finished segments",
-        "storage/flush_plan.py",
+        "storage/disk/flush_plan.py",
         "for file in self.files:\n                file.fsync()",
         "for file in self.files[-1:]:\n                file.fsync()",
         # The simulations flush after each request, so a finished segment is nearly always synced.
@@ -311,7 +311,7 @@ MUTANTS = [
         "kbroker/broker/replication/fetcher.py",
         "            following.is_asked = True\n",
         "            if not following.is_asked:\n"
-        "                from kbroker.storage.truncation import truncate_to\n"
+        "                from kbroker.storage.log.truncation import truncate_to\n"
         "                partition = following.partition\n"
         "                truncate_to(partition.log, partition.high_watermark, 0)\n"
         "            following.is_asked = True\n",
@@ -352,14 +352,14 @@ MUTANTS = [
     ),
     Mutant(
         "a follower does not learn of producers",
-        "storage/assigned_batches.py",
+        "storage/log/follower_append.py",
         "completed = producers.update(header, batch)",
         "completed = None",
         nodes=3,
     ),
     Mutant(
         "a follower does not check what it fetches",
-        "storage/assigned_batches.py",
+        "storage/log/follower_append.py",
         "batches(records, check_crc=True, partial_tail=True)",
         "batches(records, check_crc=False, partial_tail=True)",
         nodes=3,
@@ -411,7 +411,7 @@ MUTANTS = [
     ),
     Mutant(
         "the index lacks one aborted transaction in four",
-        "storage/log.py",
+        "storage/log/unified_log.py",
         "if aborted is not None:\n",
         "if aborted is not None and aborted.first_offset % 4:\n",
     ),
@@ -490,11 +490,11 @@ OF_DIRECTED_TESTS = [
     ),
     Mutant(
         "a cleanly closed log that begins anew warns about lost records",
-        "storage/truncation.py",
+        "storage/log/truncation.py",
         "    producers = log.producers  # loaded while the segment is there\n"
         "    log.segments.remove(segment)\n",
         "    log.segments.remove(segment)\n    producers = log.producers\n",
-        scenario="tests/storage/test_truncation.py",
+        scenario="tests/storage/log/test_truncation.py",
     ),
     Mutant(
         "a streams group does not repeat an assignment whose response was lost",
@@ -536,25 +536,25 @@ OF_DIRECTED_TESTS = [
 OF_CLEANINGS = [
     Mutant(
         "a tombstone is dropped early",
-        "storage/batch_cleaning.py",
+        "storage/cleaner/batch_filter.py",
         "and not (is_over and is_tombstone)",
         "and not is_tombstone",
     ),
     Mutant(
         "a record stays in spite of a newer one",
-        "storage/batch_cleaning.py",
+        "storage/cleaner/batch_filter.py",
         "latest.get(key, -1) <= base_offset + offset_delta",
         "latest.get(key, -1) <= base_offset + offset_delta + 1",
     ),
     Mutant(
         "the last record of a key is dropped",
-        "storage/batch_cleaning.py",
+        "storage/cleaner/batch_filter.py",
         "range(header.base_offset, header.next_offset)",
         "range(header.base_offset, header.last_offset)",
     ),
     Mutant(
         "a cleaning loses what is known of producers",
-        "storage/batch_cleaning.py",
+        "storage/cleaner/batch_filter.py",
         "header.next_offset == self._high_watermark or self._is_last_of_producer(header)",
         "header.next_offset == self._high_watermark",
     ),

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from kbroker.common.network.transport import Transport
-    from kbroker.storage.disk import File
+    from kbroker.storage.disk.interface import File
 
 WINDOW_BYTES = 64 * 1024
 

@@ -24,7 +24,7 @@ from typing import TYPE_CHECKING
 import trio
 
 from kbroker.compat.kit import request_for
-from kbroker.storage.builder import NewRecord, build_batch
+from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.produce import ProduceRequest, ProduceResponse
 

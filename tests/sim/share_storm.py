@@ -18,8 +18,8 @@ import trio
 
 from kbroker.compat.kit import request_for
 from kbroker.controller.topic_names import SHARE_GROUP_STATE
-from kbroker.storage import formats
-from kbroker.storage.builder import NewRecord, build_batch
+from kbroker.storage.record import any_format
+from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages import alter_share_group_offsets as alter
@@ -316,8 +316,8 @@ class Queue:
             for replica in node.partitions
             if replica.topic == DEAD_LETTERS
             for content in segments_of(node, replica)
-            for _, batch in formats.batches(memoryview(bytes(content)), partial_tail=True)
-            for record in formats.records(batch)
+            for _, batch in any_format.batches(memoryview(bytes(content)), partial_tail=True)
+            for record in any_format.records(batch)
         )
 
     def _leadership(self) -> object:

@@ -6,8 +6,8 @@ from dataclasses import dataclass
 from struct import Struct
 from typing import TYPE_CHECKING, NamedTuple
 
-from kbroker.storage import formats
 from kbroker.storage.errors import CorruptBatch
+from kbroker.storage.record import any_format
 
 from .cluster import DATA
 
@@ -68,12 +68,12 @@ class Records:
 
     def _parse(self, batch: bytes) -> list[Record]:
         try:
-            ((header, view),) = formats.batches(memoryview(batch), check_crc=True)
+            ((header, view),) = any_format.batches(memoryview(batch), check_crc=True)
         except CorruptBatch:
             return [Record(BATCH.unpack_from(batch)[0], -1, None, batch, -1, is_corrupt=True)]
         found = []
         transaction = (header.producer_id if header.is_transactional else None, header.is_control)
-        for each in formats.records(view, header):
+        for each in any_format.records(view, header):
             fields = (each.offset, header.leader_epoch, each.key, each.value, each.timestamp)
             # Only compaction may rewrite a batch. Elsewhere replicas agree byte for byte.
             identity = fields if self._is_compacted else (each.offset, batch)

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from kbroker.client.records import Reader
-from kbroker.storage.builder import NewRecord, build_batch
+from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.wire.errors import ErrorCode
 
 from .clients import AGAIN_S, ANSWER_S, MAY_PASS, new_producer

@@ -17,8 +17,8 @@ from kbroker.client.errors import ClientError
 from kbroker.client.groups import committed_offsets
 from kbroker.client.records import Reader
 from kbroker.compat.kit import request_for
-from kbroker.storage import formats
-from kbroker.storage.builder import NewRecord, build_batch
+from kbroker.storage.record import any_format
+from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.add_offsets_to_txn import (
     AddOffsetsToTxnRequest,
@@ -319,11 +319,11 @@ class Transactor:
         Readers notice a lost marker only if the next transaction ends the other way.
         """
         open_numbers: dict[int, str] = {}  # by producer id
-        for header, batch in formats.batches(memoryview(log)):
+        for header, batch in any_format.batches(memoryview(log)):
             if header.is_control:
                 open_numbers.pop(header.producer_id, None)
             elif header.is_transactional and header.record_count:
-                value = next(formats.records(batch, header)).value or b""
+                value = next(any_format.records(batch, header)).value or b""
                 name, number, _ = value.decode().split(":", 2)
                 before = open_numbers.setdefault(header.producer_id, number)
                 self._count("a marker ends each transaction", name == self._name)

@@ -14,7 +14,7 @@ from copy import copy
 from random import Random
 from weakref import WeakSet
 
-from kbroker.storage.disk import disk_error
+from kbroker.storage.disk.interface import disk_error
 from kbroker.storage.errors import LogDirLocked
 
 SCANNED = 0.02  # of the calls

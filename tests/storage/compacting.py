@@ -5,15 +5,15 @@ from __future__ import annotations
 from contextlib import closing
 from typing import TYPE_CHECKING
 
-from kbroker.storage.cleaning import Cleaning
-from kbroker.storage.dirty_part import dirty_part
-from kbroker.storage.formats import records
+from kbroker.storage.cleaner.cleanable_offsets import dirty_part
+from kbroker.storage.cleaner.cleaner import Cleaning
 from kbroker.storage.log_config import LogConfig
+from kbroker.storage.record.any_format import records
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator
 
-    from kbroker.storage.log import Log
+    from kbroker.storage.log.unified_log import Log
     from tests.sim.disk import SimDisk
 
 HOUR_MS = 3_600_000

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from base64 import b64decode
 
-from kbroker.storage.builder import NewRecord
-from kbroker.storage.compression import Codec
+from kbroker.storage.record.builder import NewRecord
+from kbroker.storage.record.compression import Codec
 
 BASE_OFFSET = 7
 RECORDS = [

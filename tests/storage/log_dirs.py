@@ -6,12 +6,12 @@ from dataclasses import replace
 from random import Random
 from typing import TYPE_CHECKING
 
-from kbroker.storage.checkpoints import MetaProperties
-from kbroker.storage.log_dir_opening import open_log_dir
+from kbroker.storage.checkpoint.checkpoint_files import MetaProperties
+from kbroker.storage.log_dir.startup import open_log_dir
 from tests.storage.logs import NOW_MS, SMALL, batch_of
 
 if TYPE_CHECKING:
-    from kbroker.storage.log_dir import LogDir
+    from kbroker.storage.log_dir.log_dir import LogDir
     from tests.sim.disk import SimDisk
 
 ID = bytes(range(16))

@@ -5,21 +5,21 @@ from __future__ import annotations
 from random import Random
 from typing import TYPE_CHECKING
 
-from kbroker.storage.assigned_batches import append_assigned
-from kbroker.storage.batch import BatchHeader, Record, set_base_offset
-from kbroker.storage.builder import NewRecord, build_batch, build_marker
-from kbroker.storage.closed_logs import ClosedLog
-from kbroker.storage.compression import Codec
+from kbroker.storage.append_origin import Origin
+from kbroker.storage.loader.clean_shutdown_sizes import ClosedLog
+from kbroker.storage.loader.log_loader import open_log
+from kbroker.storage.log.follower_append import append_assigned
 from kbroker.storage.log_config import LogConfig
-from kbroker.storage.log_opening import open_log
-from kbroker.storage.origin import Origin
+from kbroker.storage.record.batch import BatchHeader, Record, set_base_offset
+from kbroker.storage.record.builder import NewRecord, build_batch, build_marker
+from kbroker.storage.record.compression import Codec
 from tests.sim.disk import SimDisk
 
 if TYPE_CHECKING:
-    from kbroker.storage.append_info import AppendInfo
-    from kbroker.storage.disk import Disk
-    from kbroker.storage.log import Log
-    from kbroker.storage.log_reader import FetchSlice
+    from kbroker.storage.disk.interface import Disk
+    from kbroker.storage.log.append_info import AppendInfo
+    from kbroker.storage.log.reader import FetchSlice
+    from kbroker.storage.log.unified_log import Log
 
 NOW_MS = 1_700_000_000_000
 DIRECTORY = "/data/t-0"

@@ -15,8 +15,8 @@ import lz4.frame
 import snappy
 import zstandard
 
-from kbroker.storage.compression import Codec
-from kbroker.storage.lz4_frame import xxh32
+from kbroker.storage.record.compression import Codec
+from kbroker.storage.record.lz4_frame import xxh32
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator

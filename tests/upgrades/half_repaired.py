@@ -22,7 +22,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.waiting import TIMEOUT_S, until
-from kbroker.storage.formats import batches, records
+from kbroker.storage.record.any_format import batches, records
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.messages.incremental_alter_configs import IncrementalAlterConfigsResponse
 from tests.interop.quorum.nodes import BROKER, nodes, started

@@ -15,7 +15,7 @@ from kbroker.client.errors import BrokerError
 from kbroker.client.records import Isolation
 from kbroker.compat.kit.ports import free_ports
 from kbroker.compat.kit.waiting import until_async
-from kbroker.storage.producer_snapshot import decode_snapshot
+from kbroker.storage.producer.snapshot import decode_snapshot
 from kbroker.testing import broker
 from tests.kbroker.broker.node.reading import read_to_end
 

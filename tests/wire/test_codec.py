@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from kbroker.storage.stepwise import at_once
+from kbroker.storage.record.incremental_compression import at_once
 from kbroker.wire import codec, reference
 from kbroker.wire.errors import EncodeError, ProtocolError
 from kbroker.wire.limits import NO_LIMITS

@@ -16,7 +16,7 @@ from kbroker.compat.differential.config_requests import (
     node_id,
 )
 from kbroker.compat.differential.scenarios import scenario
-from kbroker.storage.compression import Codec, compress
+from kbroker.storage.record.compression import Codec, compress
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.add_raft_voter import (
     AddRaftVoterRequest,

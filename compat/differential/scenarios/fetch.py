@@ -13,7 +13,7 @@ from kbroker.compat.differential.topic_requests import (
     fill,
     make_topic,
 )
-from kbroker.storage.compression import Codec
+from kbroker.storage.record.compression import Codec
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.fetch import FetchPartition, FetchRequest, FetchTopic, ReplicaState
 

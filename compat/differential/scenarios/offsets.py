@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from kbroker.compat.differential.scenarios import scenario
 from kbroker.compat.differential.topic_requests import Topic, batch, fill, make_topic
 from kbroker.compat.kit import request_for
-from kbroker.storage.compression import Codec
+from kbroker.storage.record.compression import Codec
 from kbroker.wire.messages.delete_records import DeleteRecordsResponse
 from kbroker.wire.messages.list_offsets import (
     ListOffsetsRequest,

@@ -16,8 +16,8 @@ from kbroker.compat.differential.topic_requests import (
 )
 from kbroker.compat.differential.transactional_producer import Producer, await_transactions
 from kbroker.compat.kit.old_batches import OldRecord, old_message, old_set, wrapped
-from kbroker.storage.builder import NewRecord, build_batch
-from kbroker.storage.compression import Codec, compress
+from kbroker.storage.record.builder import NewRecord, build_batch
+from kbroker.storage.record.compression import Codec, compress
 from kbroker.wire.messages.end_txn import EndTxnRequest
 from kbroker.wire.messages.fetch import FetchRequest
 from kbroker.wire.messages.produce import ProduceRequest

@@ -19,7 +19,7 @@ from kbroker.compat.differential.topic_requests import (
     usable,
 )
 from kbroker.compat.kit import request_for
-from kbroker.storage.batch import (
+from kbroker.storage.record.batch import (
     ATTRIBUTES_AT,
     BASE_OFFSET_AT,
     BASE_SEQUENCE_AT,
@@ -34,8 +34,8 @@ from kbroker.storage.batch import (
     PRODUCER_ID_AT,
     RECORD_COUNT_AT,
 )
-from kbroker.storage.compression import Codec
-from kbroker.storage.crc import crc32c
+from kbroker.storage.record.compression import Codec
+from kbroker.storage.record.crc import crc32c
 from kbroker.wire.messages.create_topics import (
     CreateTopicsRequest,
     CreateTopicsResponse,

@@ -20,7 +20,7 @@ from kbroker.compat.differential.topic_requests import (
     new_producer,
     produce_request,
 )
-from kbroker.storage.batch import CRC_AT
+from kbroker.storage.record.batch import CRC_AT
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.delete_records import (
     DeleteRecordsPartition,

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from kbroker.broker.requests.results import Result
     from kbroker.broker.requests.services import RequestContext
     from kbroker.security.authorization.authorizer import Access, Authorizer
-    from kbroker.storage.stepwise import Steps
+    from kbroker.storage.record.incremental_compression import Steps
 
     T = TypeVar("T")
 

@@ -19,7 +19,7 @@ from .groups import describe_each
 
 if TYPE_CHECKING:
     from kbroker.broker.requests.results import Result
-    from kbroker.storage.stepwise import Steps
+    from kbroker.storage.record.incremental_compression import Steps
     from kbroker.wire.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
 
 

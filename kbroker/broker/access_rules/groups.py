@@ -23,7 +23,7 @@ from .cluster import action
 
 if TYPE_CHECKING:
     from kbroker.broker.requests.results import Result
-    from kbroker.storage.stepwise import Steps
+    from kbroker.storage.record.incremental_compression import Steps
     from kbroker.wire.messages.delete_groups import DeleteGroupsRequest
     from kbroker.wire.messages.describe_groups import DescribeGroupsRequest
     from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest

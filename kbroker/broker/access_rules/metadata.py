@@ -35,7 +35,7 @@ from .topics import may_create
 
 if TYPE_CHECKING:
     from kbroker.broker.requests.results import Result
-    from kbroker.storage.stepwise import Steps
+    from kbroker.storage.record.incremental_compression import Steps
 
 
 def metadata(request: MetadataRequest, call: Call) -> Result:

@@ -20,7 +20,7 @@ from .groups import describe_each
 
 if TYPE_CHECKING:
     from kbroker.broker.requests.results import Result
-    from kbroker.storage.stepwise import Steps
+    from kbroker.storage.record.incremental_compression import Steps
     from kbroker.wire.messages.alter_share_group_offsets import AlterShareGroupOffsetsRequest
     from kbroker.wire.messages.share_acknowledge import ShareAcknowledgeRequest
     from kbroker.wire.messages.share_fetch import ShareFetchRequest

@@ -20,7 +20,7 @@ from .topics import may_create
 
 if TYPE_CHECKING:
     from kbroker.broker.requests.results import Result
-    from kbroker.storage.stepwise import Steps
+    from kbroker.storage.record.incremental_compression import Steps
     from kbroker.wire.messages.streams_group_heartbeat import StreamsGroupHeartbeatRequest
 
 

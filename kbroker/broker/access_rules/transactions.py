@@ -24,7 +24,7 @@ from .cluster import action
 
 if TYPE_CHECKING:
     from kbroker.broker.requests.results import Result
-    from kbroker.storage.stepwise import Steps
+    from kbroker.storage.record.incremental_compression import Steps
     from kbroker.wire.messages.add_offsets_to_txn import AddOffsetsToTxnRequest
     from kbroker.wire.messages.add_partitions_to_txn import (
         AddPartitionsToTxnRequest,

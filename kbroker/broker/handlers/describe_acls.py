@@ -18,7 +18,7 @@ from kbroker.wire.messages.describe_acls import (
 if TYPE_CHECKING:
     from collections.abc import Coroutine
 
-    from kbroker.storage.stepwise import Steps
+    from kbroker.storage.record.incremental_compression import Steps
     from kbroker.wire.records.access_control_entry_record import AccessControlEntryRecord
 
 

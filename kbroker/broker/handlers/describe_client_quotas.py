@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from collections.abc import Coroutine, Mapping
 
     from kbroker.broker.requests.services import RequestContext
-    from kbroker.storage.stepwise import Steps
+    from kbroker.storage.record.incremental_compression import Steps
     from kbroker.wire.records.client_quota_record import ClientQuotaRecord
 
     Entity = tuple[tuple[str, str | None], ...]

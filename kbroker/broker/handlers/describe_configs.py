@@ -39,7 +39,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Container, Coroutine, Iterable, Mapping
 
     from kbroker.broker.requests.services import NodeContext, NodeServices
-    from kbroker.storage.stepwise import Steps
+    from kbroker.storage.record.incremental_compression import Steps
 
     Describe = Callable[[str, Container[str], NodeServices], Iterable[DescribedConfig]]
 

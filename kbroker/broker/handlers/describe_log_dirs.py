@@ -28,9 +28,9 @@ if TYPE_CHECKING:
 
     from kbroker.broker.partitions.partition import Partition
     from kbroker.broker.requests.services import RequestContext, Services
-    from kbroker.storage.log import Log
-    from kbroker.storage.log_dir import LogDir
-    from kbroker.storage.stepwise import Steps
+    from kbroker.storage.log.unified_log import Log
+    from kbroker.storage.log_dir.log_dir import LogDir
+    from kbroker.storage.record.incremental_compression import Steps
 
 UNKNOWN_LAG: Final = -1
 

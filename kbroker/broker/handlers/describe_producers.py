@@ -19,8 +19,8 @@ if TYPE_CHECKING:
     from collections.abc import Coroutine
 
     from kbroker.broker.requests.services import RequestContext
-    from kbroker.storage.producer_entry import ProducerStateEntry
-    from kbroker.storage.stepwise import Steps
+    from kbroker.storage.producer.state_entry import ProducerStateEntry
+    from kbroker.storage.record.incremental_compression import Steps
     from kbroker.wire.messages.describe_producers import DescribeProducersRequest
 
 

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from kbroker.broker.requests.cluster_view import PartitionCopy
     from kbroker.broker.requests.services import RequestContext
     from kbroker.controller.image import TopicImage
-    from kbroker.storage.stepwise import Steps
+    from kbroker.storage.record.incremental_compression import Steps
 
 
 class _Paged(NamedTuple):

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from collections.abc import Coroutine
 
     from kbroker.broker.requests.services import NodeContext
-    from kbroker.storage.stepwise import Steps
+    from kbroker.storage.record.incremental_compression import Steps
     from kbroker.wire.records.user_scram_credential_record import UserScramCredentialRecord
 
 

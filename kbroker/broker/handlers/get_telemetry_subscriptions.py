@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from kbroker.storage.compression import Codec
+from kbroker.storage.record.compression import Codec
 from kbroker.wire.messages.get_telemetry_subscriptions import GetTelemetrySubscriptionsResponse
 
 if TYPE_CHECKING:

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Coroutine
 
     from kbroker.broker.requests.services import RequestContext
-    from kbroker.storage.stepwise import Steps
+    from kbroker.storage.record.incremental_compression import Steps
 
 TYPES_SINCE: Final = 1
 # In the order of Kafka's response.

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any
 from kbroker.broker.errors import refusal
 from kbroker.broker.partitions.turns import TURN_COST, Work
 from kbroker.broker.requests.parts import NAME, each_once
-from kbroker.storage.timestamp_search import offset_for_timestamp, offset_of_max_timestamp
+from kbroker.storage.log.timestamp_search import offset_for_timestamp, offset_of_max_timestamp
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.list_offsets import (
     ListOffsetsPartitionResponse,
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from collections.abc import Coroutine
 
     from kbroker.broker.requests.services import RequestContext
-    from kbroker.storage.stepwise import Steps
+    from kbroker.storage.record.incremental_compression import Steps
     from kbroker.wire.messages.list_offsets import ListOffsetsPartition
 
 LATEST, EARLIEST, MAX_TIMESTAMP = -1, -2, -3

@@ -57,7 +57,7 @@ if TYPE_CHECKING:
     from kbroker.broker.requests.services import RequestContext
     from kbroker.config import BrokerConfig
     from kbroker.controller.image import MetadataImage, PartitionImage, TopicImage
-    from kbroker.storage.stepwise import Steps
+    from kbroker.storage.record.incremental_compression import Steps
 
     Wanted = Collection[str] | Collection[bytes] | None  # names, ids, or None for all topics
     # A wanted name or id, its topic if that exists, and the topic's indexes and partitions.

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, Final
 from kbroker.broker.coordinators.group.errors import fetch_error
 from kbroker.broker.errors import refusal
 from kbroker.common.steps import ENTRY_COST, converted, keep
-from kbroker.storage.stepwise import at_once
+from kbroker.storage.record.incremental_compression import at_once
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.offset_fetch import (
@@ -34,7 +34,7 @@ if TYPE_CHECKING:
 
     from kbroker.broker.requests.services import RequestContext
     from kbroker.controller.image import MetadataImage
-    from kbroker.storage.stepwise import Steps
+    from kbroker.storage.record.incremental_compression import Steps
 
     Answer = OffsetFetchResponseGroup | Coroutine[Any, Any, OffsetFetchResponseGroup]
 

@@ -17,16 +17,16 @@ import trio
 from kbroker.broker.errors import code_of
 from kbroker.broker.partitions.turns import TURN_COST, Work
 from kbroker.broker.requests.fetch_reader import CONVERTED_BYTES_MAX, UNCONVERTED_FETCH_VERSION
-from kbroker.storage.batch import HEADER, LOG_OVERHEAD
-from kbroker.storage.disk import FileRange
-from kbroker.storage.down_conversion import filler, to_old_format
+from kbroker.storage.disk.interface import FileRange
 from kbroker.storage.errors import (
     CorruptBatch,
     OffsetOutOfRange,
     StorageError,
     UnsupportedCompression,
 )
-from kbroker.storage.formats import read_header
+from kbroker.storage.record.any_format import read_header
+from kbroker.storage.record.batch import HEADER, LOG_OVERHEAD
+from kbroker.storage.record.down_conversion import filler, to_old_format
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.fetch import FetchResponse
 
@@ -35,8 +35,8 @@ if TYPE_CHECKING:
 
     from kbroker.broker.partitions.partition import Partition
     from kbroker.broker.requests.services import RequestContext
-    from kbroker.storage.down_conversion import Converted
-    from kbroker.storage.stepwise import Steps
+    from kbroker.storage.record.down_conversion import Converted
+    from kbroker.storage.record.incremental_compression import Steps
     from kbroker.wire.messages.fetch import FetchRequest, PartitionData
 
     Waiting = Coroutine[object, object, FetchResponse]

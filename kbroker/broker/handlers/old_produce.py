@@ -18,8 +18,8 @@ from kbroker.broker.requests.delayed import Delayed, awaitable
 from kbroker.broker.requests.results import completed
 from kbroker.broker.requests.services import CloseConnection
 from kbroker.storage.errors import StorageError
-from kbroker.storage.stepwise import RECORD_COST, at_once
-from kbroker.storage.up_conversion import to_format_2
+from kbroker.storage.log.up_conversion import to_format_2
+from kbroker.storage.record.incremental_compression import RECORD_COST, at_once
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.produce import (
     PartitionProduceData,
@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from kbroker.broker.requests.services import RequestContext
-    from kbroker.storage.stepwise import Steps
+    from kbroker.storage.record.incremental_compression import Steps
     from kbroker.wire.messages.produce import TopicProduceResponse
 
     from .produce import Answer

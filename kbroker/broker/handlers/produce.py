@@ -27,14 +27,7 @@ from kbroker.broker.requests.results import completed
 from kbroker.broker.requests.services import CloseConnection
 from kbroker.broker.requests.transactional import Admitted, NotAdmitted, admit
 from kbroker.controller.topic_names import INTERNAL_TOPICS
-from kbroker.storage.batch import (
-    CODEC_MASK,
-    HEADER,
-    LOG_OVERHEAD,
-    MAGIC,
-    TRANSACTIONAL_MASK,
-)
-from kbroker.storage.compression import Codec
+from kbroker.storage.append_origin import Origin
 from kbroker.storage.errors import (
     CorruptBatch,
     DecompressedBatchTooLarge,
@@ -44,9 +37,10 @@ from kbroker.storage.errors import (
     RecordTooLarge,
     StorageError,
 )
-from kbroker.storage.formats import FRAME
-from kbroker.storage.legacy import LENGTH_MIN
-from kbroker.storage.origin import Origin
+from kbroker.storage.record.any_format import FRAME
+from kbroker.storage.record.batch import CODEC_MASK, HEADER, LOG_OVERHEAD, MAGIC, TRANSACTIONAL_MASK
+from kbroker.storage.record.compression import Codec
+from kbroker.storage.record.legacy_batch import LENGTH_MIN
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.produce import (
     BatchIndexAndErrorMessage,

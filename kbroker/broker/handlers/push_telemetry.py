@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from kbroker.storage.compression import Codec, decompress
 from kbroker.storage.errors import CompressionError
+from kbroker.storage.record.compression import Codec, decompress
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.push_telemetry import PushTelemetryResponse
 

@@ -17,8 +17,8 @@ from kbroker.broker.errors import refusal
 from kbroker.broker.requests.committed_topics import merge, take_out_unknown
 from kbroker.broker.requests.transactional import ADDING_COMMIT_VERSION
 from kbroker.controller.topic_names import CONSUMER_OFFSETS
-from kbroker.storage.batch import NO_SEQUENCE
-from kbroker.storage.verification import HAS_BEGUN
+from kbroker.storage.producer.transaction_verification import HAS_BEGUN
+from kbroker.storage.record.batch import NO_SEQUENCE
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.offset_commit import (
     OffsetCommitRequest,
@@ -35,7 +35,7 @@ from kbroker.wire.messages.txn_offset_commit import (
 
 if TYPE_CHECKING:
     from kbroker.broker.requests.services import RequestContext
-    from kbroker.storage.verification import Verification
+    from kbroker.storage.producer.transaction_verification import Verification
 
 LOADING_VERSION: Final = 2
 ABORTABLE_VERSION: Final = 4

@@ -14,9 +14,9 @@ import trio
 
 from kbroker.broker.errors import refusal
 from kbroker.broker.partitions.turns import Turn
-from kbroker.storage.batch import INT64_MAX
-from kbroker.storage.dirty_part import dirty_part, whole_part
+from kbroker.storage.cleaner.cleanable_offsets import dirty_part, whole_part
 from kbroker.storage.errors import CleaningAborted, DiskError, DiskFull, StorageError
+from kbroker.storage.record.batch import INT64_MAX
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -25,10 +25,10 @@ if TYPE_CHECKING:
     from kbroker.broker.partitions.table import PartitionTable
     from kbroker.common.clock import Clock
     from kbroker.config import BrokerConfig
-    from kbroker.storage.cleaning import Cleaning
-    from kbroker.storage.dirty_part import DirtyPart
-    from kbroker.storage.log import Log
-    from kbroker.storage.log_dir import LogDir
+    from kbroker.storage.cleaner.cleanable_offsets import DirtyPart
+    from kbroker.storage.cleaner.cleaner import Cleaning
+    from kbroker.storage.log.unified_log import Log
+    from kbroker.storage.log_dir.log_dir import LogDir
 
     from .store import LogStore
 

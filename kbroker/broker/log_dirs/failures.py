@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
-from kbroker.storage.checkpoints import META_PROPERTIES
+from kbroker.storage.checkpoint.checkpoint_files import META_PROPERTIES
 from kbroker.storage.errors import DiskError, DiskFull
 
 if TYPE_CHECKING:
@@ -22,8 +22,8 @@ if TYPE_CHECKING:
 
     from kbroker.broker.partitions.table import PartitionTable
     from kbroker.config import BrokerConfig
-    from kbroker.storage.disk import Disk
-    from kbroker.storage.log_dir import LogDir
+    from kbroker.storage.disk.interface import Disk
+    from kbroker.storage.log_dir.log_dir import LogDir
 
     from .moves import Moves
     from .store import LogStore

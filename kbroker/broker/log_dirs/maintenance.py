@@ -18,7 +18,7 @@ import trio
 from kbroker.broker.partitions.turns import Turn
 from kbroker.common import descriptors
 from kbroker.storage.errors import DiskError, DiskFull
-from kbroker.storage.retention import retention
+from kbroker.storage.log.retention import retention
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable

@@ -19,7 +19,7 @@ import trio
 
 from kbroker.config.keys.quotas import MOVE_RATE
 from kbroker.controller.model import MIGRATING_DIRECTORY
-from kbroker.storage.assigned_batches import append_assigned
+from kbroker.storage.append_origin import Origin
 from kbroker.storage.errors import (
     CorruptBatch,
     DiskError,
@@ -27,15 +27,15 @@ from kbroker.storage.errors import (
     OutOfDescriptors,
     StorageError,
 )
-from kbroker.storage.flush import abandon_flush, begin_flush, finish_flush, flush
-from kbroker.storage.formats import first_offset
-from kbroker.storage.origin import Origin
-from kbroker.storage.retention import retention
-from kbroker.storage.truncation import (
+from kbroker.storage.log.flush import abandon_flush, begin_flush, finish_flush, flush
+from kbroker.storage.log.follower_append import append_assigned
+from kbroker.storage.log.retention import retention
+from kbroker.storage.log.truncation import (
     increment_log_start_offset,
     truncate_fully_and_start_at,
     truncate_to,
 )
+from kbroker.storage.record.any_format import first_offset
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -43,9 +43,9 @@ if TYPE_CHECKING:
     from kbroker.broker.partitions.partition import Partition
     from kbroker.common.clock import Clock
     from kbroker.config import BrokerConfig, DynamicConfigs
-    from kbroker.storage.disk import FileRange
-    from kbroker.storage.log import Log
-    from kbroker.storage.log_dir import LogDir
+    from kbroker.storage.disk.interface import FileRange
+    from kbroker.storage.log.unified_log import Log
+    from kbroker.storage.log_dir.log_dir import LogDir
 
     from .assignments import Assignments
     from .store import LogStore

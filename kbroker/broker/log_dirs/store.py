@@ -19,9 +19,9 @@ from kbroker.common import descriptors
 from kbroker.config import log_config
 from kbroker.controller.model import MIGRATING_DIRECTORY, UNASSIGNED_DIRECTORY
 from kbroker.controller.topic_names import CLUSTER_METADATA
-from kbroker.storage.closing import close, release_descriptors
 from kbroker.storage.errors import CaseCollision, DiskError, DiskFull, OutOfDescriptors
-from kbroker.storage.names import STRAY_DIR
+from kbroker.storage.file_names import STRAY_DIR
+from kbroker.storage.log.lifecycle import close, release_descriptors
 
 from .error_log import ErrorLog
 from .failure_reports import FailureReports
@@ -33,8 +33,8 @@ if TYPE_CHECKING:
     from kbroker.common.clock import Clock
     from kbroker.config import DynamicConfigs
     from kbroker.storage.errors import StorageError
-    from kbroker.storage.log import Log
-    from kbroker.storage.log_dir import LogDir
+    from kbroker.storage.log.unified_log import Log
+    from kbroker.storage.log_dir.log_dir import LogDir
 
 # Closing a log waits for the disk several times, so closing in parallel saves most of the time.
 CLOSE_THREADS_MAX: Final = 8

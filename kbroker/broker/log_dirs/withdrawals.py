@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from kbroker.broker.partitions.partition import Partition
     from kbroker.broker.partitions.table import PartitionTable
     from kbroker.controller.image import MetadataImage
-    from kbroker.storage.log_dir import LogDir
+    from kbroker.storage.log_dir.log_dir import LogDir
 
     from .assignments import Assignments
     from .moves import Moves

@@ -8,14 +8,14 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from kbroker.controller.raft.log import LogBatch
-from kbroker.storage.batch import ControlType, batches, control_key, control_type, records
-from kbroker.storage.builder import NewRecord, build_batch
+from kbroker.storage.record.batch import ControlType, batches, control_key, control_type, records
+from kbroker.storage.record.builder import NewRecord, build_batch
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from kbroker.controller.raft.log import NewBatch
-    from kbroker.storage.batch import BatchHeader
+    from kbroker.storage.record.batch import BatchHeader
 
 
 def encode(batch: NewBatch, now_ms: int) -> bytes:

@@ -18,7 +18,7 @@ from kbroker.controller.bootstrap import (
 )
 from kbroker.controller.features import METADATA_VERSION, levels_of
 from kbroker.controller.topic_names import CLUSTER_METADATA
-from kbroker.storage.checkpoints import MetaProperties
+from kbroker.storage.checkpoint.checkpoint_files import MetaProperties
 from kbroker.storage.errors import CorruptFile
 from kbroker.wire.errors import ProtocolError
 from kbroker.wire.uuids import random_uuid, uuid_text
@@ -35,8 +35,8 @@ if TYPE_CHECKING:
     from kbroker.controller.features import FeatureLevels
     from kbroker.controller.raft.log import SnapshotId
     from kbroker.controller.raft.voters import VoterSet
-    from kbroker.storage.disk import Disk
-    from kbroker.storage.log_dir import LogDir
+    from kbroker.storage.disk.interface import Disk
+    from kbroker.storage.log_dir.log_dir import LogDir
     from kbroker.wire.message import Message
 
 

@@ -13,19 +13,19 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.controller.raft.log import EpochStart, LogPosition, SnapshotId
 from kbroker.controller.topic_names import CLUSTER_METADATA
-from kbroker.storage.assigned_batches import append_assigned
-from kbroker.storage.batch import batches
-from kbroker.storage.checkpoints import CLEAN_SHUTDOWN, PARTITION_METADATA
+from kbroker.storage.append_origin import Origin
+from kbroker.storage.checkpoint.checkpoint_files import CLEAN_SHUTDOWN, PARTITION_METADATA
 from kbroker.storage.errors import CorruptBatch, CorruptFile, DiskError, InvalidRecord
-from kbroker.storage.flush import abandon_flush, begin_flush, finish_flush
-from kbroker.storage.log_config import LogConfig
-from kbroker.storage.origin import Origin
-from kbroker.storage.retention import delete_old_segments
-from kbroker.storage.truncation import (
+from kbroker.storage.log.flush import abandon_flush, begin_flush, finish_flush
+from kbroker.storage.log.follower_append import append_assigned
+from kbroker.storage.log.retention import delete_old_segments
+from kbroker.storage.log.truncation import (
     increment_log_start_offset,
     truncate_fully_and_start_at,
     truncate_to,
 )
+from kbroker.storage.log_config import LogConfig
+from kbroker.storage.record.batch import batches
 from kbroker.wire.uuids import METADATA_TOPIC_ID, uuid_text
 
 from .batches import decode, decoded, encode, outline
@@ -46,10 +46,10 @@ if TYPE_CHECKING:
     from kbroker.controller.raft.log import ArrivingSnapshot, LogBatch, NewBatch
     from kbroker.controller.raft.roles import ElectionState
     from kbroker.controller.raft.voters import VoterSet
-    from kbroker.storage.disk import Disk
-    from kbroker.storage.log import Log
-    from kbroker.storage.log_dir import LogDir
-    from kbroker.storage.reserve import Reserve
+    from kbroker.storage.disk.interface import Disk
+    from kbroker.storage.disk.reserved_space import Reserve
+    from kbroker.storage.log.unified_log import Log
+    from kbroker.storage.log_dir.log_dir import LogDir
 
 logger = logging.getLogger("kbroker.metadata_log.log")
 

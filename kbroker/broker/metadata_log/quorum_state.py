@@ -15,7 +15,7 @@ from kbroker.wire.uuids import parse_uuid, uuid_text
 
 if TYPE_CHECKING:
     from kbroker.controller.raft.voters import VoterSet
-    from kbroker.storage.disk import Disk
+    from kbroker.storage.disk.interface import Disk
 
 QUORUM_STATE_FILE: Final = "quorum-state"
 

@@ -16,10 +16,10 @@ from kbroker.controller.bootstrap import BOOTSTRAP_FILE
 from kbroker.controller.features import UnsupportedLevel
 from kbroker.controller.records import FRAME_VERSION, check_readable, decode_record
 from kbroker.controller.topic_names import CLUSTER_METADATA
-from kbroker.storage import names
-from kbroker.storage.batch import batches, records
-from kbroker.storage.directory_contents import ForeignLogDir
+from kbroker.storage import file_names
 from kbroker.storage.errors import StorageError
+from kbroker.storage.log_dir.directory_contents import ForeignLogDir
+from kbroker.storage.record.batch import batches, records
 from kbroker.wire.errors import ProtocolError
 from kbroker.wire.records.zk_migration_state_record import ZkMigrationStateRecord
 
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from kbroker.common.releases.release import Release
-    from kbroker.storage.disk import Disk
+    from kbroker.storage.disk.interface import Disk
 
 WINDOW_BYTES = 16 << 20  # read at once; twice the largest batch
 _INDEX_ENTRY: Final = Struct(">ii")  # relative offset, position
@@ -86,8 +86,8 @@ def _replayed(disk: Disk, path: str) -> Iterator[Iterator[bytes]]:
     if latest is not None:
         yield _in_checkpoint(disk, f"{directory}/{snapshot_name(latest)}")
     start = 0 if latest is None else latest.end_offset
-    files = filter(None, map(names.parse_file_name, contents))
-    bases = sorted(base for base, suffix in files if suffix == names.LOG)
+    files = filter(None, map(file_names.parse_file_name, contents))
+    bases = sorted(base for base, suffix in files if suffix == file_names.LOG)
     for base, end in zip_longest(bases, bases[1:]):
         if end is None or end > start:
             yield _in_segment(disk, directory, base, start)
@@ -102,9 +102,9 @@ def _in_checkpoint(disk: Disk, path: str) -> Iterator[bytes]:
 
 def _in_segment(disk: Disk, directory: str, base: int, offset: int) -> Iterator[bytes]:
     """Yield the metadata records from `offset` on, up to the segment's last whole batch."""
-    index = f"{directory}/{names.file_name(base, names.OFFSET_INDEX)}"
+    index = f"{directory}/{file_names.file_name(base, file_names.OFFSET_INDEX)}"
     position = _position(disk, index, offset - base)
-    file = disk.open(f"{directory}/{names.file_name(base, names.LOG)}")
+    file = disk.open(f"{directory}/{file_names.file_name(base, file_names.LOG)}")
     try:
         if position and not base < int.from_bytes(file.read_at(position, 8), "big") < offset:
             position = 0  # the index is damaged, and recovery will rebuild it

@@ -11,13 +11,13 @@ import re
 from typing import TYPE_CHECKING, Final
 
 from kbroker.controller.raft.log import SnapshotId
-from kbroker.storage.batch import ControlType
 from kbroker.storage.errors import (
     CorruptBatch,
     CorruptFile,
     InvalidRecord,
     UnsupportedForMessageFormat,
 )
+from kbroker.storage.record.batch import ControlType
 
 from .batches import decoded, encode
 from .full_disk import no_room_if_full
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from kbroker.controller.raft.log import LogBatch, NewBatch
-    from kbroker.storage.disk import Disk, File
+    from kbroker.storage.disk.interface import Disk, File
 
 logger = logging.getLogger("kbroker.metadata_log.snapshots")
 

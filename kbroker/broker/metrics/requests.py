@@ -9,7 +9,7 @@ from collections import Counter, deque
 from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.common.clock import stopwatch_s
-from kbroker.storage.disk import FileRange
+from kbroker.storage.disk.interface import FileRange
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.response_errors import error_codes
 

@@ -48,7 +48,7 @@ if TYPE_CHECKING:
     from kbroker.config import BrokerConfig
     from kbroker.controller.channel import ForwardingChannel
     from kbroker.controller.controller import Controller
-    from kbroker.storage.disk import Disk
+    from kbroker.storage.disk.interface import Disk
 
     from .authentication import NodeAuthentication
     from .opening import Node

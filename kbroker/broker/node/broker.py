@@ -29,6 +29,7 @@ from kbroker.config.listeners import secure_listeners
 from kbroker.config.names import check_names, notice
 from kbroker.config.roles import BROKER, meets_others
 from kbroker.controller.features import UnsupportedLevel
+from kbroker.storage.disk.os_disk import OsDisk
 from kbroker.storage.errors import (
     CorruptBatch,
     DiskFull,
@@ -36,7 +37,6 @@ from kbroker.storage.errors import (
     StorageError,
     is_out_of_space,
 )
-from kbroker.storage.os_disk import OsDisk
 from kbroker.wire.errors import ErrorCode, RequestError
 
 from .addresses import bind, controller_listener_settings, listeners
@@ -59,7 +59,7 @@ if TYPE_CHECKING:
     from kbroker.controller.image import MetadataImage
     from kbroker.controller.model import EndpointImage
     from kbroker.security.authentication.sides import ListenerSecurity
-    from kbroker.storage.disk import Disk
+    from kbroker.storage.disk.interface import Disk
 
     from .authentication import NodeAuthentication
     from .settings import BrokerSettings

@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING
 from kbroker.broker.metadata_log.format import format_log_dir
 from kbroker.common.releases.release import NEWEST
 from kbroker.controller.features import LOWEST_RUNNABLE, PREVIEW_LEVELS, levels_of
-from kbroker.storage.checkpoints import MetaProperties
-from kbroker.storage.log_dir_opening import open_log_dir
+from kbroker.storage.checkpoint.checkpoint_files import MetaProperties
+from kbroker.storage.log_dir.startup import open_log_dir
 from kbroker.wire.uuids import random_uuid
 
 from .errors import StartupError
@@ -25,8 +25,8 @@ if TYPE_CHECKING:
     from kbroker.broker.metadata_log.format import InitialVoters
     from kbroker.common.releases.release import Release
     from kbroker.config import BrokerConfig
-    from kbroker.storage.disk import Disk
-    from kbroker.storage.log_dir import LogDir
+    from kbroker.storage.disk.interface import Disk
+    from kbroker.storage.log_dir.log_dir import LogDir
     from kbroker.wire.message import Message
 
     from .log_paths import LogPaths

@@ -24,10 +24,10 @@ from kbroker.controller.features import levels_of
 from kbroker.controller.raft.voters import ReplicaKey
 from kbroker.controller.settings import ControllerSettings
 from kbroker.controller.topic_names import CLUSTER_METADATA
-from kbroker.storage.checkpoints import META_PROPERTIES, read_meta_properties
-from kbroker.storage.directory_contents import ForeignLogDir
+from kbroker.storage.checkpoint.checkpoint_files import META_PROPERTIES, read_meta_properties
 from kbroker.storage.errors import CorruptFile, DiskError
-from kbroker.storage.log_dir_opening import open_log_dir
+from kbroker.storage.log_dir.directory_contents import ForeignLogDir
+from kbroker.storage.log_dir.startup import open_log_dir
 from kbroker.wire.errors import ProtocolError
 from kbroker.wire.uuids import random_uuid, uuid_text
 
@@ -42,8 +42,8 @@ if TYPE_CHECKING:
     from kbroker.common.clock import Clock
     from kbroker.config import BrokerConfig
     from kbroker.controller.model import EndpointImage
-    from kbroker.storage.disk import Disk
-    from kbroker.storage.log_dir import LogDir
+    from kbroker.storage.disk.interface import Disk
+    from kbroker.storage.log_dir.log_dir import LogDir
 
     from .log_paths import LogPaths
     from .peers import Peers

@@ -38,7 +38,7 @@ if TYPE_CHECKING:
     from kbroker.config import DynamicConfigs
     from kbroker.controller.delta import ImageDelta
     from kbroker.controller.image import MetadataImage, PartitionImage, TopicImage
-    from kbroker.storage.log_dir import LogDir
+    from kbroker.storage.log_dir.log_dir import LogDir
 
 # Creating or removing a log takes about 0.5 ms, and more on a slow disk.
 PARTITIONS_A_TURN: Final = 16

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from kbroker.common.clock import Clock
     from kbroker.config import DynamicConfigs
     from kbroker.controller.channel import ForwardingChannel
-    from kbroker.storage.disk import Disk
+    from kbroker.storage.disk.interface import Disk
 
     from .coordination import Coordination
     from .opening import Node

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from kbroker.storage.errors import DiskError, OffsetOutOfRange
-from kbroker.storage.truncation import increment_log_start_offset
+from kbroker.storage.log.truncation import increment_log_start_offset
 from kbroker.wire.errors import ErrorCode, RequestError
 
 from .commit_queue import CommitQueue, Wait

@@ -13,12 +13,12 @@ from typing import TYPE_CHECKING
 import trio
 
 from kbroker.storage.errors import DiskError, DiskFull
-from kbroker.storage.flush import abandon_flush, begin_flush, finish_flush
+from kbroker.storage.log.flush import abandon_flush, begin_flush, finish_flush
 
 if TYPE_CHECKING:
     from kbroker.common.clock import Clock
-    from kbroker.storage.flush_plan import FlushPlan
-    from kbroker.storage.log import Log
+    from kbroker.storage.disk.flush_plan import FlushPlan
+    from kbroker.storage.log.unified_log import Log
 
     from .partition import Partition
 

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.storage.assigned_batches import append_assigned
-from kbroker.storage.batch import INT64_MAX
+from kbroker.storage.append_origin import Origin
 from kbroker.storage.errors import DiskError
-from kbroker.storage.origin import Origin
-from kbroker.storage.truncation import increment_log_start_offset
+from kbroker.storage.log.follower_append import append_assigned
+from kbroker.storage.log.truncation import increment_log_start_offset
+from kbroker.storage.record.batch import INT64_MAX
 
 if TYPE_CHECKING:
     from .partition import Partition

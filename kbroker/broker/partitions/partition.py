@@ -16,7 +16,7 @@ from __future__ import annotations
 import logging
 from typing import TYPE_CHECKING
 
-from kbroker.storage.batch import INT64_MAX
+from kbroker.storage.append_origin import Origin
 from kbroker.storage.errors import (
     DecompressedBatchTooLarge,
     DiskError,
@@ -24,7 +24,7 @@ from kbroker.storage.errors import (
     OutOfDescriptors,
     is_out_of_space,
 )
-from kbroker.storage.origin import Origin
+from kbroker.storage.record.batch import INT64_MAX
 from kbroker.wire.errors import ErrorCode, RequestError
 
 from .commit_queue import CommitQueue, Wait
@@ -35,13 +35,13 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from kbroker.controller.image import PartitionImage
-    from kbroker.storage.append_info import AppendInfo
-    from kbroker.storage.disk import FileRange
+    from kbroker.storage.disk.interface import FileRange
     from kbroker.storage.errors import StorageError
-    from kbroker.storage.log import Log
+    from kbroker.storage.log.append_info import AppendInfo
+    from kbroker.storage.log.reader import FetchSlice
+    from kbroker.storage.log.unified_log import Log
     from kbroker.storage.log_config import LogConfig
-    from kbroker.storage.log_reader import FetchSlice
-    from kbroker.storage.verification import Verification
+    from kbroker.storage.producer.transaction_verification import Verification
 
     from .counts import TopicCounts
     from .followers import IsrChange

@@ -9,7 +9,7 @@ import trio
 if TYPE_CHECKING:
     from collections.abc import Coroutine
 
-    from kbroker.storage.stepwise import Steps
+    from kbroker.storage.record.incremental_compression import Steps
 
 T = TypeVar("T")
 

@@ -25,7 +25,7 @@ from kbroker.client.connection import NODE_CLIENT_ID, Connection, node_versions
 from kbroker.client.errors import ClientError, Disconnected, check, error_code
 from kbroker.common.alarm import Alarm
 from kbroker.storage.errors import DiskError, DiskFull, StorageError
-from kbroker.storage.formats import first_offset
+from kbroker.storage.record.any_format import first_offset
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.fetch import (

@@ -12,13 +12,13 @@ from typing import TYPE_CHECKING
 import trio
 
 from kbroker.storage.errors import DiskError, DiskFull
-from kbroker.storage.truncation import restart, truncation
+from kbroker.storage.log.truncation import restart, truncation
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
     from kbroker.broker.partitions.partition import Partition
-    from kbroker.storage.leader_epochs import LeaderEpochCache
+    from kbroker.storage.checkpoint.leader_epoch_cache import LeaderEpochCache
 
 
 def truncation_offset(

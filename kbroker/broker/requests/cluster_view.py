@@ -13,7 +13,7 @@ from operator import attrgetter
 from typing import TYPE_CHECKING, NamedTuple, TypeVar
 
 from kbroker.controller.model import LOST_DIRECTORY, MIGRATING_DIRECTORY, UNASSIGNED_DIRECTORY
-from kbroker.storage.stepwise import at_once
+from kbroker.storage.record.incremental_compression import at_once
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from kbroker.broker.requests.services import Services
     from kbroker.common.network.connection_info import ConnectionInfo
     from kbroker.controller.image import BrokerImage, MetadataImage, PartitionImage
-    from kbroker.storage.stepwise import Steps
+    from kbroker.storage.record.incremental_compression import Steps
 
 T = TypeVar("T")
 

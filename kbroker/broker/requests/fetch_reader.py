@@ -15,7 +15,7 @@ from kbroker.broker.partitions.partition import NO_LEADER_EPOCH
 from kbroker.broker.requests.leaders import current_leader, leader_endpoints
 from kbroker.broker.requests.nearest_replica import nearest_replica
 from kbroker.storage.errors import OffsetOutOfRange, StorageError
-from kbroker.storage.log_reader import aborted_transactions
+from kbroker.storage.log.reader import aborted_transactions
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.fetch import (
     AbortedTransaction,
@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from kbroker.broker.partitions.partition import Partition
     from kbroker.broker.requests.services import RequestContext
     from kbroker.security.authorization.authorizer import Access
-    from kbroker.storage.log import Log
+    from kbroker.storage.log.unified_log import Log
 
 READ_UNCOMMITTED, READ_COMMITTED = 0, 1
 UNCONVERTED_FETCH_VERSION = 4  # the first whose records are sent as they are stored

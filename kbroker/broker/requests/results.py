@@ -9,7 +9,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine
 
     from kbroker.broker.partitions.turns import ResponseTurns
-    from kbroker.storage.stepwise import Steps
+    from kbroker.storage.record.incremental_compression import Steps
     from kbroker.wire.message import Message
 
     # A response, a coroutine if it must wait, or None if the request has no response.

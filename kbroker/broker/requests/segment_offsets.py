@@ -18,8 +18,8 @@ from kbroker.wire.messages.list_offsets import (
 )
 
 if TYPE_CHECKING:
-    from kbroker.storage.log import Log
-    from kbroker.storage.stepwise import Steps
+    from kbroker.storage.log.unified_log import Log
+    from kbroker.storage.record.incremental_compression import Steps
     from kbroker.wire.messages.list_offsets import ListOffsetsPartition, ListOffsetsRequest
 
     from .services import RequestContext

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Any, Final
 from kbroker.broker.coordinators.transaction.gate import Entry
 from kbroker.broker.coordinators.transaction.rules import ProducerAndEpoch
 from kbroker.broker.errors import refusal
-from kbroker.storage.batch import HEADER, MAGIC, BatchHeader
-from kbroker.storage.verification import HAS_BEGUN
+from kbroker.storage.producer.transaction_verification import HAS_BEGUN
+from kbroker.storage.record.batch import HEADER, MAGIC, BatchHeader
 from kbroker.wire.errors import ErrorCode, RequestError
 
 if TYPE_CHECKING:
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
     from kbroker.broker.partitions.partition import Partition
     from kbroker.broker.requests.services import RequestContext
-    from kbroker.storage.verification import Verification
+    from kbroker.storage.producer.transaction_verification import Verification
     from kbroker.wire.messages.produce import ProduceRequest
 
     TopicPartition = tuple[str, int]

@@ -21,7 +21,7 @@ from typing import TYPE_CHECKING
 import trio
 
 from kbroker.broker.requests.services import CloseConnection
-from kbroker.storage.disk import FileRange
+from kbroker.storage.disk.interface import FileRange
 from kbroker.storage.errors import DiskError
 
 from .buffers import POOLED_BUFFER_BYTES
@@ -32,7 +32,7 @@ if TYPE_CHECKING:
 
     from kbroker.common.network.connection_info import ConnectionInfo
     from kbroker.common.network.transport import Transport
-    from kbroker.storage.disk import File
+    from kbroker.storage.disk.interface import File
 
     from .buffers import BufferPool, RequestMemory
     from .dispatch import Answer, Dispatched, Dispatcher

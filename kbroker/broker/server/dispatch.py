@@ -27,7 +27,7 @@ from kbroker.broker.requests.services import CloseConnection, RequestContext
 from kbroker.common.clock import stopwatch_s
 from kbroker.common.security.principal import CONTROL
 from kbroker.controller.decisions import DECISIONS
-from kbroker.storage.disk import FileRange
+from kbroker.storage.disk.interface import FileRange
 from kbroker.wire import codec, frame
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.errors import ErrorCode, ProtocolError, RequestError

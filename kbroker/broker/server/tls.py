@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
     from kbroker.common.network.transport import Transport
     from kbroker.security.authentication.tls.session import Context, Session
-    from kbroker.storage.disk import File
+    from kbroker.storage.disk.interface import File
 
     from .held_responses import Send
     from .readiness import Reader, ReadinessSource

@@ -10,10 +10,10 @@ import trio
 from kbroker.broker.coordinators.runtime.peers import until_replaced
 from kbroker.broker.errors import refusal
 from kbroker.controller.model import NO_LEADER
-from kbroker.storage import formats
-from kbroker.storage.batch import HEADER
-from kbroker.storage.builder import NewRecord, build_batch, record_size
 from kbroker.storage.errors import StorageError
+from kbroker.storage.record import any_format
+from kbroker.storage.record.batch import HEADER
+from kbroker.storage.record.builder import NewRecord, build_batch, record_size
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.create_topics import CreatableTopic, CreatableTopicConfig
 from kbroker.wire.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
@@ -161,9 +161,9 @@ def _contents(source: SharePartition, first: int, last: int) -> tuple[Contents, 
     try:
         bytes_max = source.replica.log.config.max_decompressed_batch_bytes
         for batch in source.replica.log.batches(first):
-            header = formats.header_of(batch)
+            header = any_format.header_of(batch)
             if not header.is_control:
-                for offset, key, value in formats.key_values(batch, header, bytes_max):
+                for offset, key, value in any_format.key_values(batch, header, bytes_max):
                     if offset >= source.replica.log_start_offset:  # deleted ones stay deleted
                         contents[offset] = key, value
                     size += len(key or b"") + len(value or b"")

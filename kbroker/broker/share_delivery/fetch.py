@@ -13,7 +13,7 @@ from .acquisition import Demand
 
 if TYPE_CHECKING:
     from kbroker.broker.coordinators.group.share.group import PartitionId
-    from kbroker.storage.disk import FileRange
+    from kbroker.storage.disk.interface import FileRange
     from kbroker.wire.errors import RequestError
     from kbroker.wire.messages.share_fetch import AcquiredRecords, ShareFetchRequest
 

@@ -5,15 +5,15 @@ from __future__ import annotations
 from bisect import bisect_left
 from typing import TYPE_CHECKING
 
-from kbroker.storage.batch import MAGIC
-from kbroker.storage.disk import FileRange
-from kbroker.storage.log_reader import FetchSlice, aborted_transactions
+from kbroker.storage.disk.interface import FileRange
+from kbroker.storage.log.reader import FetchSlice, aborted_transactions
+from kbroker.storage.record.batch import MAGIC
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from kbroker.storage.batch import BatchHeader
-    from kbroker.storage.log import Log
+    from kbroker.storage.log.unified_log import Log
+    from kbroker.storage.record.batch import BatchHeader
 
 
 class LogScan:

@@ -18,8 +18,8 @@ from kbroker.broker.coordinators.share.batches import ARCHIVING, from_wire, to_w
 from kbroker.broker.coordinators.share.shard import UNSET
 from kbroker.broker.errors import refusal
 from kbroker.config.validators import duration_ms
-from kbroker.storage.batch import INT32_MAX
-from kbroker.storage.timestamp_search import first_offset_since
+from kbroker.storage.log.timestamp_search import first_offset_since
+from kbroker.storage.record.batch import INT32_MAX
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages import read_share_group_state as read
 from kbroker.wire.messages import write_share_group_state as write
@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     from kbroker.broker.coordinators.share.apis import StateApi
     from kbroker.broker.coordinators.share.records import ShareKey
     from kbroker.broker.partitions.partition import Partition
-    from kbroker.storage.disk import FileRange
+    from kbroker.storage.disk.interface import FileRange
     from kbroker.wire.messages.share_fetch import AcquiredRecords
 
     from .acknowledgements import Acknowledgement

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final
 
-from kbroker.storage.batch import INT32_MAX
+from kbroker.storage.record.batch import INT32_MAX
 from kbroker.wire.errors import ErrorCode, RequestError
 
 if TYPE_CHECKING:

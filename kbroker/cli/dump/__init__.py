@@ -26,10 +26,11 @@ from kbroker.cli.shared.output import (
 from kbroker.cli.shared.progress import meter
 from kbroker.cli.shared.times import time_text
 from kbroker.common.inputs import UserError
-from kbroker.storage import checkpoints, names
-from kbroker.storage.aside import ASIDE
-from kbroker.storage.batch import MAGIC
+from kbroker.storage import file_names
+from kbroker.storage.checkpoint import checkpoint_files
+from kbroker.storage.disk.quarantine import ASIDE
 from kbroker.storage.errors import StorageError
+from kbroker.storage.record.batch import MAGIC
 
 from . import files, segments
 from .decoders import DECODERS, TOPIC_DECODERS
@@ -49,12 +50,12 @@ TABLE_ROWS = 1000  # rows per table, since a file may have millions
 _LOG = re.compile(r"\d{20}\.log(\.deleted|\.cleaned|\.swap)?|aside-\d+-\d{20}\.log-\d+")
 _METADATA_SNAPSHOT = re.compile(r"(\d{20}-\d{10}|bootstrap)\.checkpoint")
 _OFFSET_CHECKPOINTS = (
-    checkpoints.RECOVERY_POINT_CHECKPOINT,
-    checkpoints.REPLICATION_OFFSET_CHECKPOINT,
-    checkpoints.LOG_START_OFFSET_CHECKPOINT,
-    checkpoints.CLEANER_OFFSET_CHECKPOINT,
+    checkpoint_files.RECOVERY_POINT_CHECKPOINT,
+    checkpoint_files.REPLICATION_OFFSET_CHECKPOINT,
+    checkpoint_files.LOG_START_OFFSET_CHECKPOINT,
+    checkpoint_files.CLEANER_OFFSET_CHECKPOINT,
 )
-_JSON_FILES = ("quorum-state", checkpoints.CLEAN_SHUTDOWN)
+_JSON_FILES = ("quorum-state", checkpoint_files.CLEAN_SHUTDOWN)
 _EVERY_RECORD = (1 << 63) - 1
 
 _EPILOG = """\
@@ -185,26 +186,26 @@ def _reader(path: str) -> Callable[[argparse.Namespace], Iterator[dict[str, Json
     name = os.path.basename(path)
     if _LOG.fullmatch(name) or _METADATA_SNAPSHOT.fullmatch(name):
         return lambda arguments: _segment_rows(path, arguments)
-    if name == checkpoints.LEADER_EPOCH_CHECKPOINT:
+    if name == checkpoint_files.LEADER_EPOCH_CHECKPOINT:
         return lambda _: files.epoch_rows(path)
     if name in _OFFSET_CHECKPOINTS:
         return lambda _: files.checkpoint_rows(path)
-    if name in (checkpoints.META_PROPERTIES, checkpoints.PARTITION_METADATA):
+    if name in (checkpoint_files.META_PROPERTIES, checkpoint_files.PARTITION_METADATA):
         return lambda _: files.properties_rows(path)
     if name in _JSON_FILES:
         return lambda _: files.json_rows(path)
-    parsed = names.parse_file_name(name)
+    parsed = file_names.parse_file_name(name)
     if parsed is None:
         return None
     base_offset, suffix = parsed
     match suffix:
-        case names.OFFSET_INDEX:
+        case file_names.OFFSET_INDEX:
             return lambda _: files.offset_index_rows(path, base_offset)
-        case names.TIME_INDEX:
+        case file_names.TIME_INDEX:
             return lambda _: files.time_index_rows(path, base_offset)
-        case names.TXN_INDEX:
+        case file_names.TXN_INDEX:
             return lambda _: files.transaction_index_rows(path, base_offset)
-        case names.SNAPSHOT:
+        case file_names.SNAPSHOT:
             return lambda _: files.snapshot_rows(path)
         case _:
             return None
@@ -243,7 +244,7 @@ def _decoder(path: str, choice: str) -> Decoder | None:
             choice = "cluster-metadata"
         else:
             folder = os.path.basename(os.path.dirname(os.path.abspath(path)))
-            partition = names.parse_partition_dir(folder)
+            partition = file_names.parse_partition_dir(folder)
             topic = "" if partition is None else partition.topic
             choice = TOPIC_DECODERS.get(topic, "none")
     return DECODERS.get(choice)
@@ -375,7 +376,7 @@ def _record_line(row: dict[str, Json]) -> str:
 def _verify(path: str, arguments: argparse.Namespace) -> int:
     """Verify a file, print each problem, and return the number of problems."""
     name = os.path.basename(path)
-    parsed = names.parse_file_name(name)
+    parsed = file_names.parse_file_name(name)
     count = "nothing"
     try:
         if _LOG.fullmatch(name) or _METADATA_SNAPSHOT.fullmatch(name):
@@ -386,9 +387,11 @@ def _verify(path: str, arguments: argparse.Namespace) -> int:
                 f"{checked.batches} {'batch' if checked.batches == 1 else 'batches'}, "
                 f"{count_text(checked.records, 'record')}"
             )
-        elif parsed is not None and parsed[1] in (names.OFFSET_INDEX, names.TIME_INDEX):
+        elif parsed is not None and parsed[1] in (file_names.OFFSET_INDEX, file_names.TIME_INDEX):
             check = (
-                offset_index_problems if parsed[1] == names.OFFSET_INDEX else time_index_problems
+                offset_index_problems
+                if parsed[1] == file_names.OFFSET_INDEX
+                else time_index_problems
             )
             problems = list(islice(check(path, parsed[0]), PROBLEMS_MAX))
             count = "every entry"

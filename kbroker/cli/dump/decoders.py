@@ -19,9 +19,9 @@ from kbroker.controller.topic_names import (
     SHARE_GROUP_STATE,
     TRANSACTION_STATE,
 )
-from kbroker.storage import batch as batch_format
-from kbroker.storage.batch import ControlType
 from kbroker.storage.errors import StorageError
+from kbroker.storage.record import batch as batch_format
+from kbroker.storage.record.batch import ControlType
 from kbroker.wire import codec, registry, schema
 from kbroker.wire.errors import ProtocolError
 from kbroker.wire.message import Message, Struct
@@ -40,7 +40,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
     from kbroker.cli.shared.output import Json
-    from kbroker.storage.record import Record
+    from kbroker.storage.record.record import Record
 
 _INT16_BYTES = 2
 _KEY_VERSION = 0

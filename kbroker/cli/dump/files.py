@@ -10,11 +10,11 @@ import struct
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from kbroker.storage import checkpoints, properties
+from kbroker.storage.checkpoint import checkpoint_files, java_properties
+from kbroker.storage.disk.os_disk import OsDisk
 from kbroker.storage.errors import CorruptFile
-from kbroker.storage.os_disk import OsDisk
-from kbroker.storage.producer_snapshot import decode_snapshot
-from kbroker.storage.txn_index import TransactionIndex
+from kbroker.storage.producer.snapshot import decode_snapshot
+from kbroker.storage.segment.transaction_index import TransactionIndex
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -72,12 +72,12 @@ def snapshot_rows(path: str) -> Iterator[dict[str, Json]]:
 
 
 def epoch_rows(path: str) -> Iterator[dict[str, Json]]:
-    for epoch, start_offset in checkpoints.read_leader_epochs(OsDisk(), path):
+    for epoch, start_offset in checkpoint_files.read_leader_epochs(OsDisk(), path):
         yield {"kind": "leader_epoch", "file": path, "epoch": epoch, "start_offset": start_offset}
 
 
 def checkpoint_rows(path: str) -> Iterator[dict[str, Json]]:
-    for (topic, partition), offset in checkpoints.read_offsets(OsDisk(), path).items():
+    for (topic, partition), offset in checkpoint_files.read_offsets(OsDisk(), path).items():
         yield {
             "kind": "checkpoint",
             "file": path,
@@ -90,8 +90,8 @@ def checkpoint_rows(path: str) -> Iterator[dict[str, Json]]:
 def properties_rows(path: str) -> Iterator[dict[str, Json]]:
     """Yield the keys and values of meta.properties or partition.metadata."""
     try:
-        found = properties.parse(Path(path).read_text("utf-8"))
-    except properties.MalformedEscape:
+        found = java_properties.parse(Path(path).read_text("utf-8"))
+    except java_properties.MalformedEscape:
         raise CorruptFile(path, "a \\uxxxx escape is malformed") from None
     for key, value in found.items():
         yield {"kind": "property", "file": path, "key": key, "value": value}

@@ -10,9 +10,9 @@ import os
 from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.cli.shared.record_json import bytes_json
-from kbroker.storage import formats
-from kbroker.storage.batch import HEADER, TimestampType, increment_sequence
 from kbroker.storage.errors import StorageError
+from kbroker.storage.record import any_format
+from kbroker.storage.record.batch import HEADER, TimestampType, increment_sequence
 from kbroker.wire.errors import ProtocolError
 
 from .decoders import decode_control
@@ -22,8 +22,8 @@ if TYPE_CHECKING:
     from typing import BinaryIO
 
     from kbroker.cli.shared.output import Json
-    from kbroker.storage.batch import BatchHeader
-    from kbroker.storage.record import Record
+    from kbroker.storage.record.batch import BatchHeader
+    from kbroker.storage.record.record import Record
 
     from .decoders import Decoder
 
@@ -41,7 +41,7 @@ class Found(NamedTuple):
     @property
     def base_offset(self) -> int:
         """The offset of the batch's first record, as far as it can be determined."""
-        return formats.first_offset(self.batch, self.header)
+        return any_format.first_offset(self.batch, self.header)
 
 
 class Damage(NamedTuple):
@@ -62,12 +62,12 @@ def batches(file: BinaryIO) -> Iterator[Found | Damage]:
         if not any(head) and _is_zero(file):
             yield Damage(position, f"there are {size - position} bytes of zeros", is_room=True)
             return
-        if len(head) < formats.SIZE_MIN:
+        if len(head) < any_format.SIZE_MIN:
             yield Damage(position, f"there are {size - position} extra bytes after the last batch")
             return
-        header = formats.read_header(head)
+        header = any_format.read_header(head)
         try:
-            formats.check_header(header)
+            any_format.check_header(header)
         except StorageError as error:
             yield Damage(position, str(error))
             return
@@ -82,7 +82,7 @@ def batches(file: BinaryIO) -> Iterator[Found | Damage]:
         batch = memoryview(file.read(header.size_bytes))
         flaw = None
         try:
-            formats.verify_crc(batch)
+            any_format.verify_crc(batch)
         except StorageError as error:
             flaw = str(error)
         yield Found(position, header, batch, flaw)
@@ -144,7 +144,7 @@ def record_rows(path: str, found: Found, decoder: Decoder | None) -> Iterator[di
     """Yield a row for each record of a batch, ending with a damage row if one is corrupt."""
     header = found.header
     try:
-        for index, record in enumerate(formats.records(found.batch, header)):
+        for index, record in enumerate(any_format.records(found.batch, header)):
             sequence = (
                 NO_SEQUENCE
                 if header.base_sequence == NO_SEQUENCE

@@ -9,11 +9,11 @@ import os
 from typing import TYPE_CHECKING
 
 from kbroker.common.text import count_text
-from kbroker.storage import names
-from kbroker.storage.batch import HEADER
+from kbroker.storage import file_names
 from kbroker.storage.errors import StorageError
-from kbroker.storage.formats import SIZE_MIN, check_header, read_header
-from kbroker.storage.legacy import NO_COUNT
+from kbroker.storage.record.any_format import SIZE_MIN, check_header, read_header
+from kbroker.storage.record.batch import HEADER
+from kbroker.storage.record.legacy_batch import NO_COUNT
 
 from .files import offset_index_rows, time_index_rows
 from .segments import Damage, Found, batches, record_rows
@@ -148,4 +148,4 @@ def time_index_problems(path: str, base_offset: int) -> Iterator[str]:
 
 
 def _log_of(path: str) -> str:
-    return os.path.splitext(path)[0] + names.LOG
+    return os.path.splitext(path)[0] + file_names.LOG

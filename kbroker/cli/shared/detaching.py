@@ -16,7 +16,7 @@ from kbroker.local.children import ProcessLog, describe_ending
 from kbroker.local.interpreter import DETACHED_VARIABLE, kbroker_command
 from kbroker.local.pid_file import check_unowned
 from kbroker.local.stop_signals import receiving_stop_signals
-from kbroker.storage.directory_contents import LOG_FILE_NAME
+from kbroker.storage.log_dir.directory_contents import LOG_FILE_NAME
 from kbroker.system.children import start_detached
 from kbroker.system.processes import STOP_SIGNALS, send_signal
 

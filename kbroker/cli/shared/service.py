@@ -12,9 +12,9 @@ from typing import TYPE_CHECKING
 from kbroker.common.inputs import UserError
 from kbroker.local.interpreter import DETACHED_VARIABLE
 from kbroker.local.pid_file import hold_pid_file
-from kbroker.storage.directory_contents import LOG_FILE_NAME
+from kbroker.storage.disk.os_disk import OsDisk
 from kbroker.storage.errors import StorageError
-from kbroker.storage.os_disk import OsDisk
+from kbroker.storage.log_dir.directory_contents import LOG_FILE_NAME
 
 if TYPE_CHECKING:
     import argparse

@@ -24,7 +24,7 @@ from .binding import LOOPBACK_IPV4, LOOPBACK_IPV6, bind_sockets, looking_up
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
-    from kbroker.storage.disk import File
+    from kbroker.storage.disk.interface import File
 
 RECEIVE_BYTES = 64 * 1024
 

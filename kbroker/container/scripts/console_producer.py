@@ -18,7 +18,7 @@ from kbroker.cli.shared.remote import run_client
 from kbroker.cli.shared.times import now_ms
 from kbroker.client.errors import ClientError
 from kbroker.client.producer import Producer
-from kbroker.storage.compression import Codec
+from kbroker.storage.record.compression import Codec
 
 from .line_reader import LineReader
 from .options import UNSUPPORTED, Syntax, parse

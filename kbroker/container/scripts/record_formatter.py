@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from kbroker.common.inputs import UserError
 from kbroker.config.values import double_text
-from kbroker.storage.batch import TimestampType
+from kbroker.storage.record.batch import TimestampType
 
 from .session import is_true, tell_of_unused
 

@@ -6,8 +6,9 @@ from contextlib import suppress
 from functools import cached_property
 from typing import TYPE_CHECKING, NamedTuple
 
-from kbroker.storage import formats
-from kbroker.storage.batch import (
+from kbroker.storage.errors import StorageError
+from kbroker.storage.record import any_format
+from kbroker.storage.record.batch import (
     CODEC_MASK,
     HEADER,
     HEADER_STRUCT,
@@ -17,16 +18,15 @@ from kbroker.storage.batch import (
     payload,
     records,
 )
-from kbroker.storage.builder import BatchBuilder
-from kbroker.storage.errors import StorageError
-from kbroker.storage.legacy import is_legacy
-from kbroker.storage.record import RECORD_BYTES_MIN
-from kbroker.storage.varint import read_varint
+from kbroker.storage.record.builder import BatchBuilder
+from kbroker.storage.record.legacy_batch import is_legacy
+from kbroker.storage.record.record import RECORD_BYTES_MIN
+from kbroker.storage.record.varint import read_varint
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from kbroker.storage.record import Record
+    from kbroker.storage.record.record import Record
 
 # The header of a batch without records and without a producer.
 _NO_RECORDS = HEADER_STRUCT.pack(0, 0, -1, MAGIC, 0, 0, -1, -1, -1, -1, -1, -1, 0)
@@ -118,7 +118,7 @@ def _converted(messages: bytes) -> bytes:
     """Put the records of formats 0 and 1 into one batch, as the broker does."""
     builder = BatchBuilder()
     with suppress(StorageError):
-        for header, message in formats.batches(memoryview(messages), partial_tail=True):
-            for each in formats.records(message, header):
+        for header, message in any_format.batches(memoryview(messages), partial_tail=True):
+            for each in any_format.records(message, header):
                 builder.append(max(each.timestamp, NO_TIMESTAMP), each.key, each.value)
     return builder.build() if builder.record_count else _NO_RECORDS

@@ -11,7 +11,7 @@ from __future__ import annotations
 import zlib
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from kbroker.storage.batch import (
+from kbroker.storage.record.batch import (
     CONTROL_MASK,
     DELETE_HORIZON_MASK,
     HEADER,
@@ -24,8 +24,8 @@ from kbroker.storage.batch import (
     TIMESTAMP_TYPE_MASK,
     TRANSACTIONAL_MASK,
 )
-from kbroker.storage.builder import append_record, encode_batch
-from kbroker.storage.compression import Codec, compress
+from kbroker.storage.record.builder import append_record, encode_batch
+from kbroker.storage.record.compression import Codec, compress
 
 if TYPE_CHECKING:
     from kbroker.client.json_records import GivenRecord

@@ -43,7 +43,7 @@ from kbroker.client.json_records import (
 from kbroker.client.notes import Notes
 from kbroker.common.inputs import PARTITION_COUNT_MAX, TopicArgument, UserError, setting_text
 from kbroker.common.text_files import read_text
-from kbroker.storage.batch import MAGIC
+from kbroker.storage.record.batch import MAGIC
 
 from .batches import CODECS, RAW_SNAPPY, Batch
 from .entries import Entry, Gap, Transaction

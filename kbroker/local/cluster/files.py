@@ -20,8 +20,8 @@ from kbroker.config.properties import load_properties, properties_text
 from kbroker.local.private_files import update_private
 from kbroker.local.secure import SECURE_DIR
 from kbroker.local.secure.clients import command_config
+from kbroker.storage.disk.os_disk import OsDisk
 from kbroker.storage.errors import StorageError
-from kbroker.storage.os_disk import OsDisk
 
 from .layout import PID_FILE, cluster_keys, node_ids, node_keys, refusal
 

@@ -7,7 +7,7 @@ import pytest
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.producers import ProducerState, TransactionalState
-from kbroker.storage.batch import BatchHeader, records
+from kbroker.storage.record.batch import BatchHeader, records
 from kbroker.wire.messages.end_txn import EndTxnResponse
 
 ID = bytes(range(16))

@@ -14,7 +14,7 @@ from confluent_kafka import Producer
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.waiting import TIMEOUT_S
 from kbroker.compat.raw import RawClient
-from kbroker.storage.builder import NewRecord, build_batch
+from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.wire.messages.describe_producers import (
     DescribeProducersRequest,
     DescribeProducersResponse,

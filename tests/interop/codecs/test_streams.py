@@ -15,8 +15,8 @@ import pytest
 
 from kbroker.compat import apache
 from kbroker.compat.line_process import LineProcess
-from kbroker.storage.compression import Codec, decompress
 from kbroker.storage.errors import CompressionError
+from kbroker.storage.record.compression import Codec, decompress
 from tests.storage.streams import (
     MAKERS,
     Case,

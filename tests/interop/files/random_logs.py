@@ -14,8 +14,8 @@ from kbroker.compat.behaviour.topic_requests import (
     produce,
 )
 from kbroker.compat.kit import request_for
-from kbroker.storage.builder import NewRecord, build_batch
-from kbroker.storage.compression import Codec
+from kbroker.storage.record.builder import NewRecord, build_batch
+from kbroker.storage.record.compression import Codec
 from kbroker.wire.messages.delete_records import DeleteRecordsResponse
 from kbroker.wire.messages.write_txn_markers import (
     WritableTxnMarker,

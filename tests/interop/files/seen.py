@@ -15,7 +15,7 @@ from kbroker.compat.behaviour.topic_requests import (
     list_offset,
     whole_batches,
 )
-from kbroker.storage.batch import BatchHeader, Record, records
+from kbroker.storage.record.batch import BatchHeader, Record, records
 from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from kbroker.wire.messages.describe_cluster import DescribeClusterRequest, DescribeClusterResponse
 from kbroker.wire.messages.describe_configs import (

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from kbroker.compat.behaviour.groups import coordinate
 from kbroker.compat.behaviour.topic_requests import await_leaders
-from kbroker.storage.batch import BatchHeader
+from kbroker.storage.record.batch import BatchHeader
 from tests.interop.files.contents import GROUPS, NEWER_GROUPS
 from tests.interop.files.seen import latest_by_key
 

@@ -14,9 +14,9 @@ from kbroker.compat.behaviour.topic_requests import await_leaders
 from kbroker.compat.brokers import ApacheKafka, Kbroker
 from kbroker.compat.kit.waiting import TIMEOUT_S, comes_to
 from kbroker.compat.raw import RawClient
-from kbroker.storage.checkpoints import CLEANER_OFFSET_CHECKPOINT, read_offsets
-from kbroker.storage.compression import Codec
-from kbroker.storage.os_disk import OsDisk
+from kbroker.storage.checkpoint.checkpoint_files import CLEANER_OFFSET_CHECKPOINT, read_offsets
+from kbroker.storage.disk.os_disk import OsDisk
+from kbroker.storage.record.compression import Codec
 from tests.interop.files.dumping import dump
 
 if TYPE_CHECKING:

@@ -27,7 +27,7 @@ from kbroker.compat.brokers import REPOSITORY, ApacheKafka, Kbroker
 from kbroker.compat.clients.java_client import JavaClient
 from kbroker.compat.kit import request_for
 from kbroker.compat.raw import RawClient
-from kbroker.storage.formats import SIZE_MIN, header_of
+from kbroker.storage.record.any_format import SIZE_MIN, header_of
 from kbroker.wire.messages.delete_records import (
     DeleteRecordsResponse,
 )

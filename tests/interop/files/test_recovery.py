@@ -13,14 +13,14 @@ from kbroker.compat.behaviour.transactions import ends
 from kbroker.compat.brokers import ApacheKafka, Kbroker
 from kbroker.compat.kit.waiting import comes_to
 from kbroker.compat.raw import RawClient
-from kbroker.storage.batch import BatchHeader
-from kbroker.storage.checkpoints import (
+from kbroker.storage.checkpoint.checkpoint_files import (
     CLEANER_OFFSET_CHECKPOINT,
     RECOVERY_POINT_CHECKPOINT,
     read_offsets,
     write_offsets,
 )
-from kbroker.storage.os_disk import OsDisk
+from kbroker.storage.disk.os_disk import OsDisk
+from kbroker.storage.record.batch import BatchHeader
 from kbroker.wire.errors import ErrorCode
 from tests.interop.chance import seeded
 from tests.kbroker.broker.node.reading import read_to_end

@@ -12,7 +12,7 @@ from kbroker.compat.brokers import ApacheKafka, Kbroker
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.waiting import TIMEOUT_S, until
 from kbroker.compat.raw import RawClient
-from kbroker.storage.checkpoints import CLEAN_SHUTDOWN, LEADER_EPOCH_CHECKPOINT
+from kbroker.storage.checkpoint.checkpoint_files import CLEAN_SHUTDOWN, LEADER_EPOCH_CHECKPOINT
 from tests.interop.replication import cluster_admin
 from tests.kbroker.broker.node.side_files import kind_of
 

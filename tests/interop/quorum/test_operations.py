@@ -14,7 +14,7 @@ from kbroker.compat.brokers import HOST, REPOSITORY
 from kbroker.compat.kit.ports import free_ports
 from kbroker.compat.kit.waiting import TIMEOUT_S
 from kbroker.config.properties import load_properties, properties_text
-from kbroker.storage.reserve import RESERVE_FILE
+from kbroker.storage.disk.reserved_space import RESERVE_FILE
 from tests.interop.quorum.nodes import nodes, start_together
 from tests.interop.replication import cluster_admin
 from tests.interop.tmpfs import tmpfs

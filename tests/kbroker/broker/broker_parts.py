@@ -28,8 +28,8 @@ from kbroker.broker.telemetry import Telemetry
 from kbroker.common.network.connection_info import ConnectionInfo
 from kbroker.config import BrokerConfig, DynamicConfigs
 from kbroker.controller.image import MetadataImage
-from kbroker.storage.checkpoints import MetaProperties
-from kbroker.storage.log_dir_opening import open_log_dir
+from kbroker.storage.checkpoint.checkpoint_files import MetaProperties
+from kbroker.storage.log_dir.startup import open_log_dir
 
 from .cluster_image import LISTENER, NODE_ID, directory_id
 
@@ -41,8 +41,8 @@ if TYPE_CHECKING:
     from kbroker.client.connection import Connect
     from kbroker.common.clock import Clock
     from kbroker.controller.channel import ForwardingChannel
-    from kbroker.storage.disk import Disk
-    from kbroker.storage.log_dir import LogDir
+    from kbroker.storage.disk.interface import Disk
+    from kbroker.storage.log_dir.log_dir import LogDir
     from kbroker.wire.message import Request
 
 CLUSTER_ID = "4L6g3nShT-eMCtK--X86sw"

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
-from kbroker.storage.batch import batches, records
+from kbroker.storage.record.batch import batches, records
 from kbroker.wire.messages.describe_quorum import (
     DescribeQuorumRequest,
     DescribeQuorumRequestPartitionData,

@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING, Final, cast
 
 from kbroker.common.releases.release import DEFAULT
 from kbroker.controller.features import levels_of
-from kbroker.storage.builder import NewRecord, build_batch
-from kbroker.storage.compression import Codec
-from kbroker.storage.crc import crc32c
+from kbroker.storage.record.builder import NewRecord, build_batch
+from kbroker.storage.record.compression import Codec
+from kbroker.storage.record.crc import crc32c
 from kbroker.wire.schema import fields_of
 from tests.wire.random_messages import random_value
 

@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING
 import trio
 
 from kbroker.compat.kit import request_for
-from kbroker.storage.batch import BatchHeader
-from kbroker.storage.builder import NewRecord, build_batch
-from kbroker.storage.compression import Codec
+from kbroker.storage.record.batch import BatchHeader
+from kbroker.storage.record.builder import NewRecord, build_batch
+from kbroker.storage.record.compression import Codec
 from kbroker.wire.messages.describe_producers import (
     DescribeProducersRequest,
     DescribeProducersResponse,

@@ -7,8 +7,8 @@ import pytest
 
 from kbroker.config.topic_spec import TopicSpec
 from kbroker.storage.errors import CaseCollision
-from kbroker.storage.log_opening import open_log
-from kbroker.storage.truncation import increment_log_start_offset
+from kbroker.storage.loader.log_loader import open_log
+from kbroker.storage.log.truncation import increment_log_start_offset
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.create_topics import (
     CreatableTopic,

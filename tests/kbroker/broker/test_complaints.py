@@ -12,7 +12,7 @@ import trio
 from kbroker.broker.complaints import CALM_S, KEPT_MAX, Complaints
 from kbroker.broker.node.errors import BrokerStopped
 from kbroker.config.topic_spec import TopicSpec
-from kbroker.storage.builder import NewRecord, build_batch
+from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.fetch import FetchPartition, FetchRequest, FetchResponse, FetchTopic
 from tests.kbroker.broker.broker_parts import WallClock

@@ -6,9 +6,9 @@ import pytest
 
 from kbroker.compat.kit import request_for
 from kbroker.config.topic_spec import TopicSpec
-from kbroker.storage.batch import batches
-from kbroker.storage.builder import NewRecord, build_batch
-from kbroker.storage.compression import Codec
+from kbroker.storage.record.batch import batches
+from kbroker.storage.record.builder import NewRecord, build_batch
+from kbroker.storage.record.compression import Codec
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.list_offsets import (
     ListOffsetsResponse,

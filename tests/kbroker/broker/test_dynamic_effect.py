@@ -17,9 +17,9 @@ from kbroker.config.client_metrics import CLIENT_METRICS_KEYS
 from kbroker.config.key import PER_BROKER, READ_ONLY
 from kbroker.config.topic import GROUP_KEYS, TOPIC_KEYS
 from kbroker.config.topic_spec import TopicSpec
-from kbroker.storage.batch import batches, records
-from kbroker.storage.builder import NewRecord, build_batch
-from kbroker.storage.compression import Codec
+from kbroker.storage.record.batch import batches, records
+from kbroker.storage.record.builder import NewRecord, build_batch
+from kbroker.storage.record.compression import Codec
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse

@@ -21,8 +21,8 @@ from kbroker.config.key import READ_ONLY, Key, T
 from kbroker.config.topic import TOPIC_KEYS
 from kbroker.config.topic_spec import TopicSpec
 from kbroker.controller.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
-from kbroker.storage.batch import BatchHeader
-from kbroker.storage.checkpoints import read_offsets
+from kbroker.storage.checkpoint.checkpoint_files import read_offsets
+from kbroker.storage.record.batch import BatchHeader
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from kbroker.wire.messages.create_topics import (

@@ -16,11 +16,11 @@ from kbroker.broker.partitions.partition import Partition
 from kbroker.broker.server.connection import Connection
 from kbroker.config.topic_spec import TopicSpec
 from kbroker.controller.image import PartitionImage, TopicImage
-from kbroker.storage.leader_epochs import LeaderEpochCache
-from kbroker.storage.log import Log
-from kbroker.storage.offset_index import OffsetIndex
-from kbroker.storage.producer_state import ProducerState
-from kbroker.storage.segment import LogSegment
+from kbroker.storage.checkpoint.leader_epoch_cache import LeaderEpochCache
+from kbroker.storage.log.unified_log import Log
+from kbroker.storage.producer.state import ProducerState
+from kbroker.storage.segment.log_segment import LogSegment
+from kbroker.storage.segment.offset_index import OffsetIndex
 from kbroker.wire.messages.delete_topics import (
     DeleteTopicsRequest,
     DeleteTopicsResponse,

@@ -16,7 +16,7 @@ from kbroker.client.groups import GroupListing, committed_offsets, describe_grou
 from kbroker.client.groups import list_groups as list_listings
 from kbroker.compat.kit import request_for
 from kbroker.config.topic_spec import TopicSpec
-from kbroker.storage.builder import NewRecord, build_batch
+from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 from kbroker.wire.messages.list_groups import ListGroupsRequest, ListGroupsResponse

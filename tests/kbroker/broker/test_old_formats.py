@@ -12,10 +12,11 @@ from kbroker.common.clock import SystemClock
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.old_batches import OldRecord, old_message, wrapped
 from kbroker.config.topic_spec import TopicSpec
-from kbroker.storage import formats, names
-from kbroker.storage.batch import CRC_AT, HEADER, LENGTH_AT, LOG_OVERHEAD, batch_crc
-from kbroker.storage.builder import NewRecord, build_batch
-from kbroker.storage.compression import Codec, compress
+from kbroker.storage import file_names
+from kbroker.storage.record import any_format
+from kbroker.storage.record.batch import CRC_AT, HEADER, LENGTH_AT, LOG_OVERHEAD, batch_crc
+from kbroker.storage.record.builder import NewRecord, build_batch
+from kbroker.storage.record.compression import Codec, compress
 from kbroker.testing import broker
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.delete_records import (
@@ -48,10 +49,10 @@ def old_directory(folder: Path, stop: str) -> Path:
     with broker(topics=("t:1",), settings={**SETTINGS, "log.dirs": str(data)}):
         pass
     for file in (data / "t-0").iterdir():
-        if names.parse_file_name(file.name) is not None:
+        if file_names.parse_file_name(file.name) is not None:
             file.unlink()
     for segment in SEGMENTS:
-        name = names.file_name(segment.base_offset, names.LOG)
+        name = file_names.file_name(segment.base_offset, file_names.LOG)
         (data / "t-0" / name).write_bytes(segment.content)
     marker = data / ".kafka_cleanshutdown"
     assert marker.exists()
@@ -96,7 +97,7 @@ def test_every_record_in_an_old_format_log_can_be_consumed(
         within = rows(capfd, "consume", "t", "--offset", "22", "--max", "4", "--json", *at)
         assert [row["offset"] for row in within] == [22, 23, 24, 25]
     for segment in SEGMENTS:
-        name = names.file_name(segment.base_offset, names.LOG)
+        name = file_names.file_name(segment.base_offset, file_names.LOG)
         assert (data / "t-0" / name).read_bytes() == segment.content
 
 
@@ -109,10 +110,10 @@ def test_consuming_a_corrupt_old_format_batch_fails_with_a_crc_error(
     inner[-1] ^= 1
     outer = OldRecord(0, 5, None, compress(Codec.GZIP, inner))
     content = bytearray(old_message(1, outer, Codec.GZIP) if is_within else inner)
-    file = data / "t-0" / names.file_name(0, names.LOG)
+    file = data / "t-0" / file_names.file_name(0, file_names.LOG)
     file.write_bytes(content)
     for segment in SEGMENTS[1:]:
-        (data / "t-0" / names.file_name(segment.base_offset, names.LOG)).unlink()
+        (data / "t-0" / file_names.file_name(segment.base_offset, file_names.LOG)).unlink()
     with broker(settings={**SETTINGS, "log.dirs": str(data)}) as kafka:
         words = ("consume", "t", "--from-beginning", "--until-end", "--bootstrap", kafka.bootstrap)
         assert main([*words]) == 1
@@ -151,7 +152,7 @@ def test_dump_prints_and_verifies_every_old_format_batch(
     ]
     capfd.readouterr()
     assert main(["dump", "--verify", str(data / "t-0")]) == 0
-    assert main(["dump", str(data / "t-0" / names.file_name(0, names.LOG))]) == 0
+    assert main(["dump", str(data / "t-0" / file_names.file_name(0, file_names.LOG))]) == 0
     out = capfd.readouterr().out
     assert "format-0" in out
     assert "append-time" not in out
@@ -178,7 +179,7 @@ def test_dump_verify_reports_a_damaged_old_format_batch(
 ) -> None:
     content = bytearray(SEGMENTS[1].content)
     content[at] ^= 4
-    file = tmp_path / names.file_name(17, names.LOG)
+    file = tmp_path / file_names.file_name(17, file_names.LOG)
     file.write_bytes(content)
     assert main(["dump", "--verify", str(file)]) == 1
     assert "at position 0" in capfd.readouterr().out
@@ -204,14 +205,16 @@ async def test_committed_offsets_are_loaded_from_old_format_batches(magic: int) 
         assert not (await client.call(ask, FindCoordinatorResponse)).coordinators[0].error_code
         response = await client.call(commit, OffsetCommitResponse, 8)
         assert response.topics[0].partitions[0].error_code == ErrorCode.NONE
-    logs = [f"{DATA}/__consumer_offsets-{i}/{names.file_name(0, names.LOG)}" for i in range(3)]
+    logs = [
+        f"{DATA}/__consumer_offsets-{i}/{file_names.file_name(0, file_names.LOG)}" for i in range(3)
+    ]
     (log,) = [path for path in logs if machine.disk.exists(path) and machine.disk.size(path)]
     written = memoryview(machine.disk.read_file(log))
     old = b""
-    for _, batch in formats.batches(written):
+    for _, batch in any_format.batches(written):
         found = [
             OldRecord(one.offset, one.timestamp if magic else -1, one.key, one.value)
-            for one in formats.records(batch)
+            for one in any_format.records(batch)
         ]
         old += wrapped(magic, Codec.GZIP, found)
     file = machine.disk.open(log)
@@ -235,10 +238,10 @@ async def test_old_format_batches_survive_a_move_to_another_log_directory(start:
     target = OTHER if source == DATA else DATA
     folder = f"{source}/t-0"
     for name in machine.disk.list_dir(folder):
-        if names.parse_file_name(name) is not None:
+        if file_names.parse_file_name(name) is not None:
             machine.disk.unlink(f"{folder}/{name}")
     for segment in SEGMENTS:
-        name = names.file_name(segment.base_offset, names.LOG)
+        name = file_names.file_name(segment.base_offset, file_names.LOG)
         machine.disk.open(f"{folder}/{name}", create=True).append(segment.content)
     expected = [record.value for record in RECORDS if record.offset >= start]
     first = next(batch for batch in BATCHES if batch.last_offset >= start)
@@ -256,8 +259,8 @@ async def test_old_format_batches_survive_a_move_to_another_log_directory(start:
             content, offset = b"", start
             while view := await admin.client.fetch("t", offset):
                 content += view
-                for header, batch in formats.batches(view):
-                    found += [r.value for r in formats.records(batch) if r.offset >= start]
+                for header, batch in any_format.batches(view):
+                    found += [r.value for r in any_format.records(batch) if r.offset >= start]
                     offset = header.next_offset
             assert found == expected
             assert content == b"".join(b.content for b in BATCHES[BATCHES.index(first) :])
@@ -295,10 +298,10 @@ async def test_a_gzip_batch_with_trailing_bytes_is_stored_and_readable(
         batch = padded(build_batch(sent, codec=Codec.GZIP), padding)
         assert await client.produce("t", batch) == (ErrorCode.NONE, 0)
         view = await client.fetch("t", 0)
-        ((header, stored),) = formats.batches(view, check_crc=True)
+        ((header, stored),) = any_format.batches(view, check_crc=True)
         assert (bytes(stored[HEADER:]) != batch[HEADER:]) == is_rewritten
         assert header.record_count == len(sent)
-        found = [(record.timestamp, record.value) for record in formats.records(stored)]
+        found = [(record.timestamp, record.value) for record in any_format.records(stored)]
         assert found == [(record.timestamp, record.value) for record in sent]
         request = request_for.list_offset("t", now_ms + 5, replica_id=0)
         answer = await client.call(request, ListOffsetsResponse)

@@ -12,7 +12,7 @@ from kbroker.compat.kit import request_for
 from kbroker.config.topic_spec import TopicSpec
 from kbroker.harness.check.events import Listed
 from kbroker.harness.control.agent.observing.records import ListOffsetsWatch
-from kbroker.storage.origin import Origin
+from kbroker.storage.append_origin import Origin
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest

@@ -13,7 +13,7 @@ from kbroker.common.network.connection_info import ConnectionInfo
 from kbroker.common.releases.release import RELEASES
 from kbroker.controller.delta import ImageDelta
 from kbroker.controller.image import MetadataImage
-from kbroker.storage.compression import Codec, compress
+from kbroker.storage.record.compression import Codec, compress
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.get_telemetry_subscriptions import (

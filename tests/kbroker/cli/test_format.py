@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from kbroker.storage.checkpoints import read_meta_properties
-from kbroker.storage.os_disk import OsDisk
+from kbroker.storage.checkpoint.checkpoint_files import read_meta_properties
+from kbroker.storage.disk.os_disk import OsDisk
 from kbroker.testing import BrokerFailed, broker
 
 if TYPE_CHECKING:

@@ -13,8 +13,8 @@ from kbroker.common.releases.release import RELEASES
 from kbroker.controller.raft.log import NewBatch, SnapshotId
 from kbroker.controller.records import encode_records
 from kbroker.controller.snapshot import snapshot_batches
-from kbroker.storage.directory_contents import ForeignLogDir
-from kbroker.storage.os_disk import OsDisk
+from kbroker.storage.disk.os_disk import OsDisk
+from kbroker.storage.log_dir.directory_contents import ForeignLogDir
 from kbroker.testing import BrokerFailed, broker
 from kbroker.wire.records.broker_registration_change_record import BrokerRegistrationChangeRecord
 from kbroker.wire.records.clear_elr_record import ClearElrRecord

@@ -17,7 +17,7 @@ from kbroker.client.records import END, Reader, leaders_offsets
 from kbroker.client.topics import delete_records
 from kbroker.client.transactional_producer import TransactionalProducer
 from kbroker.client.transactions import hanging_transactions, list_transactions, open_transactions
-from kbroker.storage.compression import Codec
+from kbroker.storage.record.compression import Codec
 from tests.kbroker.broker.node.replicated import (
     CONTROLLER,
     TOPIC,

@@ -12,7 +12,7 @@ from kbroker.client.partitioner import partition_for_key
 from kbroker.client.producer import Producer
 from kbroker.client.records import BEGINNING, END, ConsumedRecord, Reader, offsets_for
 from kbroker.config.topic_spec import TopicSpec
-from kbroker.storage.compression import Codec
+from kbroker.storage.record.compression import Codec
 
 from .simulated_cluster import cluster_of
 

@@ -25,8 +25,8 @@ from kbroker.client.spread_target import create_target, go_back
 from kbroker.client.topics import create_topic, delete_topic
 from kbroker.client.transactional_producer import TransactionalProducer
 from kbroker.config.topic_spec import TopicSpec
-from kbroker.storage.builder import NewRecord, build_batch
-from kbroker.storage.compression import Codec
+from kbroker.storage.record.builder import NewRecord, build_batch
+from kbroker.storage.record.compression import Codec
 from kbroker.wire.codes import ConfigOperation, ResourceType
 from tests.kbroker.broker.scene import COMPACTED, NOW_MS, SETTINGS, TrioClock, pass_time
 from tests.sim.broker import Machine

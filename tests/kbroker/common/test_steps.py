@@ -3,7 +3,7 @@
 import pytest
 
 from kbroker.common.steps import ENTRIES_A_STEP, converted, in_order, keep
-from kbroker.storage.stepwise import at_once
+from kbroker.storage.record.incremental_compression import at_once
 
 SIZES = [0, 1, ENTRIES_A_STEP, ENTRIES_A_STEP + 1, 3 * ENTRIES_A_STEP]
 

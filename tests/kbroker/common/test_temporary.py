@@ -10,7 +10,7 @@ import pytest
 
 from kbroker.common.temporary import TemporaryDirectory
 from kbroker.compat.kit.waiting import comes_to
-from kbroker.storage.os_disk import OsDisk
+from kbroker.storage.disk.os_disk import OsDisk
 from kbroker.testing import broker
 from tests.kit.signals import needs_posix
 

@@ -14,7 +14,7 @@ from kbroker.drills.options import DECLARED
 from kbroker.drills.results import Accepted
 from kbroker.harness.control.agent.disk import ControlledDisk
 from kbroker.harness.control.errors import InvalidArgument
-from kbroker.storage.disk import DiskFull, disk_error
+from kbroker.storage.disk.interface import DiskFull, disk_error
 
 from .reports.outcomes import report
 

@@ -70,7 +70,7 @@ NOT_FOR_A_START = {
     *("kbroker.broker.coordinators.group", "kbroker.broker.coordinators.runtime.driver"),
     "kbroker.broker.handlers.produce",
     "kbroker.broker.server.wide_requests",
-    "kbroker.storage.index_rebuild",
+    "kbroker.storage.segment.index_rebuild",
     *LATE_MODULES,
 }
 
@@ -131,7 +131,9 @@ def test_the_rules_for_classic_members_are_imported_with_the_consumer_rules():
 
 @pytest.mark.slow
 def test_the_levels_of_recoverys_loggers_can_be_set_before_it_is_imported():
-    script = "import logging, kbroker.storage.log_opening; print(*logging.root.manager.loggerDict)"
+    script = (
+        "import logging, kbroker.storage.loader.log_loader; print(*logging.root.manager.loggerDict)"
+    )
     assert {"kbroker.storage.aside", "kbroker.storage.recovery"} <= set(output_of(script).split())
 
 
@@ -146,8 +148,10 @@ def test_startup_does_not_import_optional_modules():
 def test_a_start_after_a_clean_stop_does_not_import_recovery(tmp_path):
     output_of(UNTIL_READY, "--data", tmp_path)
     imported = set(output_of(UNTIL_READY, "--data", tmp_path).split())
-    assert "kbroker.storage.log_opening" in imported
-    assert imported & {"kbroker.storage.recovery", "kbroker.storage.aside"} == set()
+    assert "kbroker.storage.loader.log_loader" in imported
+    assert (
+        imported & {"kbroker.storage.loader.recovery", "kbroker.storage.disk.quarantine"} == set()
+    )
 
 
 @pytest.mark.slow

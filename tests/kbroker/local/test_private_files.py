@@ -12,7 +12,7 @@ from kbroker.harness.control.agent.files import write_files
 from kbroker.local.cluster.files import write_nodes
 from kbroker.local.cluster.layout import Ports
 from kbroker.local.secure.directory import open_directory
-from kbroker.storage.os_disk import OsDisk
+from kbroker.storage.disk.os_disk import OsDisk
 from tests.kit.signals import needs_posix
 
 

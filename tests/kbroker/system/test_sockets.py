@@ -8,7 +8,7 @@ import pytest
 
 from kbroker.compat.kit.ports import free_ports
 from kbroker.compat.kit.waiting import TIMEOUT_S
-from kbroker.storage.os_disk import OsDisk
+from kbroker.storage.disk.os_disk import OsDisk
 from kbroker.system import sockets
 
 

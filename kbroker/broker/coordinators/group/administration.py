@@ -11,7 +11,7 @@ from kbroker.broker.partitions.turns import ResponseTurns
 from kbroker.common.java_order import hash_map_order, string_hash, topic_partition_hash
 from kbroker.common.steps import ENTRIES_A_STEP, ENTRY_COST, STEP_COST_MAX, converted
 from kbroker.controller.topic_names import CONSUMER_OFFSETS
-from kbroker.storage.stepwise import at_once
+from kbroker.storage.record.incremental_compression import at_once
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.describe_groups import DescribedGroup
 from kbroker.wire.messages.list_groups import ListedGroup, ListGroupsResponse
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
     from kbroker.broker.coordinators.runtime.partition import CoordinatedPartition
     from kbroker.broker.partitions.commit_queue import Wait
-    from kbroker.storage.stepwise import Steps
+    from kbroker.storage.record.incremental_compression import Steps
     from kbroker.wire.messages.delete_groups import DeletableGroupResult
 
     from .types import GroupType, RulesT

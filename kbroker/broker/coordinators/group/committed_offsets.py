@@ -32,7 +32,7 @@ if TYPE_CHECKING:
 
     from kbroker.broker.coordinators.runtime.result import Now
     from kbroker.config import BrokerConfig
-    from kbroker.storage.stepwise import Steps
+    from kbroker.storage.record.incremental_compression import Steps
     from kbroker.wire.messages.offset_commit import OffsetCommitRequest
     from kbroker.wire.messages.offset_fetch import OffsetFetchRequestTopics
 

@@ -19,7 +19,7 @@ from kbroker.broker.coordinators.runtime.shard import CoordinatedTopic
 from kbroker.broker.partitions.turns import ResponseTurns
 from kbroker.common.steps import ENTRY_COST, STEP_COST_MAX
 from kbroker.controller.topic_names import CONSUMER_OFFSETS
-from kbroker.storage.compression import Codec
+from kbroker.storage.record.compression import Codec
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.heartbeat import HeartbeatResponse
 from kbroker.wire.messages.join_group import JoinGroupResponse
@@ -51,7 +51,7 @@ if TYPE_CHECKING:
     from kbroker.common.clock import Clock
     from kbroker.config import BrokerConfig
     from kbroker.controller.image import MetadataImage
-    from kbroker.storage.stepwise import Steps
+    from kbroker.storage.record.incremental_compression import Steps
     from kbroker.wire.messages.heartbeat import HeartbeatRequest
     from kbroker.wire.messages.join_group import JoinGroupRequest
     from kbroker.wire.messages.leave_group import LeaveGroupRequest, MemberIdentity

@@ -18,8 +18,8 @@ from collections import Counter
 from typing import TYPE_CHECKING
 
 from kbroker.broker.coordinators.runtime.replay import UnreadableValue, count_skipped
-from kbroker.storage import batch as record_batch
-from kbroker.storage.batch import NO_PRODUCER_ID, ControlType
+from kbroker.storage.record import batch as record_batch
+from kbroker.storage.record.batch import NO_PRODUCER_ID, ControlType
 from kbroker.wire.errors import ProtocolError
 
 from . import encoding
@@ -28,7 +28,7 @@ from .encoding import UnknownRecord
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
-    from kbroker.storage.batch import BatchHeader, KeyValue
+    from kbroker.storage.record.batch import BatchHeader, KeyValue
 
     from .shard import GroupShard
 

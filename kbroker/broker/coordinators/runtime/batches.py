@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from kbroker.storage.batch import (
+from kbroker.storage.record.batch import (
     NO_LEADER_EPOCH,
     NO_PRODUCER_EPOCH,
     NO_PRODUCER_ID,
     NO_SEQUENCE,
     TRANSACTIONAL_MASK,
 )
-from kbroker.storage.builder import append_record, encode_batch
+from kbroker.storage.record.builder import append_record, encode_batch
 
 if TYPE_CHECKING:
     from .result import Result

@@ -11,16 +11,16 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 import trio
 
-from kbroker.storage import formats
 from kbroker.storage.errors import CorruptBatch, InvalidRecord
-from kbroker.storage.lone_records import lone_records
+from kbroker.storage.record import any_format
+from kbroker.storage.record.single_record_batches import lone_records
 
 if TYPE_CHECKING:
     import logging
 
     from kbroker.broker.partitions.turns import TimedTurn
-    from kbroker.storage.batch import BatchHeader
-    from kbroker.storage.disk import FileRange
+    from kbroker.storage.disk.interface import FileRange
+    from kbroker.storage.record.batch import BatchHeader
 
     from .partition import LeaderReplica
     from .replay import Replay
@@ -86,7 +86,7 @@ class Load:
                 position, self._offset = step.position, step.next_offset
             else:
                 rest = memoryview(chunk)[position:]
-                other = next(formats.batches(rest, partial_tail=True), None)
+                other = next(any_format.batches(rest, partial_tail=True), None)
                 if other is None:
                     break
                 header, batch = other
@@ -102,10 +102,10 @@ class Load:
         try:
             if header.is_compressed and len(batch) >= LARGE_BATCH_BYTES:
                 records = await trio.to_thread.run_sync(
-                    formats.key_values, batch, header, abandon_on_cancel=True
+                    any_format.key_values, batch, header, abandon_on_cancel=True
                 )
             else:
-                records = formats.key_values(batch, header)
+                records = any_format.key_values(batch, header)
             for _ in self._replay.take_batch(header, records):
                 self._records += 1
                 await turn.next()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
-from kbroker.storage.builder import build_marker
+from kbroker.storage.record.builder import build_marker
 
 if TYPE_CHECKING:
     from kbroker.broker.partitions.commit_queue import Wait

@@ -14,9 +14,9 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from kbroker.broker.partitions.commit_queue import Wait
-    from kbroker.storage.disk import FileRange
+    from kbroker.storage.disk.interface import FileRange
     from kbroker.storage.errors import StorageError
-    from kbroker.storage.verification import Verification
+    from kbroker.storage.producer.transaction_verification import Verification
 
     from .result import Now, Result
 

@@ -8,7 +8,7 @@ if TYPE_CHECKING:
     from collections import Counter
     from collections.abc import Iterable, Iterator
 
-    from kbroker.storage.batch import BatchHeader, KeyValue
+    from kbroker.storage.record.batch import BatchHeader, KeyValue
 
 REASONS_NAMED_MAX: Final = 32  # skip reasons listed in the warning
 

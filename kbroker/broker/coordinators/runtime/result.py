@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, Final, Generic, NamedTuple, TypeVar
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from kbroker.storage.verification import Verification
+    from kbroker.storage.producer.transaction_verification import Verification
 
 RecordT = TypeVar("RecordT")
 OnCommitT = TypeVar("OnCommitT")

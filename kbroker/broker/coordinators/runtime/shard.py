@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     import logging
     from collections.abc import Callable
 
-    from kbroker.storage.compression import Codec
+    from kbroker.storage.record.compression import Codec
     from kbroker.wire.errors import ErrorCode
 
     from .deadlines import Deadlines

@@ -15,8 +15,8 @@ from kbroker.broker.errors import refusal
 from kbroker.broker.partitions.deletion import delete_records
 from kbroker.broker.partitions.turns import Turn
 from kbroker.controller.topic_names import SHARE_GROUP_STATE
-from kbroker.storage.compression import Codec
 from kbroker.storage.errors import StorageError
+from kbroker.storage.record.compression import Codec
 from kbroker.wire.errors import ErrorCode, RequestError
 
 from .apis import API_OF_REQUEST, INITIALIZE, parts_of

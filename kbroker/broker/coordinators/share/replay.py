@@ -13,7 +13,7 @@ from .records import decode, split_key
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
-    from kbroker.storage.batch import BatchHeader, KeyValue
+    from kbroker.storage.record.batch import BatchHeader, KeyValue
 
     from .shard import StateShard
 

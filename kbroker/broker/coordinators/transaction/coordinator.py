@@ -23,7 +23,7 @@ from kbroker.broker.partitions.turns import ResponseTurns
 from kbroker.common.patterns import Pattern, PatternError
 from kbroker.common.steps import ENTRIES_A_STEP, ENTRY_COST, STEP_COST_MAX, converted
 from kbroker.controller.topic_names import TRANSACTION_STATE
-from kbroker.storage.compression import Codec
+from kbroker.storage.record.compression import Codec
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.describe_transactions import TopicData
 from kbroker.wire.messages.describe_transactions import TransactionState as DescribedTransaction
@@ -51,7 +51,7 @@ if TYPE_CHECKING:
     from kbroker.common.clock import Clock
     from kbroker.config import BrokerConfig
     from kbroker.controller.image import MetadataImage
-    from kbroker.storage.stepwise import Steps
+    from kbroker.storage.record.incremental_compression import Steps
     from kbroker.wire.messages.list_transactions import ListTransactionsRequest
 
     from .marker_writer import MarkerWriter

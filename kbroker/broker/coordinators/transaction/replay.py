@@ -18,7 +18,7 @@ from .records import UnknownRecord
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
-    from kbroker.storage.batch import BatchHeader, KeyValue
+    from kbroker.storage.record.batch import BatchHeader, KeyValue
 
     from .shard import TransactionShard
 

@@ -18,7 +18,7 @@ from kbroker.harness.check.logs import LogQuestion, Span
 from kbroker.harness.check.recent import RecentWrites, failure_of, writer_of
 from kbroker.harness.check.rereads import Rereads
 from kbroker.harness.check.rule import GRACE_S, CheckRule
-from kbroker.storage.batch import decrement_sequence
+from kbroker.storage.record.batch import decrement_sequence
 
 if TYPE_CHECKING:
     from kbroker.harness.check.events import ClientKey, Served, ShareAcquired, Written

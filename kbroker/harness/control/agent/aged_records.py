@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.storage.record_ages import RecordAges
+from kbroker.storage.log.record_ages import RecordAges
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from kbroker.storage.producer_state import ProducerState
+    from kbroker.storage.producer.state import ProducerState
 
 
 class AgedRecords(RecordAges):

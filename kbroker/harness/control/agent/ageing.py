@@ -15,7 +15,7 @@ from kbroker.broker.coordinators.group.deadlines import CleanupDue, SessionDue
 from kbroker.broker.coordinators.transaction.state import PREPARED, State
 from kbroker.harness.control.errors import ControlError
 from kbroker.storage.errors import StorageError
-from kbroker.storage.record_ages import BY_TIMESTAMPS
+from kbroker.storage.log.record_ages import BY_TIMESTAMPS
 
 from .aged_records import AgedRecords
 
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
     from kbroker.broker.node.assembly import Parts
     from kbroker.harness.control.messages import Fields
-    from kbroker.storage.log import Log
+    from kbroker.storage.log.unified_log import Log
 
     from .members import Members
 

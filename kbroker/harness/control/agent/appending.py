@@ -5,13 +5,13 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from kbroker.harness.control.errors import ControlError
-from kbroker.storage.assigned_batches import append_assigned
-from kbroker.storage.batch import MAGIC, NO_LEADER_EPOCH
-from kbroker.storage.down_conversion import to_old_format
+from kbroker.storage.append_origin import Origin
 from kbroker.storage.errors import StorageError
-from kbroker.storage.origin import Origin
-from kbroker.storage.stepwise import at_once
-from kbroker.storage.validation import too_large
+from kbroker.storage.log.follower_append import append_assigned
+from kbroker.storage.log.validator import too_large
+from kbroker.storage.record.batch import MAGIC, NO_LEADER_EPOCH
+from kbroker.storage.record.down_conversion import to_old_format
+from kbroker.storage.record.incremental_compression import at_once
 from kbroker.wire.errors import RequestError
 
 if TYPE_CHECKING:

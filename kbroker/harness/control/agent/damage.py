@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from kbroker.storage.batch import ATTRIBUTES_AT, LOG_OVERHEAD
-from kbroker.storage.legacy import is_legacy
+from kbroker.storage.record.batch import ATTRIBUTES_AT, LOG_OVERHEAD
+from kbroker.storage.record.legacy_batch import is_legacy
 
 from .exchange import content_of
 

@@ -7,14 +7,14 @@ import os
 from typing import TYPE_CHECKING
 
 from kbroker.controller.topic_names import CLUSTER_METADATA
-from kbroker.storage import names
-from kbroker.storage.disk import disk_error
-from kbroker.storage.os_disk import OsDisk, OsFile
+from kbroker.storage import file_names
+from kbroker.storage.disk.interface import disk_error
+from kbroker.storage.disk.os_disk import OsDisk, OsFile
 
 if TYPE_CHECKING:
     from _typeshed import ReadableBuffer
 
-    from kbroker.storage.os_disk import OsDirectoryLock
+    from kbroker.storage.disk.os_disk import OsDirectoryLock
 
 
 class ControlledDisk(OsDisk):
@@ -56,7 +56,7 @@ class _File(OsFile):
         # The metadata log stays writable, as if on its own disk, so that the quorum is unaffected.
         if (
             self._disk.is_full
-            and self.path.endswith(names.LOG)
+            and self.path.endswith(file_names.LOG)
             and CLUSTER_METADATA not in self.path
         ):
             text = f"{os.strerror(errno.ENOSPC)} (simulated by faults.fill_disk)"

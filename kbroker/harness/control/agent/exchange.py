@@ -14,7 +14,7 @@ from kbroker.common.security.principal import CONTROL
 from kbroker.config.listeners import inter_broker_listener
 from kbroker.harness.control.errors import ControlError
 from kbroker.local.cluster.layout import HOST
-from kbroker.storage.disk import FileRange
+from kbroker.storage.disk.interface import FileRange
 
 if TYPE_CHECKING:
     from kbroker.broker.node.assembly import Parts

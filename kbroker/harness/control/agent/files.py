@@ -11,11 +11,11 @@ from typing import TYPE_CHECKING
 
 from kbroker.controller.topic_names import CLUSTER_METADATA
 from kbroker.harness.control.errors import ControlError
-from kbroker.storage.directory_contents import is_kafkas_file
-from kbroker.storage.disk import LOCK_FILE_NAME
+from kbroker.storage.disk.interface import LOCK_FILE_NAME
+from kbroker.storage.disk.os_disk import OsDisk, creation_mode
 from kbroker.storage.errors import DiskError
-from kbroker.storage.names import LOG, parse_partition_dir
-from kbroker.storage.os_disk import OsDisk, creation_mode
+from kbroker.storage.file_names import LOG, parse_partition_dir
+from kbroker.storage.log_dir.directory_contents import is_kafkas_file
 from kbroker.system.files import native_path, open_descriptor
 
 if TYPE_CHECKING:

@@ -9,7 +9,7 @@ from kbroker.harness.control.acknowledgements import SHARE_APIS, ranges_in
 from kbroker.harness.control.errors import ControlError
 from kbroker.harness.control.rules import READ_REPLICA_VERSION, FaultRule
 from kbroker.harness.control.targets import topic_of
-from kbroker.storage.batch import HEADER, MAGIC, MAGIC_AT, BatchHeader
+from kbroker.storage.record.batch import HEADER, MAGIC, MAGIC_AT, BatchHeader
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.end_txn import EndTxnRequest
 from kbroker.wire.messages.fetch import FetchRequest

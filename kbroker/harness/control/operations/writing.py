@@ -21,7 +21,7 @@ from kbroker.harness.control.errors import ControlError, InvalidArgument
 from kbroker.harness.control.hub import Hub
 from kbroker.harness.control.polling import SETTLE_S, wait_until
 from kbroker.harness.control.seed import named_partitions
-from kbroker.storage.compression import Codec
+from kbroker.storage.record.compression import Codec
 
 
 def check_partition(topic: str, partition: int | None, count: int) -> None:

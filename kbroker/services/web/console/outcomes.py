@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from kbroker.client.cluster import Cluster, TopicPartition
 from kbroker.client.records import END, Isolation, Reader, offsets_for, told_of
 from kbroker.harness.control.messages import Fields
-from kbroker.storage.batch import BatchHeader
+from kbroker.storage.record.batch import BatchHeader
 
 from .context import Context
 

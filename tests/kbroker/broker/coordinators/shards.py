@@ -29,8 +29,8 @@ from kbroker.compat.kit import request_for
 from kbroker.config import BrokerConfig
 from kbroker.controller.image import MetadataImage, TopicImage
 from kbroker.controller.topic_names import CONSUMER_OFFSETS
-from kbroker.storage import batch as record_batch
-from kbroker.storage.disk import FileRange
+from kbroker.storage.disk.interface import FileRange
+from kbroker.storage.record import batch as record_batch
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.heartbeat import HeartbeatRequest
 from kbroker.wire.messages.leave_group import LeaveGroupRequest, LeaveGroupResponse, MemberIdentity
@@ -47,7 +47,7 @@ if TYPE_CHECKING:
     from kbroker.broker.coordinators.group.coordinator import GroupCoordinator
     from kbroker.broker.coordinators.group.shard import GroupShard
     from kbroker.storage.errors import StorageError
-    from kbroker.storage.verification import Verification
+    from kbroker.storage.producer.transaction_verification import Verification
     from kbroker.wire.messages.join_group import (
         JoinGroupRequest,
         JoinGroupResponse,

@@ -9,16 +9,16 @@ from kbroker.broker.partitions.partition import Partition
 from kbroker.broker.requests.services import RequestContext
 from kbroker.compat.kit import batches
 from kbroker.controller.model import PartitionImage
+from kbroker.storage.disk.os_disk import OsDisk
+from kbroker.storage.loader.log_loader import open_log
 from kbroker.storage.log_config import LogConfig
-from kbroker.storage.log_opening import open_log
-from kbroker.storage.os_disk import OsDisk
 from tests.kbroker.broker.broker_parts import NOW_MS, Isrs, WallClock, connection, new_services
 from tests.kbroker.broker.cluster_image import NODE_ID, ClusterImage, directory_id, topic_id
 
 if TYPE_CHECKING:
     from pathlib import Path
 
-    from kbroker.storage.disk import Disk
+    from kbroker.storage.disk.interface import Disk
 
 
 class DataPath:

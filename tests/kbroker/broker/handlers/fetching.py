@@ -6,9 +6,9 @@ import inspect
 from typing import TYPE_CHECKING, cast
 
 from kbroker.broker.handlers import fetch
-from kbroker.storage.batch import batches
-from kbroker.storage.disk import FileRange
-from kbroker.storage.origin import Origin
+from kbroker.storage.append_origin import Origin
+from kbroker.storage.disk.interface import FileRange
+from kbroker.storage.record.batch import batches
 from kbroker.wire.messages.fetch import (
     FetchPartition,
     FetchRequest,

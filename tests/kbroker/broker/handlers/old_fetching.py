@@ -6,13 +6,11 @@ import inspect
 
 from kbroker.broker.handlers import fetch
 from kbroker.config import BrokerConfig
-from kbroker.storage import formats
-from kbroker.storage.builder import (
-    build_marker,
-)
-from kbroker.storage.down_conversion import to_old_format
-from kbroker.storage.origin import Origin
-from kbroker.storage.stepwise import at_once
+from kbroker.storage.append_origin import Origin
+from kbroker.storage.record import any_format
+from kbroker.storage.record.builder import build_marker
+from kbroker.storage.record.down_conversion import to_old_format
+from kbroker.storage.record.incremental_compression import at_once
 from tests.kbroker.broker.broker_parts import NOW_MS
 
 from .data_path import DataPath
@@ -39,11 +37,11 @@ def mark(partition):
 
 
 def messages(content):
-    return list(formats.batches(memoryview(content), check_crc=True, partial_tail=True))
+    return list(any_format.batches(memoryview(content), check_crc=True, partial_tail=True))
 
 
 def records(content):
-    return [e for _, one in messages(content) for e in formats.records(one, check_crc=True)]
+    return [e for _, one in messages(content) for e in any_format.records(one, check_crc=True)]
 
 
 def offsets(answer):

@@ -11,9 +11,9 @@ import trio
 from kbroker.broker.handlers import delete_records, list_offsets
 from kbroker.broker.partitions.isr_upkeep import note_follower_fetch
 from kbroker.compat.kit import request_for
+from kbroker.storage.append_origin import Origin
 from kbroker.storage.errors import OffsetOutOfRange
 from kbroker.storage.log_config import LogConfig
-from kbroker.storage.origin import Origin
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.delete_records import (
     DeleteRecordsPartition,

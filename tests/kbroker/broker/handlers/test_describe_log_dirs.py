@@ -9,9 +9,9 @@ import pytest
 from kbroker.broker.handlers import describe_log_dirs
 from kbroker.broker.partitions.partition import Partition
 from kbroker.broker.requests.services import RequestContext
+from kbroker.storage.append_origin import Origin
 from kbroker.storage.errors import DiskError
 from kbroker.storage.log_config import LogConfig
-from kbroker.storage.origin import Origin
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.describe_log_dirs import (
     DescribableLogDirTopic,

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from kbroker.broker.handlers import describe_producers
-from kbroker.storage.origin import Origin
+from kbroker.storage.append_origin import Origin
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.describe_producers import (
     DescribeProducersRequest,

@@ -11,10 +11,10 @@ import pytest
 from kbroker.broker.partitions.deletion import delete_records
 from kbroker.broker.partitions.fetch_sessions import FetchContext
 from kbroker.broker.partitions.fetch_sessions import FetchPartition as Wanted
-from kbroker.storage.batch import ControlType, control_key, end_transaction_value
-from kbroker.storage.builder import NewRecord, build_batch
+from kbroker.storage.append_origin import Origin
 from kbroker.storage.log_config import LogConfig
-from kbroker.storage.origin import Origin
+from kbroker.storage.record.batch import ControlType, control_key, end_transaction_value
+from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.fetch import ForgottenTopic
 from tests.kbroker.broker.broker_parts import NOW_MS

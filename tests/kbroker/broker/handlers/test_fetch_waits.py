@@ -11,7 +11,7 @@ import trio.testing
 
 from kbroker.broker.handlers import fetch
 from kbroker.broker.partitions.isr_upkeep import note_follower_fetch
-from kbroker.storage.flush import flush
+from kbroker.storage.log.flush import flush
 from kbroker.storage.log_config import LogConfig
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.fetch import FetchResponse

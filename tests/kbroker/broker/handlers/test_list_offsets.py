@@ -10,10 +10,10 @@ from kbroker.broker.handlers import list_offsets, offset_for_leader_epoch
 from kbroker.broker.partitions.isr_upkeep import note_follower_fetch
 from kbroker.compat.kit import request_for
 from kbroker.config import BrokerConfig
-from kbroker.storage.builder import NewRecord, build_batch
-from kbroker.storage.compression import Codec
+from kbroker.storage.append_origin import Origin
 from kbroker.storage.log_config import LogConfig
-from kbroker.storage.origin import Origin
+from kbroker.storage.record.builder import NewRecord, build_batch
+from kbroker.storage.record.compression import Codec
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.list_offsets import (
     ListOffsetsPartition,

@@ -8,19 +8,14 @@ import trio
 from kbroker.broker.handlers import fetch, old_fetch
 from kbroker.compat.kit import batches
 from kbroker.compat.kit.old_batches import GOLDEN, RECORDS, STAMP
-from kbroker.storage import legacy
-from kbroker.storage.batch import TimestampType
-from kbroker.storage.builder import (
-    NewRecord,
-    append_record,
-    build_batch,
-    encode_batch,
-)
-from kbroker.storage.compression import Codec, decompress
-from kbroker.storage.disk import FileRange
+from kbroker.storage.append_origin import Origin
+from kbroker.storage.disk.interface import FileRange
 from kbroker.storage.errors import DiskError, InvalidRecord
 from kbroker.storage.log_config import LogConfig
-from kbroker.storage.origin import Origin
+from kbroker.storage.record import legacy_batch
+from kbroker.storage.record.batch import TimestampType
+from kbroker.storage.record.builder import NewRecord, append_record, build_batch, encode_batch
+from kbroker.storage.record.compression import Codec, decompress
 from kbroker.wire.errors import ErrorCode
 from tests.kbroker.broker.broker_parts import NOW_MS
 
@@ -50,7 +45,7 @@ def test_converted_messages_equal_those_that_apache_kafka_builds(magic, codec, k
         for header, message in messages(content):
             inner = message
             if codec:
-                value = legacy.key_and_value(message)[1]
+                value = legacy_batch.key_and_value(message)[1]
                 found.append(value[:7] if codec is Codec.LZ4 else None)  # with its checksum
                 inner = decompress(codec, value, checks_lz4_header=False)
             found += [header.last_offset, message[16:18], header.max_timestamp, inner]

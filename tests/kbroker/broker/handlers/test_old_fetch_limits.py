@@ -15,12 +15,12 @@ from kbroker.broker.handlers import fetch, old_fetch
 from kbroker.broker.partitions.turns import Work
 from kbroker.compat.kit import batches
 from kbroker.compat.kit.old_batches import OldRecord, wrapped
-from kbroker.storage import batch as batch_module
-from kbroker.storage import legacy, record, stepwise
-from kbroker.storage.builder import NewRecord, build_batch
-from kbroker.storage.compression import Codec
-from kbroker.storage.down_conversion import to_old_format
 from kbroker.storage.log_config import LogConfig
+from kbroker.storage.record import batch as batch_module
+from kbroker.storage.record import incremental_compression, legacy_batch, record
+from kbroker.storage.record.builder import NewRecord, build_batch
+from kbroker.storage.record.compression import Codec
+from kbroker.storage.record.down_conversion import to_old_format
 from kbroker.wire.errors import ErrorCode
 from tests.kbroker.broker.broker_parts import NOW_MS
 
@@ -83,14 +83,18 @@ def test_headers_are_not_parsed_because_one_record_can_have_millions(monkeypatch
 
 
 def test_a_stream_of_empty_gzip_members_takes_several_turns():
-    conversion = Work(stepwise.decompressed(Codec.GZIP, gzip.compress(b"") * 600, 100))
+    conversion = Work(
+        incremental_compression.decompressed(Codec.GZIP, gzip.compress(b"") * 600, 100)
+    )
     assert [conversion.take_turn(), conversion.take_turn()] == [False, True]
 
 
 def test_a_stored_compressed_batch_of_format_1_is_parsed_one_message_in_each_step(monkeypatch):
     stored = wrapped(1, Codec.GZIP, [OldRecord(each, NOW_MS, None, b"v") for each in range(5)])
-    parsed, message = [], legacy._Message
-    monkeypatch.setattr(legacy, "_Message", lambda *fields: parsed.append(1) or message(*fields))
+    parsed, message = [], legacy_batch._Message
+    monkeypatch.setattr(
+        legacy_batch, "_Message", lambda *fields: parsed.append(1) or message(*fields)
+    )
     counts = [len(parsed) for _ in to_old_format(memoryview(stored), 0, 0, 1000)]
     assert {after - before for before, after in pairwise([0, *counts])} == {0, 1}
 

@@ -17,10 +17,10 @@ from kbroker.broker.requests.results import completed
 from kbroker.broker.requests.services import CloseConnection
 from kbroker.compat.kit import batches, request_for
 from kbroker.compat.kit.old_batches import OldRecord, old_message, old_set, wrapped
-from kbroker.storage import formats
-from kbroker.storage.compression import Codec, compress
 from kbroker.storage.log_config import LogConfig
-from kbroker.storage.stepwise import RECORD_COST
+from kbroker.storage.record import any_format
+from kbroker.storage.record.compression import Codec, compress
+from kbroker.storage.record.incremental_compression import RECORD_COST
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.produce import PartitionProduceData, ProduceRequest, TopicProduceData
 from tests.kbroker.broker.broker_parts import NOW_MS
@@ -59,9 +59,9 @@ def send(path, records, **options):
 def stored(partition):
     """Return the header and the records of the only batch."""
     (batch,) = partition.log.batches(0)
-    formats.verify_crc(batch)
-    found = [OldRecord(e.offset, e.timestamp, e.key, e.value) for e in formats.records(batch)]
-    return formats.header_of(batch), found
+    any_format.verify_crc(batch)
+    found = [OldRecord(e.offset, e.timestamp, e.key, e.value) for e in any_format.records(batch)]
+    return any_format.header_of(batch), found
 
 
 def around(content, codec=Codec.GZIP, offset=2):

@@ -13,7 +13,7 @@ import trio.testing
 from kbroker.broker.handlers import produce
 from kbroker.broker.requests.services import CloseConnection
 from kbroker.compat.kit import request_for
-from kbroker.storage.flush import begin_flush, finish_flush
+from kbroker.storage.log.flush import begin_flush, finish_flush
 from kbroker.storage.log_config import LogConfig
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.produce import (

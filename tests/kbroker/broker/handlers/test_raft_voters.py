@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from kbroker.storage.checkpoints import read_meta_properties
+from kbroker.storage.checkpoint.checkpoint_files import read_meta_properties
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.add_raft_voter import (

@@ -13,9 +13,9 @@ from kbroker.common.releases.release import DEFAULT
 from kbroker.compat.kit import request_for
 from kbroker.controller.features import levels_of
 from kbroker.controller.records import decode_record
-from kbroker.storage.builder import NewRecord, build_batch
-from kbroker.storage.checkpoints import read_meta_properties
-from kbroker.storage.log_dir_opening import open_log_dir
+from kbroker.storage.checkpoint.checkpoint_files import read_meta_properties
+from kbroker.storage.log_dir.startup import open_log_dir
+from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from kbroker.wire.messages.create_topics import (

@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING
 import trio
 
 from kbroker.broker.handlers import write_txn_markers
-from kbroker.storage.flush import begin_flush, finish_flush
+from kbroker.storage.log.flush import begin_flush, finish_flush
 from kbroker.storage.log_config import LogConfig
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.write_txn_markers import (

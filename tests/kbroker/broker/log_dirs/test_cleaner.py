@@ -13,11 +13,11 @@ from kbroker.broker.log_dirs.cleaner import Idleness, LogCleaner
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.waiting import until, until_async
 from kbroker.config.topic_spec import TopicSpec
-from kbroker.storage.batch import HEADER, batches, records
-from kbroker.storage.builder import NewRecord, build_batch
-from kbroker.storage.checkpoints import read_offsets
-from kbroker.storage.origin import Origin
-from kbroker.storage.truncation import truncate_to
+from kbroker.storage.append_origin import Origin
+from kbroker.storage.checkpoint.checkpoint_files import read_offsets
+from kbroker.storage.log.truncation import truncate_to
+from kbroker.storage.record.batch import HEADER, batches, records
+from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 from kbroker.wire.messages.offset_commit import (
@@ -28,7 +28,7 @@ from tests.kbroker.broker.scene import COMPACTED, NOW_MS, SETTINGS, TrioClock, p
 from tests.sim.broker import DATA, Machine
 
 if TYPE_CHECKING:
-    from kbroker.storage.log_dir import LogDir
+    from kbroker.storage.log_dir.log_dir import LogDir
     from tests.sim.broker import Client
 
 EAGER = {**SETTINGS, **COMPACTED, "log.index.size.max.bytes": "4096"}

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from kbroker.broker.log_dirs.cleaner import LogCleaner
-from kbroker.storage.batch import records
-from kbroker.storage.builder import NewRecord, build_batch
-from kbroker.storage.origin import Origin
+from kbroker.storage.append_origin import Origin
+from kbroker.storage.record.batch import records
+from kbroker.storage.record.builder import NewRecord, build_batch
 from tests.kbroker.broker.broker_parts import NOW_MS
 from tests.kbroker.broker.partitions.topic_logs import let_time_pass_until, new_topic_logs
 

@@ -11,12 +11,12 @@ from kbroker.broker.node.errors import StartupError
 from kbroker.common.releases.release import DEFAULT
 from kbroker.config.topic_spec import TopicSpec
 from kbroker.controller.features import DIRECTORY_ASSIGNMENT_SINCE, METADATA_VERSION
-from kbroker.storage.checkpoints import (
+from kbroker.storage.checkpoint.checkpoint_files import (
     MetaProperties,
     read_meta_properties,
     write_meta_properties,
 )
-from kbroker.storage.log_dir_opening import open_log_dir
+from kbroker.storage.log_dir.startup import open_log_dir
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.describe_quorum import (
     DescribeQuorumRequest,

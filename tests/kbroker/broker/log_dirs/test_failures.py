@@ -16,8 +16,8 @@ from kbroker.broker.log_dirs.store import LogStore
 from kbroker.broker.log_dirs.withdrawals import Withdrawals
 from kbroker.broker.partitions.table import PartitionTable
 from kbroker.config import BrokerConfig, DynamicConfigs
-from kbroker.storage.checkpoints import MetaProperties
-from kbroker.storage.log_dir_opening import open_log_dir
+from kbroker.storage.checkpoint.checkpoint_files import MetaProperties
+from kbroker.storage.log_dir.startup import open_log_dir
 from tests.kbroker.broker.broker_parts import CLUSTER_ID, NOW_MS, NobodyThere, WallClock
 from tests.kbroker.broker.cluster_image import NODE_ID, ClusterImage
 from tests.kbroker.broker.partitions.topic_logs import let_time_pass_until

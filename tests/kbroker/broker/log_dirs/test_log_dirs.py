@@ -6,9 +6,7 @@ import pytest
 
 from kbroker.broker.node.errors import StartupError
 from kbroker.config.topic_spec import TopicSpec
-from kbroker.storage.checkpoints import (
-    read_meta_properties,
-)
+from kbroker.storage.checkpoint.checkpoint_files import read_meta_properties
 from kbroker.wire.errors import ErrorCode
 from tests.kbroker.broker.broker_requests import one
 from tests.sim.broker import DATA

@@ -13,8 +13,8 @@ import trio.testing
 from kbroker.broker.log_dirs.maintenance import Maintenance
 from kbroker.broker.node.publisher import PARTITIONS_A_TURN
 from kbroker.config import BrokerConfig
-from kbroker.storage.checkpoints import read_offsets
-from kbroker.storage.origin import Origin
+from kbroker.storage.append_origin import Origin
+from kbroker.storage.checkpoint.checkpoint_files import read_offsets
 from tests.kbroker.broker.handlers.data_path import batch
 from tests.kbroker.broker.partitions.topic_logs import (
     TopicLogs,

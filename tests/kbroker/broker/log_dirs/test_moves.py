@@ -21,12 +21,12 @@ from kbroker.compat.kit.waiting import TIMEOUT_S
 from kbroker.config import BrokerConfig, DynamicConfigs
 from kbroker.config.keys.quotas import MOVE_RATE
 from kbroker.controller.model import LOST_DIRECTORY, MIGRATING_DIRECTORY
-from kbroker.storage.batch import BatchHeader
-from kbroker.storage.checkpoints import MetaProperties
-from kbroker.storage.closing import close
-from kbroker.storage.leader_epochs import LeaderEpochCache
-from kbroker.storage.log_dir_opening import open_log_dir
-from kbroker.storage.origin import Origin
+from kbroker.storage.append_origin import Origin
+from kbroker.storage.checkpoint.checkpoint_files import MetaProperties
+from kbroker.storage.checkpoint.leader_epoch_cache import LeaderEpochCache
+from kbroker.storage.log.lifecycle import close
+from kbroker.storage.log_dir.startup import open_log_dir
+from kbroker.storage.record.batch import BatchHeader
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.messages.assign_replicas_to_dirs import (
     AssignReplicasToDirsRequest,
@@ -46,7 +46,7 @@ from tests.storage.logs import assigned, replicate
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from kbroker.storage.log_dir import LogDir
+    from kbroker.storage.log_dir.log_dir import LogDir
     from kbroker.wire.message import Request
 
 HOME, TARGET = b"h" * 16, b"t" * 16

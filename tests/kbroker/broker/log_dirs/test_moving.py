@@ -12,11 +12,8 @@ import trio.testing
 from kbroker.broker.node.errors import BrokerStopped, StartupError
 from kbroker.compat.kit.waiting import until_async
 from kbroker.config.topic_spec import TopicSpec
-from kbroker.storage.builder import NewRecord, build_batch
-from kbroker.storage.checkpoints import (
-    RECOVERY_POINT_CHECKPOINT,
-    read_offsets,
-)
+from kbroker.storage.checkpoint.checkpoint_files import RECOVERY_POINT_CHECKPOINT, read_offsets
+from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
 from tests.kbroker.broker.broker_requests import one

@@ -10,12 +10,12 @@ import pytest
 from kbroker.broker.log_dirs.store import LOGS_A_THREAD, RELEASED_LOGS_MAX, LogStore
 from kbroker.config import BrokerConfig, DynamicConfigs
 from kbroker.controller.model import UNASSIGNED_DIRECTORY
-from kbroker.storage.checkpoints import MetaProperties, has_clean_shutdown
-from kbroker.storage.closing import release_descriptors
+from kbroker.storage.checkpoint.checkpoint_files import MetaProperties, has_clean_shutdown
 from kbroker.storage.errors import DiskError, OutOfDescriptors
+from kbroker.storage.file_names import DELETE_DIR, FUTURE_DIR, STRAY_DIR, parse_partition_dir
+from kbroker.storage.log.lifecycle import release_descriptors
 from kbroker.storage.log_config import LogConfig
-from kbroker.storage.log_dir_opening import open_log_dir
-from kbroker.storage.names import DELETE_DIR, FUTURE_DIR, STRAY_DIR, parse_partition_dir
+from kbroker.storage.log_dir.startup import open_log_dir
 from kbroker.wire.codes import ResourceType
 from tests.kbroker.broker.broker_parts import NOW_MS, WallClock, new_directory
 from tests.kbroker.broker.handlers.data_path import batch

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING
 
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.waiting import until_async
-from kbroker.storage.batch import batches, records
-from kbroker.storage.names import parse_partition_dir
+from kbroker.storage.file_names import parse_partition_dir
+from kbroker.storage.record.batch import batches, records
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.alter_replica_log_dirs import (
     AlterReplicaLogDir,

@@ -3,9 +3,9 @@
 import trio
 
 from kbroker.compat.kit import request_for
-from kbroker.storage import names
-from kbroker.storage.builder import NewRecord, build_batch
-from kbroker.storage.formats import batches, records
+from kbroker.storage import file_names
+from kbroker.storage.record.any_format import batches, records
+from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.messages.incremental_alter_configs import IncrementalAlterConfigsResponse
 from kbroker.wire.messages.produce import ProduceResponse
@@ -94,7 +94,9 @@ async def start(cluster, *node_ids):
 
 def delete_segments(cluster, node_id, *base_offsets):
     for base_offset in base_offsets:
-        cluster.node(node_id).disk.unlink(f"{FOLDER}/{names.file_name(base_offset, names.LOG)}")
+        cluster.node(node_id).disk.unlink(
+            f"{FOLDER}/{file_names.file_name(base_offset, file_names.LOG)}"
+        )
 
 
 def assert_whole(cluster, count=COUNT):

@@ -12,8 +12,8 @@ from kbroker.client.cluster_state import elect_leaders
 from kbroker.client.connection import COMMAND_VERSIONS, Connection
 from kbroker.client.errors import ClientError, error_code
 from kbroker.compat.kit import request_for
-from kbroker.storage.builder import NewRecord, build_batch
-from kbroker.storage.formats import batches, records
+from kbroker.storage.record.any_format import batches, records
+from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.message import Message
 from kbroker.wire.messages.alter_partition_reassignments import (

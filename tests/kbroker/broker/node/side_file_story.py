@@ -15,7 +15,7 @@ from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.producers import ProducerState, TransactionalState
 from kbroker.config import BrokerConfig
 from kbroker.controller.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
-from kbroker.storage.formats import batches, records
+from kbroker.storage.record.any_format import batches, records
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.messages.add_partitions_to_txn import AddPartitionsToTxnResponse
 from kbroker.wire.messages.delete_records import DeleteRecordsResponse

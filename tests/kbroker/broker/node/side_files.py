@@ -3,7 +3,7 @@
 import re
 from typing import NamedTuple
 
-from kbroker.storage.formats import batches
+from kbroker.storage.record.any_format import batches
 
 METADATA_LOG = "__cluster_metadata-0"
 OFFSET = r"\d{20}"

@@ -6,9 +6,9 @@ from kbroker.client.acls import creation_request
 from kbroker.common.security.acl import AclResource
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.waiting import until_async
-from kbroker.storage import names
-from kbroker.storage.builder import NewRecord, build_batch
-from kbroker.storage.formats import batches
+from kbroker.storage import file_names
+from kbroker.storage.record.any_format import batches
+from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.create_acls import CreateAclsResponse
 from kbroker.wire.messages.produce import ProduceResponse
@@ -192,7 +192,7 @@ def test_a_kill_keeps_the_records_behind_a_restored_segment_that_has_a_higher_ep
         await stop(cluster, A)
         node = cluster.node(A)
         backup = build_batch([NewRecord(node.clock.wall_ms(), b"k", b"restored")], leader_epoch=4)
-        node.disk.put(f"{FOLDER}/{names.file_name(0, names.LOG)}", backup)
+        node.disk.put(f"{FOLDER}/{file_names.file_name(0, file_names.LOG)}", backup)
         await start(cluster, A)
         await led(cluster, A, by=A)
         for _ in range(100):

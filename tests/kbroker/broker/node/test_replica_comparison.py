@@ -6,8 +6,8 @@ from random import Random
 import pytest
 import trio
 
-from kbroker.storage.batch import BatchHeader
-from kbroker.storage.truncation import increment_log_start_offset, truncate_to
+from kbroker.storage.log.truncation import increment_log_start_offset, truncate_to
+from kbroker.storage.record.batch import BatchHeader
 from tests.sim.aimed_storm import create_on as create_on_brokers
 from tests.sim.clients import Scene
 from tests.sim.cluster import simulate

@@ -9,7 +9,7 @@ import pytest
 import trio
 
 from kbroker.config.topic_spec import TopicSpec
-from kbroker.storage import names
+from kbroker.storage import file_names
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.list_transactions import (
     ListTransactionsRequest,
@@ -198,7 +198,7 @@ async def test_an_abort_that_hits_a_full_disk_completes_on_a_retry(
         producer = Producer(client, "p")
         await producer.init()
         assert (await producer.send("t", b"1")).error_code == 0
-        machine.disk.fail_next("create", errno.ENOSPC, names.TXN_INDEX)
+        machine.disk.fail_next("create", errno.ENOSPC, file_names.TXN_INDEX)
         assert await producer.end(is_commit=False) is ErrorCode.NONE
         assert (await producer.state()).transaction_state == "PrepareAbort"
         await trio.sleep(1)

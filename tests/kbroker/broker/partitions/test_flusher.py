@@ -11,10 +11,10 @@ import trio
 import trio.testing
 
 from kbroker.compat.kit.waiting import TIMEOUT_S
-from kbroker.storage.assigned_batches import append_assigned
-from kbroker.storage.checkpoints import has_clean_shutdown
+from kbroker.storage.append_origin import Origin
+from kbroker.storage.checkpoint.checkpoint_files import has_clean_shutdown
 from kbroker.storage.errors import DiskError, OutOfDescriptors
-from kbroker.storage.origin import Origin
+from kbroker.storage.log.follower_append import append_assigned
 from tests.kbroker.broker.broker_parts import NOW_MS, new_directory
 from tests.kbroker.broker.handlers.data_path import batch
 from tests.kbroker.broker.partitions.topic_logs import let_time_pass_until
@@ -22,7 +22,7 @@ from tests.kbroker.broker.partitions.topic_logs import let_time_pass_until
 from .topic_logs import TopicLogs, new_topic_logs
 
 if TYPE_CHECKING:
-    from kbroker.storage.log import Log
+    from kbroker.storage.log.unified_log import Log
 
 AT_EACH = {"flush.messages": "1"}
 

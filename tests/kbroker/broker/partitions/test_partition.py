@@ -10,11 +10,11 @@ import pytest
 from kbroker.broker.partitions.deletion import delete_records
 from kbroker.broker.partitions.following import append_fetched
 from kbroker.broker.partitions.partition import Partition
-from kbroker.storage import names
+from kbroker.storage import file_names
+from kbroker.storage.append_origin import Origin
 from kbroker.storage.errors import OutOfDescriptors
-from kbroker.storage.flush import begin_flush, finish_flush
-from kbroker.storage.origin import Origin
-from kbroker.storage.truncation import truncate_to
+from kbroker.storage.log.flush import begin_flush, finish_flush
+from kbroker.storage.log.truncation import truncate_to
 from tests.kbroker.broker.broker_parts import NOW_MS, Isrs
 from tests.kbroker.broker.cluster_image import NODE_ID, topic_id
 from tests.kbroker.broker.handlers.data_path import DataPath, batch, partition_state
@@ -136,7 +136,7 @@ async def test_an_append_without_a_free_descriptor_closes_another_logs_files(
 
 @pytest.mark.parametrize(
     ("operation", "file"),
-    [("open", names.LOG), ("create", names.TIME_INDEX), ("create", names.TXN_INDEX)],
+    [("open", file_names.LOG), ("create", file_names.TIME_INDEX), ("create", file_names.TXN_INDEX)],
 )
 async def test_a_follower_append_without_a_free_descriptor_closes_other_files(
     operation: str, file: str

@@ -32,12 +32,12 @@ from kbroker.broker.requests.services import RequestContext
 from kbroker.controller.image import MetadataImage
 from kbroker.controller.state.alter_partition import decide_alter_partition
 from kbroker.controller.state.elect_leaders import decide_elect_leaders
-from kbroker.storage.builder import NewRecord, build_batch
-from kbroker.storage.formats import batches, records
+from kbroker.storage.append_origin import Origin
+from kbroker.storage.loader.log_loader import open_log
+from kbroker.storage.log.truncation import truncate_to
 from kbroker.storage.log_config import LogConfig
-from kbroker.storage.log_opening import open_log
-from kbroker.storage.origin import Origin
-from kbroker.storage.truncation import truncate_to
+from kbroker.storage.record.any_format import batches, records
+from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.elect_leaders import ElectLeadersRequest

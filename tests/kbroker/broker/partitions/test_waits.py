@@ -13,10 +13,10 @@ from kbroker.broker.partitions.deletion import delete_records
 from kbroker.broker.partitions.following import append_fetched
 from kbroker.broker.partitions.isr_upkeep import check_followers, isr_decided, note_follower_fetch
 from kbroker.broker.partitions.partition import ACKS_LEADER
-from kbroker.storage.builder import build_marker
+from kbroker.storage.append_origin import Origin
 from kbroker.storage.errors import InvalidRecord
-from kbroker.storage.flush import flush
-from kbroker.storage.origin import Origin
+from kbroker.storage.log.flush import flush
+from kbroker.storage.record.builder import build_marker
 from kbroker.wire.errors import ErrorCode
 from tests.kbroker.broker.broker_parts import NOW_MS
 from tests.kbroker.broker.handlers.data_path import batch, partition_state

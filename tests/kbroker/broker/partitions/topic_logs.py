@@ -14,8 +14,8 @@ from kbroker.broker.partitions.flusher import Flusher
 from kbroker.compat.kit.waiting import until_async
 from kbroker.config import BrokerConfig
 from kbroker.controller.topic_names import CONSUMER_OFFSETS
-from kbroker.storage.builder import NewRecord, build_batch, build_marker
-from kbroker.storage.origin import Origin
+from kbroker.storage.append_origin import Origin
+from kbroker.storage.record.builder import NewRecord, build_batch, build_marker
 from tests.kbroker.broker.broker_parts import (
     NOW_MS,
     Isrs,

@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kbroker.broker.replication.truncation import Cut, truncation_offset
-from kbroker.storage.leader_epochs import LeaderEpochCache
+from kbroker.storage.checkpoint.leader_epoch_cache import LeaderEpochCache
 from tests.kbroker.broker.partitions.topic_logs import new_topic_logs
 from tests.sim.disk import SimDisk
 

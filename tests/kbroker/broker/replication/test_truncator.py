@@ -10,12 +10,12 @@ import trio
 import trio.lowlevel
 import trio.testing
 
-from kbroker.storage.checkpoints import (
+from kbroker.storage.checkpoint.checkpoint_files import (
     RECOVERY_POINT_CHECKPOINT,
     read_leader_epochs,
     read_offsets,
 )
-from kbroker.storage.truncation import increment_log_start_offset
+from kbroker.storage.log.truncation import increment_log_start_offset
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.fetch import PartitionData
 from tests.kbroker.broker.cluster_image import NODE_ID

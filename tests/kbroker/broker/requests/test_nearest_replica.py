@@ -9,7 +9,7 @@ import pytest
 from kbroker.broker.partitions.isr_upkeep import note_follower_fetch
 from kbroker.config import BrokerConfig
 from kbroker.config.broker import RACK_AWARE_SELECTOR
-from kbroker.storage.origin import Origin
+from kbroker.storage.append_origin import Origin
 from tests.kbroker.broker.broker_parts import NOW_MS
 from tests.kbroker.broker.handlers.data_path import DataPath, batch, partition_state
 from tests.kbroker.broker.handlers.fetching import LATEST, only, request, send, wanted

@@ -4,8 +4,8 @@ import pytest
 
 from kbroker.broker.handlers import list_offsets
 from kbroker.compat.kit import request_for
-from kbroker.storage import names
-from kbroker.storage.origin import Origin
+from kbroker.storage import file_names
+from kbroker.storage.append_origin import Origin
 from kbroker.wire.errors import ErrorCode
 from tests.kbroker.broker.broker_parts import NOW_MS
 from tests.kbroker.broker.cluster_image import NODE_ID
@@ -27,7 +27,7 @@ def fill(path, partition):
         partition.log.roll(NOW_MS)
         partition.append(batch(b"a", b"b"), NOW_MS, Origin.CLIENT)
         *_, last = partition.log.segments
-        path.disk.set_modified_ms(last.path(names.LOG), NOW_MS - age_ms)
+        path.disk.set_modified_ms(last.path(file_names.LOG), NOW_MS - age_ms)
 
 
 def ask(path, timestamp, count=10, topic="t", **fields):

@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from collections.abc import Coroutine
 
     from kbroker.broker.requests.services import RequestContext
-    from kbroker.storage.disk import FileRange
+    from kbroker.storage.disk.interface import FileRange
     from kbroker.wire.message import Message
 
 REQUEST_BYTES_MAX = 1 << 20

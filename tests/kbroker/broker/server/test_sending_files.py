@@ -16,8 +16,8 @@ from kbroker.broker.server.connection import (
     RESIDENT_S,
 )
 from kbroker.broker.server.dispatch import JOINED_BYTES_MAX, READ_BYTES_MAX
-from kbroker.storage.disk import FileRange
-from kbroker.storage.os_disk import OsDisk
+from kbroker.storage.disk.interface import FileRange
+from kbroker.storage.disk.os_disk import OsDisk
 from kbroker.wire import codec
 from kbroker.wire.messages.fetch import FetchRequest, FetchResponse
 from tests.kbroker.broker.broker_parts import connection

@@ -6,8 +6,8 @@ import trio
 
 from kbroker.compat.kit import request_for
 from kbroker.config.topic_spec import TopicSpec
-from kbroker.storage import formats
-from kbroker.storage.builder import NewRecord, build_batch
+from kbroker.storage.record import any_format
+from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.messages import describe_share_group_offsets as offsets
@@ -71,7 +71,9 @@ class ShareGroup:
 
     async def records(self, topic):
         content = await self.client.fetch(topic, 0)
-        return [each for _, batch in formats.batches(content) for each in formats.records(batch)]
+        return [
+            each for _, batch in any_format.batches(content) for each in any_format.records(batch)
+        ]
 
     async def lag(self):
         group = offsets.DescribeShareGroupOffsetsRequestGroup(group_id=self.name, topics=None)

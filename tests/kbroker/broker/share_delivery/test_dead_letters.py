@@ -5,8 +5,8 @@ import trio
 
 from kbroker.broker.share_delivery import dead_letters
 from kbroker.config.topic_spec import TopicSpec
-from kbroker.storage.builder import NewRecord, build_batch
-from kbroker.storage.compression import Codec
+from kbroker.storage.record.builder import NewRecord, build_batch
+from kbroker.storage.record.compression import Codec
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.messages.update_features import FeatureUpdateKey, UpdateFeaturesRequest
 from tests.kbroker.broker.scene import NOW_MS

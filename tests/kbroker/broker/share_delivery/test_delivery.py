@@ -4,7 +4,7 @@ import pytest
 import trio
 
 from kbroker.compat.kit import request_for
-from kbroker.storage import formats
+from kbroker.storage.record import any_format
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages import describe_configs
@@ -197,7 +197,7 @@ async def test_the_share_state_topic_is_created_with_the_configured_settings(aut
             "2000000",
             "-1",
         ]
-        assert formats.header_of(await rig.client.fetch(STATE, 0)).is_compressed
+        assert any_format.header_of(await rig.client.fetch(STATE, 0)).is_compressed
 
 
 @pytest.mark.parametrize("first", ["locked", "released", "reloaded"])

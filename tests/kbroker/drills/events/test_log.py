@@ -3,7 +3,7 @@ from kbroker.drills.events.log import EventLog, mark_of
 from kbroker.drills.troubles.events import Aborted, Committed, Joined, Skipped, Truncated, Wrote
 from kbroker.harness.check import events
 from kbroker.harness.check.events import NO_OFFSET, Origin, Place
-from kbroker.storage.builder import BatchBuilder
+from kbroker.storage.record.builder import BatchBuilder
 
 PLACE = Place("in", 2)
 

@@ -15,7 +15,7 @@ from kbroker.client.transactions import ONGOING, list_transactions
 from kbroker.drills.run import leftovers
 from kbroker.harness.control.operations import perform
 from kbroker.harness.control.polling import wait_until
-from kbroker.storage.compression import Codec
+from kbroker.storage.record.compression import Codec
 from kbroker.wire.messages.consumer_group_heartbeat import (
     ConsumerGroupHeartbeatRequest,
     ConsumerGroupHeartbeatResponse,

@@ -14,7 +14,7 @@ from kbroker.drills.troubles.scene import Unreached
 from kbroker.drills.troubles.trouble import Trouble
 from kbroker.harness.control.batches import Batch, encode
 from kbroker.harness.control.entries import Transaction
-from kbroker.storage import formats
+from kbroker.storage.record import any_format
 from tests.kbroker.drills.run.live_systems import live_system_of
 from tests.kbroker.drills.samples import cell, given, profile
 
@@ -52,8 +52,8 @@ async def test_a_shape_keeps_each_record_in_its_place_and_ends_its_transactions(
                 assert outcomes.pop(entry.name) == entry.is_committed
         assert outcomes == {}
         for entry in (each.entry for each in inputs if isinstance(each.entry, Batch)):
-            ((header, content),) = formats.batches(memoryview(encode(entry, 0)), check_crc=True)
-            stored = formats.records(content, header)
+            ((header, content),) = any_format.batches(memoryview(encode(entry, 0)), check_crc=True)
+            stored = any_format.records(content, header)
             assert [each.value for each in stored] == [each.value for each in entry.records]
 
 

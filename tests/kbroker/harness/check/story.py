@@ -13,7 +13,7 @@ from kbroker.harness.check.events import (
     unpack,
 )
 from kbroker.harness.check.logs import LogBatch, LogPart, LogQuestion
-from kbroker.storage.builder import NewRecord, build_batch
+from kbroker.storage.record.builder import NewRecord, build_batch
 
 ORDERS = Place("orders", 0, b"id")
 OTHER = Place("orders", 1, b"id")

@@ -5,9 +5,9 @@ import pytest
 from kbroker.harness.check.batches import Batch
 from kbroker.harness.control.agent.observing.groups import _subscribed
 from kbroker.harness.control.agent.observing.records import _extent
-from kbroker.storage.builder import NewRecord, build_batch
-from kbroker.storage.compression import Codec
-from kbroker.storage.disk import FileRange
+from kbroker.storage.disk.interface import FileRange
+from kbroker.storage.record.builder import NewRecord, build_batch
+from kbroker.storage.record.compression import Codec
 
 SIZES = (0, 1, 50, 63, 64, 200, 8100, 8192, 20_000)  # around the lengths of varints
 

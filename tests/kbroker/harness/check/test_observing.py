@@ -29,7 +29,7 @@ from kbroker.harness.control.agent.observing.records import SLOW_S
 from kbroker.harness.control.checking import Checking
 from kbroker.harness.control.hub import Hub
 from kbroker.harness.control.node import Node
-from kbroker.storage.builder import NewRecord, build_batch
+from kbroker.storage.record.builder import NewRecord, build_batch
 from tests.kbroker.harness.control.clients import TIMEOUT_S, Clients, ask
 
 from .story import ORDERS

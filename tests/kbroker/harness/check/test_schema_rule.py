@@ -7,7 +7,7 @@ from confluent_kafka import Producer
 
 from kbroker.harness.check.events import NO_OFFSET, Origin, Place, Registered, Written
 from kbroker.harness.check.rules import record_without_schema
-from kbroker.storage.builder import NewRecord, build_batch
+from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.testing import broker
 from tests.kbroker.harness.check.story import Story
 from tests.kbroker.harness.control.clients import Clients

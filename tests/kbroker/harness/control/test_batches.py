@@ -10,7 +10,7 @@ from kbroker.client.json_records import GivenRecord
 from kbroker.common.inputs import UserError
 from kbroker.harness.control.batches import CODECS, Batch, encode
 from kbroker.harness.control.seed import read_seed
-from kbroker.storage.batch import HEADER
+from kbroker.storage.record.batch import HEADER
 from kbroker.testing import ControlError, InvalidArgument, broker, cluster
 
 from .clients import TIMEOUT_S

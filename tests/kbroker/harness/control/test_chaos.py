@@ -17,7 +17,7 @@ from kbroker.common.network.transport import open_stream
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
 from kbroker.harness.control.chaos.director import GAP_FIRST
-from kbroker.storage.builder import NewRecord, build_batch
+from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.testing import Chaos, broker
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest

@@ -11,7 +11,7 @@ from kbroker.client.connection import LAUNCHER_CLIENT_ID
 from kbroker.compat.kit.waiting import until
 from kbroker.harness.control.rules import REQUEST, RULES_MAX, FaultRule, Rules
 from kbroker.harness.control.targets import Filter
-from kbroker.storage.builder import NewRecord, build_batch
+from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.testing import ControlError, InvalidArgument
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.add_partitions_to_txn import (

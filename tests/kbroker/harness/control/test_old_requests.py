@@ -9,8 +9,8 @@ from kbroker.compat.kit.old_batches import OldRecord, old_set, wrapped
 from kbroker.compat.kit.waiting import until
 from kbroker.harness.check.batches import Batch
 from kbroker.harness.control.chaos import scout
-from kbroker.storage import formats
-from kbroker.storage.compression import Codec
+from kbroker.storage.record import any_format
+from kbroker.storage.record.compression import Codec
 from kbroker.testing import broker, cluster
 from kbroker.wire.errors import ErrorCode
 from tests.kbroker.services.web.serving import SMALL, Served, started
@@ -37,7 +37,7 @@ def read(kafka, topic="t", version=2, **options):
     if not response.responses:
         return None
     (answer,) = response.responses[0].partitions
-    found = formats.batches(memoryview(answer.records or b""), check_crc=True, partial_tail=True)
+    found = any_format.batches(memoryview(answer.records or b""), check_crc=True, partial_tail=True)
     return ErrorCode(answer.error_code).name, [header.last_offset for header, _ in found]
 
 

@@ -22,7 +22,7 @@ from kbroker.harness.control.rules import (
     Rules,
 )
 from kbroker.harness.control.targets import Filter
-from kbroker.storage.batch import batches
+from kbroker.storage.record.batch import batches
 from kbroker.testing import ControlError, InvalidArgument, broker
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest

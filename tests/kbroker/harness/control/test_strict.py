@@ -10,8 +10,8 @@ from confluent_kafka.admin import AdminClient, NewTopic
 from kbroker.broker.handlers import metadata
 from kbroker.client.connection import LAUNCHER_CLIENT_ID
 from kbroker.compat.kit import request_for
-from kbroker.storage.batch import ATTRIBUTES_AT, CRC_AT, batch_crc
-from kbroker.storage.builder import NewRecord, build_batch
+from kbroker.storage.record.batch import ATTRIBUTES_AT, CRC_AT, batch_crc
+from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.testing import broker, cluster
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest

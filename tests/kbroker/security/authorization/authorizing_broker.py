@@ -14,7 +14,7 @@ from kbroker.common.security.acl import (
 from kbroker.compat.kit import request_for
 from kbroker.config.authorizer import STANDARD_AUTHORIZER
 from kbroker.config.topic_spec import TopicSpec
-from kbroker.storage.builder import NewRecord, build_batch
+from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.alter_client_quotas import AlterClientQuotasResponse
 from kbroker.wire.messages.create_acls import CreateAclsResponse

@@ -7,7 +7,7 @@ from trio.testing import assert_checkpoints
 
 from kbroker.client.records import ConsumedRecord
 from kbroker.services.web.console.rows import PREVIEW, Selector
-from kbroker.storage.batch import TimestampType
+from kbroker.storage.record.batch import TimestampType
 
 
 async def is_found(search, value):

@@ -13,8 +13,8 @@ if TYPE_CHECKING:
 
     from kbroker.broker.requests.services import Services
     from kbroker.harness.check.events import Place
-    from kbroker.storage.batch import BatchHeader
-    from kbroker.storage.log import Log
+    from kbroker.storage.log.unified_log import Log
+    from kbroker.storage.record.batch import BatchHeader
 
 HEADERS_MAX: Final = 10_000  # batch headers read for one span
 READABLE_MAX: Final = 2  # no rule needs more to know that there are several

@@ -21,10 +21,10 @@ from kbroker.harness.check.events import (
     TransactionEnded,
     Written,
 )
-from kbroker.storage import walk
-from kbroker.storage.disk import FileRange
+from kbroker.storage.disk.interface import FileRange
 from kbroker.storage.errors import StorageError
-from kbroker.storage.formats import SIZE_MIN, batches
+from kbroker.storage.record.any_format import SIZE_MIN, batches
+from kbroker.storage.segment import batch_scan
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.end_txn import EndTxnRequest
 from kbroker.wire.messages.fetch import FetchRequest
@@ -38,7 +38,7 @@ from .watch import Watch, place_of
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from kbroker.storage.batch import BatchHeader
+    from kbroker.storage.record.batch import BatchHeader
 
     from .watch import Ended
 
@@ -196,7 +196,7 @@ def _headers(records: Any) -> Iterator[BatchHeader]:
     if isinstance(records, FileRange):
         if records.content is None:
             end = records.position + records.size
-            return (each for _, each in walk.headers(records.file, records.position, end, 0))
+            return (each for _, each in batch_scan.headers(records.file, records.position, end, 0))
         records = records.content
     return (each for each, _ in batches(memoryview(records), partial_tail=True))
 

@@ -9,8 +9,8 @@ import pytest
 import trio
 
 from kbroker.broker.coordinators.group.classic.join_rules import Client
-from kbroker.storage.builder import NewRecord, build_batch
 from kbroker.storage.errors import DiskError, RecordTooLarge
+from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.heartbeat import HeartbeatRequest
 from kbroker.wire.messages.join_group import JoinGroupRequest, JoinGroupResponse

@@ -15,8 +15,8 @@ from kbroker.broker.coordinators.runtime.deadlines import Deadline, Deadlines
 from kbroker.broker.coordinators.runtime.driver import CoordinatorRuntime
 from kbroker.broker.coordinators.runtime.result import Now, Parked, Result
 from kbroker.broker.coordinators.runtime.shard import CoordinatedTopic
-from kbroker.storage.compression import Codec
 from kbroker.storage.errors import RecordTooLarge
+from kbroker.storage.record.compression import Codec
 from kbroker.wire.errors import ErrorCode
 from tests.kbroker.broker.coordinators.shards import LOG_PATH, MemoryPartition
 from tests.kbroker.broker.scene import TrioClock
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
     import pytest
 
-    from kbroker.storage.batch import BatchHeader, KeyValue
+    from kbroker.storage.record.batch import BatchHeader, KeyValue
 
 TOPIC = "__counts"
 EVERY_MS = 1_000

@@ -19,10 +19,10 @@ from kbroker.broker.coordinators.runtime.load import LARGE_BATCH_BYTES, STEP_REC
 from kbroker.broker.coordinators.runtime.loader import RETRY_S, SMALL_LOAD_BYTES
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.waiting import TIMEOUT_S
-from kbroker.storage import formats
-from kbroker.storage.batch import BatchHeader, ControlType, control_key
-from kbroker.storage.builder import NewRecord, build_batch
-from kbroker.storage.compression import Codec
+from kbroker.storage.record import any_format
+from kbroker.storage.record.batch import BatchHeader, ControlType, control_key
+from kbroker.storage.record.builder import NewRecord, build_batch
+from kbroker.storage.record.compression import Codec
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.delete_groups import DeletableGroupResult
 from kbroker.wire.messages.describe_groups import DescribedGroup
@@ -69,7 +69,7 @@ if TYPE_CHECKING:
     from kbroker.broker.coordinators.group.coordinator import GroupCoordinator
     from kbroker.broker.coordinators.group.shard import GroupShard
     from kbroker.broker.coordinators.runtime.driver import CoordinatorRuntime
-    from kbroker.storage.batch import KeyValue
+    from kbroker.storage.record.batch import KeyValue
 
 LOADING = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
 GONE = ErrorCode.NOT_COORDINATOR
@@ -503,7 +503,7 @@ async def test_a_stop_does_not_wait_for_a_batch_that_is_being_decompressed(
         codec=Codec.GZIP,
     )
     begun, gate, done = threading.Event(), threading.Event(), threading.Event()
-    genuine = formats.key_values
+    genuine = any_format.key_values
 
     def slow(batch: memoryview, header: BatchHeader) -> Iterator[KeyValue]:
         begun.set()
@@ -511,7 +511,7 @@ async def test_a_stop_does_not_wait_for_a_batch_that_is_being_decompressed(
         done.set()
         return genuine(batch, header)
 
-    monkeypatch.setattr(formats, "key_values", slow)
+    monkeypatch.setattr(any_format, "key_values", slow)
     async with trio.open_nursery() as state:
         await state.start(rig.run)
         elect(rig)

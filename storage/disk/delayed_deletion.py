@@ -1,0 +1,51 @@
+"""Files and directories that wait to be removed. Kafka deletes in two steps.
+
+They are renamed at once (`.deleted`, `-delete`), and removed after `file.delete.delay.ms` by the
+caller of `take_expired`, so that fetches in progress can finish. After a crash in between, the next
+start finds the names and removes the files.
+"""
+
+from __future__ import annotations
+
+import heapq
+from typing import TYPE_CHECKING, NamedTuple
+
+if TYPE_CHECKING:
+    from .interface import Disk
+
+
+class Deletion(NamedTuple):
+    """One file or directory tree to remove. `run` blocks and may be called in a thread."""
+
+    due_ms: int
+    path: str
+    is_dir: bool
+
+    def run(self, disk: Disk) -> None:
+        """Remove the path if it still exists. Raises DiskError on failure."""
+        if self.is_dir:
+            disk.remove_tree(self.path)
+        else:
+            disk.unlink(self.path)
+
+
+class Deletions:
+    """The pending deletions of any number of logs, soonest first."""
+
+    __slots__ = ("_heap",)
+
+    def __init__(self) -> None:
+        self._heap: list[Deletion] = []
+
+    def __len__(self) -> int:
+        return len(self._heap)
+
+    def add(self, path: str, due_ms: int, *, is_dir: bool = False) -> None:
+        heapq.heappush(self._heap, Deletion(due_ms, path, is_dir))
+
+    def take_expired(self, now_ms: int) -> list[Deletion]:
+        """Pop the deletions that are due, soonest first, for the caller to `run`."""
+        expired = []
+        while self._heap and self._heap[0].due_ms <= now_ms:
+            expired.append(heapq.heappop(self._heap))
+        return expired

@@ -1,0 +1,366 @@
+"""The four codecs of record batches, in the framings that Java clients and librdkafka use.
+
+gzip: RFC 1952, and members may be concatenated. snappy: the stream of snappy-java (a header, then
+chunks of at most 32 KiB, each with its length), or one bare snappy block, which librdkafka writes.
+lz4: one frame with independent blocks (`lz4_frame`). zstd: plain frames. Codec libraries are
+imported when they are first used. Decompression never returns more than `max_bytes`.
+
+The classes that Apache Kafka reads with differ in what they accept behind a stream, and in where a
+stream may be cut off. Each codec here accepts what its class does.
+"""
+
+from __future__ import annotations
+
+import struct
+import zlib
+from enum import IntEnum
+from typing import TYPE_CHECKING
+
+from kbroker.storage.errors import CompressionError, StreamTooLarge, UnsupportedCompression
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator
+
+Buffer = bytes | bytearray | memoryview
+
+# The largest uncompressed Produce request (the default of socket.request.max.bytes).
+DECOMPRESSED_BYTES_MAX = 104_857_600
+
+GZIP_LEVEL_DEFAULT = -1
+LZ4_LEVEL_DEFAULT = 9
+ZSTD_LEVEL_DEFAULT = 3
+
+_SNAPPY_MAGIC = b"\x82SNAPPY\x00"
+_SNAPPY_HEADER = _SNAPPY_MAGIC + b"\x00\x00\x00\x01\x00\x00\x00\x01"  # version 1, readable by 1
+_SNAPPY_CHUNK_BYTES = 32 * 1024
+_SNAPPY_RATIO_MAX = 22  # at best, 3 bytes expand to 64
+_SNAPPY_READ_BYTES = 2 * 1024  # SnappyCompression's read size on SnappyInputStream
+_READ_BYTES = 1 << 20
+
+_GZIP_HEADER = struct.Struct("<HBB6x")
+_GZIP_MAGIC = 0x8B1F
+_GZIP_DEFLATE = 8
+_GZIP_HEADER_CRC, _GZIP_EXTRA, _GZIP_NAME, _GZIP_COMMENT = 2, 4, 8, 16
+_GZIP_TRAILER = struct.Struct("<II")
+# GZIPInputStream ignores this many trailing bytes, which are too few for another member.
+_GZIP_IGNORED_MAX = 18
+
+_ZSTD_MAGIC = 0xFD2F_B528
+_ZSTD_SKIPPABLE = 0x184D_2A50
+# The magics that a frame may begin with: bytes, value and mask of the significant bits.
+_ZSTD_MAGICS = (
+    (_ZSTD_MAGIC.to_bytes(4, "little"), _ZSTD_MAGIC, 0xFFFF_FFFF),
+    (_ZSTD_SKIPPABLE.to_bytes(4, "little"), _ZSTD_SKIPPABLE, 0xFFFF_FFF0),
+)
+_ZSTD_FILL_BYTES = (1 << 17) + 3  # zstd-jni's read size
+
+
+class Codec(IntEnum):
+    """The codec bits of a batch's attributes."""
+
+    NONE = 0
+    GZIP = 1
+    SNAPPY = 2
+    LZ4 = 3
+    ZSTD = 4
+
+
+def compress(codec: Codec, data: Buffer, level: int | None = None) -> bytes:
+    """Compress `data` at compression.<codec>.level, or at Kafka's default for None."""
+    match codec:
+        case Codec.NONE:
+            return bytes(data)
+        case Codec.GZIP:
+            compressor = zlib.compressobj(
+                GZIP_LEVEL_DEFAULT if level is None else level, zlib.DEFLATED, 16 + zlib.MAX_WBITS
+            )
+            return compressor.compress(data) + compressor.flush()
+        case Codec.SNAPPY:
+            return _compress_snappy(data)
+        case Codec.LZ4:
+            return _compress_lz4(data, LZ4_LEVEL_DEFAULT if level is None else level)
+        case Codec.ZSTD:
+            import zstandard
+
+            zstd = zstandard.ZstdCompressor(level=ZSTD_LEVEL_DEFAULT if level is None else level)
+            return zstd.compress(data)
+
+
+def decompress(
+    codec: Codec,
+    data: Buffer,
+    max_bytes: int = DECOMPRESSED_BYTES_MAX,
+    *,
+    checks_lz4_header: bool = True,
+) -> bytes:
+    """Decompress `data`. Raises CompressionError if corrupt, truncated or over `max_bytes`.
+
+    Without `checks_lz4_header`, the checksum of an lz4 frame's header is ignored.
+    """
+    if codec is Codec.NONE and len(data) <= max_bytes:
+        return bytes(data)
+    return b"".join(pieces(codec, data, max_bytes, checks_lz4_header=checks_lz4_header))
+
+
+def pieces(
+    codec: Codec,
+    data: Buffer,
+    max_bytes: int = DECOMPRESSED_BYTES_MAX,
+    *,
+    checks_lz4_header: bool = True,
+) -> Iterator[bytes]:
+    """Decompress `data` lazily in pieces, so that a reader can stop early.
+
+    Raises CompressionError if the stream is corrupt or truncated, or exceeds `max_bytes`.
+    """
+    match codec:
+        case Codec.NONE:
+            return _bounded([bytes(data)], max_bytes)
+        case Codec.GZIP:
+            return _decompress_gzip(data, max_bytes)
+        case Codec.SNAPPY:
+            return _decompress_snappy(data, max_bytes)
+        case Codec.LZ4:
+            from . import lz4_frame
+
+            found = lz4_frame.blocks(memoryview(data), checks_header=checks_lz4_header)
+            return _bounded(found, max_bytes)
+        case Codec.ZSTD:
+            return _decompress_zstd(data, max_bytes)
+
+
+def codec_of(codec_id: int) -> Codec:
+    """Return the codec for attribute bits. Raises UnsupportedCompression for 5 to 7."""
+    try:
+        return Codec(codec_id)
+    except ValueError:
+        raise UnsupportedCompression(f"unknown compression type id: {codec_id}") from None
+
+
+def _too_large(max_bytes: int) -> CompressionError:
+    return StreamTooLarge(f"decompresses to more than {max_bytes} bytes")
+
+
+def _bounded(found: Iterable[bytes], max_bytes: int) -> Iterator[bytes]:
+    remaining = max_bytes
+    for piece in found:
+        remaining -= len(piece)
+        if remaining < 0:
+            raise _too_large(max_bytes)
+        yield piece
+
+
+def _decompress_gzip(data: Buffer, max_bytes: int) -> Iterator[bytes]:
+    """Decompress members until no valid header follows, as Java's GZIPInputStream does."""
+    remaining = max_bytes
+    source = memoryview(data)
+    start = _end_of_gzip_header(source)
+    while True:
+        member = zlib.decompressobj(-zlib.MAX_WBITS)
+        pending: Buffer = source[start:]
+        crc = size = 0
+        while not member.eof:
+            try:
+                piece = member.decompress(pending, min(remaining + 1, _READ_BYTES))
+            except zlib.error as error:
+                raise CompressionError(f"gzip: {error}") from error
+            if not piece and not member.eof:
+                raise CompressionError("gzip: the stream ends early")
+            remaining -= len(piece)
+            if remaining < 0:
+                raise _too_large(max_bytes)
+            crc = zlib.crc32(piece, crc)
+            size += len(piece)
+            yield piece
+            pending = member.unconsumed_tail
+        behind = memoryview(member.unused_data)
+        if len(behind) < _GZIP_TRAILER.size:
+            raise CompressionError("gzip: the stream ends early")
+        if _GZIP_TRAILER.unpack_from(behind) != (crc, size):
+            raise CompressionError("gzip: the checksum or the size of a member is wrong")
+        source = behind[_GZIP_TRAILER.size :]
+        if len(source) <= _GZIP_IGNORED_MAX:
+            return
+        try:
+            start = _end_of_gzip_header(source)
+        except CompressionError:
+            return
+
+
+def _end_of_gzip_header(source: memoryview) -> int:
+    """Return the size of a member's header. Raises CompressionError if it is invalid."""
+    position = _GZIP_HEADER.size
+    if len(source) < position:
+        raise CompressionError("gzip: the stream ends early")
+    magic, method, flags = _GZIP_HEADER.unpack_from(source)
+    if magic != _GZIP_MAGIC or method != _GZIP_DEFLATE:
+        raise CompressionError("gzip: the data is not a gzip member")
+    if flags & _GZIP_EXTRA:
+        position += 2 + int.from_bytes(source[position : position + 2], "little")
+    for flag in (_GZIP_NAME, _GZIP_COMMENT):
+        if flags & flag:
+            position = bytes(source).find(b"\0", position) + 1 or len(source) + 1
+    if flags & _GZIP_HEADER_CRC:
+        stored = int.from_bytes(source[position : position + 2], "little")
+        if stored != zlib.crc32(source[:position]) & 0xFFFF:
+            raise CompressionError("gzip: the checksum of a header is wrong")
+        position += 2
+    if position > len(source):
+        raise CompressionError("gzip: the stream ends early")
+    return position
+
+
+def _compress_snappy(data: Buffer) -> bytes:
+    import snappy
+
+    view = memoryview(data)
+    out = [_SNAPPY_HEADER]
+    for start in range(0, len(view), _SNAPPY_CHUNK_BYTES):
+        chunk: bytes = snappy.compress(bytes(view[start : start + _SNAPPY_CHUNK_BYTES]))
+        out.append(len(chunk).to_bytes(4, "big"))
+        out.append(chunk)
+    return b"".join(out)
+
+
+def _decompress_snappy(data: Buffer, max_bytes: int) -> Iterator[bytes]:
+    """Decompress chunks until no chunk length is left, as SnappyInputStream does."""
+    view = memoryview(data)
+    if view[:8] != _SNAPPY_MAGIC:
+        yield _decompress_snappy_block(view, max_bytes)
+        return
+    remaining = max_bytes
+    of_this_read = 0  # bytes
+    position = len(_SNAPPY_HEADER)
+    size = len(view)
+    if position > size:
+        raise CompressionError("snappy: the stream ends inside its header")
+    while position + 4 <= size:
+        start = position + 4
+        if view[position:start] == _SNAPPY_MAGIC[:4]:
+            # Concatenated streams repeat the header between chunks.
+            end = position + len(_SNAPPY_HEADER)
+            if end > size:
+                raise CompressionError("snappy: the stream ends inside its header")
+            if view[position : position + 8] == _SNAPPY_MAGIC:
+                version = int.from_bytes(view[position + 8 : position + 12], "big", signed=True)
+                if version < 1:
+                    raise CompressionError(f"snappy: unsupported stream version {version}")
+            elif not of_this_read:
+                return
+            else:  # A bad header ends only the current read. The next continues after it.
+                of_this_read = 0
+            position = end
+            continue
+        end = start + int.from_bytes(view[position:start], "big")
+        if end > size:
+            raise CompressionError("snappy: the stream ends early")
+        block = _decompress_snappy_block(view[start:end], remaining, max_bytes)
+        remaining -= len(block)
+        of_this_read = (of_this_read + len(block)) % _SNAPPY_READ_BYTES
+        yield block
+        position = end
+
+
+def _decompress_snappy_block(block: memoryview, remaining: int, max_bytes: int = 0) -> bytes:
+    """Decompress one raw block, checking its declared size before allocating."""
+    import snappy
+
+    declared = shift = 0
+    for byte in block[:5]:
+        declared |= (byte & 0x7F) << shift
+        if byte < 0x80:
+            break
+        shift += 7
+    else:
+        raise CompressionError("snappy: a block declares an invalid size")
+    if declared > remaining:
+        raise _too_large(max_bytes or remaining)
+    if declared > len(block) * _SNAPPY_RATIO_MAX:
+        raise CompressionError(
+            f"snappy: a block of {len(block)} bytes declares {declared} bytes of content"
+        )
+    try:
+        result: bytes = snappy.uncompress(bytes(block))
+    except snappy.UncompressError as error:
+        raise CompressionError("snappy: a block is corrupt") from error
+    return result
+
+
+def _compress_lz4(data: Buffer, level: int) -> bytes:
+    import lz4.frame
+
+    # Kafka's default, 9, means lz4's fast compressor; every other level its high compressor, whose
+    # lowest is 3 in liblz4 and whose highest is 12.
+    native_level = 0 if level == LZ4_LEVEL_DEFAULT else min(max(level, 3), 12)
+    result: bytes = lz4.frame.compress(
+        data,
+        compression_level=native_level,
+        block_size=lz4.frame.BLOCKSIZE_MAX64KB,
+        block_linked=False,
+        store_size=False,
+    )
+    return result
+
+
+def _decompress_zstd(data: Buffer, max_bytes: int) -> Iterator[bytes]:
+    import zstandard
+
+    remaining = max_bytes
+    try:
+        _check_zstd_complete(memoryview(data))
+        with zstandard.ZstdDecompressor().stream_reader(data, read_across_frames=True) as reader:
+            while piece := reader.read(min(remaining + 1, _READ_BYTES)):
+                remaining -= len(piece)
+                if remaining < 0:
+                    raise _too_large(max_bytes)
+                yield piece
+    except zstandard.ZstdError as error:
+        raise CompressionError(f"zstd: {error}") from error
+
+
+def _check_zstd_complete(view: memoryview) -> None:
+    """Raise CompressionError for a truncated stream, which the library would accept.
+
+    As in zstd-jni, truncation is tolerated if a frame ended within the last buffer read.
+    """
+    position = 0
+    size = len(view)
+    while position < size:
+        end = _end_of_zstd_frame(view, position)
+        if end > size:
+            last_fill = (size - 1) // _ZSTD_FILL_BYTES * _ZSTD_FILL_BYTES
+            if position > last_fill:
+                return
+            raise CompressionError("zstd: the stream ends early")
+        position = end
+
+
+def _end_of_zstd_frame(view: memoryview, position: int) -> int:
+    """Return the frame's end, which lies past the end of `view` if it is truncated."""
+    import zstandard
+
+    cut_off = len(view) + 1
+    head = bytes(view[position : position + 18])  # the largest header
+    if not any(
+        (int.from_bytes(head[:4] + magic[len(head[:4]) :], "little") ^ number) & mask == 0
+        for magic, number, mask in _ZSTD_MAGICS
+    ):
+        raise CompressionError("zstd: the data is not a zstd frame")
+    if len(head) < 5:
+        return cut_off
+    if int.from_bytes(head[:4], "little") != _ZSTD_MAGIC:  # a skippable frame: its size follows
+        return position + 8 + int.from_bytes(head[4:8], "little") if len(head) >= 8 else cut_off
+    header_size = zstandard.frame_header_size(head)
+    if header_size > len(head):
+        return cut_off
+    parameters = zstandard.get_frame_parameters(head)
+    position += header_size
+    is_last = False
+    while not is_last:
+        if position + 3 > len(view):
+            return cut_off
+        # RFC 8878, 3.1.1.2: a bit "last", two bits of type (1: a repeated byte), the size.
+        block = int.from_bytes(view[position : position + 3], "little")
+        is_last = bool(block & 1)
+        position += 3 + (1 if block >> 1 & 3 == 1 else block >> 3)
+    return position + 4 if parameters.has_checksum else position

@@ -1,0 +1,181 @@
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+import pytest
+
+from kbroker.storage import file_names
+from kbroker.storage.disk.os_disk import OsDisk
+from kbroker.storage.errors import DiskError
+from kbroker.storage.log.lifecycle import close
+from kbroker.storage.log.retention import delete_old_segments
+from kbroker.storage.log.truncation import increment_log_start_offset
+from tests.kit.open_files import open_descriptors
+from tests.storage.logs import (
+    DIRECTORY,
+    NOW_MS,
+    SMALL,
+    append,
+    base_offsets,
+    batch_of,
+    fill,
+    new_disk,
+    open_at,
+)
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+ONE = len(batch_of())
+PAIRS = replace(SMALL, segment_bytes=2 * ONE, retention_ms=-1)
+ONLY_COMPACT = frozenset(("compact",))
+
+
+def test_segments_whose_largest_timestamp_exceeds_retention_ms_are_deleted() -> None:
+    log = open_at(new_disk(), replace(PAIRS, retention_ms=1000))
+    for timestamp in (10, 500, 501, 300, 700, 900, 950):
+        append(log, timestamp=timestamp)
+    assert delete_old_segments(log, 1500) == 0
+    assert delete_old_segments(log, 1501) == 1
+    assert log.log_start_offset == 2
+    assert delete_old_segments(log, 1502) == 1
+    assert base_offsets(log) == [4, 6]
+    assert log.epochs.entries == [(0, 4)]
+
+
+def test_a_future_timestamp_keeps_its_segment_and_all_later_ones() -> None:
+    log = open_at(new_disk(), replace(PAIRS, retention_ms=1000))
+    for timestamp in (1, 1, 10**12, 1, 1, 1):
+        append(log, timestamp=timestamp)
+    assert delete_old_segments(log, 10**9) == 1
+    assert base_offsets(log) == [2, 4]
+
+
+def test_an_expired_active_segment_is_rolled_and_deleted() -> None:
+    log = open_at(new_disk(), replace(PAIRS, retention_ms=1000))
+    append(log, timestamp=1)
+    assert delete_old_segments(log, 5000) == 1
+    assert base_offsets(log) == [1]
+    assert (log.log_start_offset, log.log_end_offset) == (1, 1)
+    assert delete_old_segments(log, 10**12) == 0
+    assert append(log).first_offset == 1
+
+
+def test_retention_uses_the_file_time_of_a_segment_without_timestamps() -> None:
+    disk = new_disk()
+    log = open_at(disk, replace(PAIRS, retention_ms=1000))
+    append(log, timestamp=-1)
+    assert delete_old_segments(log, disk.now_ms + 1000) == 0
+    assert delete_old_segments(log, disk.now_ms + 1001) == 1
+
+
+@pytest.mark.parametrize(
+    ("retention_bytes", "left"),
+    [
+        (-1, [0, 2, 4, 6]),
+        (7 * ONE, [0, 2, 4, 6]),
+        (6 * ONE, [0, 2, 4, 6]),
+        (5 * ONE, [2, 4, 6]),
+        (2 * ONE, [4, 6]),
+        (ONE, [6]),
+        (0, [7]),
+    ],
+)
+def test_oldest_segments_are_deleted_while_the_rest_reaches_retention_bytes(
+    retention_bytes: int, left: list[int]
+) -> None:
+    log = open_at(new_disk(), replace(PAIRS, retention_bytes=retention_bytes))
+    fill(log, 7)
+    delete_old_segments(log, NOW_MS)
+    assert base_offsets(log) == left
+
+
+def test_retention_deletes_nothing_at_or_above_the_high_watermark() -> None:
+    log = open_at(new_disk(), replace(PAIRS, retention_ms=1000))
+    for _ in range(6):
+        append(log, timestamp=1)
+    assert delete_old_segments(log, 10**9, high_watermark=3) == 1
+    assert delete_old_segments(log, 10**9, high_watermark=4) == 1
+    assert base_offsets(log) == [4]
+    assert delete_old_segments(log, 10**9, high_watermark=5) == 0
+
+
+@pytest.mark.parametrize("policy", [frozenset(("delete",)), ONLY_COMPACT])
+def test_segments_below_the_log_start_are_deleted_under_any_cleanup_policy(
+    policy: frozenset[str],
+) -> None:
+    log = open_at(new_disk(), replace(PAIRS, cleanup_policy=policy))
+    fill(log, 7)
+    increment_log_start_offset(log, 5)
+    assert delete_old_segments(log, NOW_MS) == 2
+    assert base_offsets(log) == [4, 6]
+    assert log.log_start_offset == 5
+
+
+def test_a_compact_only_topic_ignores_retention_ms_and_retention_bytes() -> None:
+    config = replace(PAIRS, cleanup_policy=ONLY_COMPACT, retention_ms=1, retention_bytes=1)
+    log = open_at(new_disk(), config)
+    fill(log, 7)
+    assert delete_old_segments(log, NOW_MS + 10**9) == 0
+
+
+def test_deleted_segments_are_renamed_at_once_and_unlinked_after_the_delay() -> None:
+    disk = new_disk()
+    log = open_at(disk, replace(PAIRS, file_delete_delay_ms=500))
+    for i in range(5):
+        append(log, producer_id=7, sequence=i)
+    increment_log_start_offset(log, 4)
+    delete_old_segments(log, NOW_MS)
+    deleted = [name for name in disk.list_dir(DIRECTORY) if name.endswith(file_names.DELETED)]
+    assert file_names.file_name(0, file_names.LOG) + file_names.DELETED in deleted
+    assert file_names.file_name(2, file_names.SNAPSHOT) + file_names.DELETED in deleted
+    waiting = log.directory.deletions
+    assert waiting.take_expired(NOW_MS + 499) == []
+    for deletion in waiting.take_expired(NOW_MS + 500):
+        deletion.run(disk)
+    assert len(waiting) == 0
+    assert not any(name.endswith(file_names.DELETED) for name in disk.list_dir(DIRECTORY))
+
+
+def test_a_retention_check_of_an_idle_log_leaves_no_file_open() -> None:
+    disk = new_disk()
+    log = open_at(disk, PAIRS)
+    fill(log, 5)
+    close(log)
+    log = open_at(
+        disk, replace(PAIRS, retention_ms=1000), clean=True, recovery_point=5, now_ms=NOW_MS
+    )
+    assert delete_old_segments(log, NOW_MS) == 0
+    assert not any(segment.is_open for segment in log.segments)
+    assert delete_old_segments(log, NOW_MS + 1001) == 3
+    assert base_offsets(log) == [5]
+
+
+def test_a_failing_disk_takes_the_log_offline() -> None:
+    disk = new_disk()
+    log = open_at(disk, replace(PAIRS, retention_ms=1000))
+    fill(log, 5)
+    disk.fail_next("rename", path_part=file_names.LOG)
+    with pytest.raises(DiskError):
+        delete_old_segments(log, NOW_MS + 1001)
+    assert log.is_offline
+
+
+def test_retention_checks_of_idle_logs_leave_no_index_mapped(tmp_path: Path) -> None:
+    """Each mapping holds a descriptor, and there can be more logs than descriptors."""
+    disk = OsDisk()
+    paths = [f"{tmp_path}/t-{index}" for index in range(40)]
+    for path in paths:
+        log = open_at(disk, PAIRS, directory=path)
+        fill(log, 3)
+        close(log)
+    config = replace(PAIRS, retention_ms=1000)
+    logs = [
+        open_at(disk, config, directory=path, clean=True, recovery_point=3, now_ms=NOW_MS)
+        for path in paths
+    ]
+    before = open_descriptors()
+    for log in logs:
+        assert delete_old_segments(log, NOW_MS) == 0
+    assert open_descriptors() <= before
