@@ -5,8 +5,8 @@ step before the next step. Safety depends on three orders: a vote is stored befo
 follower's records are durable before it fetches from behind them; a leader counts its own log only
 as far as it is flushed.
 
-This module only passes each event to a rule. The state lies in `standing`, `roster`, `log_state`
-and `timeouts`. Each rule is given the parts that it needs, and none knows the node.
+This module only passes each event to a rule. The state lies in `role_state`, `voter_view`,
+`log_state` and `timeouts`. Each rule is given the parts that it needs, and none knows the node.
 
 Sources: KafkaRaftClient, QuorumState and LeaderState of 4.x. Not here: the encoding of RPCs and the
 connections (transport).
@@ -16,7 +16,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, assert_never
 
-from .candidacy import Candidacy
+from .candidate_rules import Candidacy
 from .effects import (
     Answered,
     Append,
@@ -31,19 +31,19 @@ from .effects import (
     Unanswered,
     Unwritten,
 )
-from .leadership import Leadership
+from .leader_rules import Leadership
 from .log_state import LogState
+from .role_state import Standing
 from .roles import Leader
-from .roster import Roster
-from .standing import Standing
 from .timeouts import Timeouts
 from .transitions import first_role
+from .voter_view import Roster
 
 if TYPE_CHECKING:
     from random import Random
 
     from .effects import Effects, Event
-    from .leading import Leading
+    from .leader_state import Leading
     from .log import EpochLog
     from .peers import Peers
     from .quorum import Tracker

@@ -7,26 +7,26 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from .asking import Asking
 from .effects import Answer
-from .following import LogFollowing
+from .follower_rules import LogFollowing
+from .inflight_requests import TOKEN_MAX, Requests
+from .leader_handlers import ReplicaServing
 from .messages import BeginQuorumEpoch, EndQuorumEpoch, Fetch, FetchSnapshot, UpdateVoter, Vote
-from .replies import Replies
-from .requests import TOKEN_MAX, Requests
-from .serving import ReplicaServing
-from .voting import Voting
+from .outbound_requests import Asking
+from .response_handlers import Replies
+from .vote_handlers import Voting
 
 if TYPE_CHECKING:
     from random import Random
 
-    from .candidacy import Candidacy
+    from .candidate_rules import Candidacy
     from .effects import Outbox
-    from .leadership import Leadership
+    from .leader_rules import Leadership
     from .log_state import LogState
     from .messages import Reply, Request
-    from .roster import Roster
-    from .standing import Standing
+    from .role_state import Standing
     from .timeouts import RaftConfig, Timeouts
+    from .voter_view import Roster
 
 
 class Peers:

@@ -11,10 +11,10 @@ from .roles import Candidate, Follower, Leader, Prospective, Resigned, Unattache
 
 if TYPE_CHECKING:
     from .messages import Known
+    from .role_state import Standing
     from .roles import ElectionState, Role
-    from .roster import Roster
-    from .standing import Standing
     from .timeouts import RaftConfig, Timeouts
+    from .voter_view import Roster
     from .voters import Endpoints, ReplicaKey
 
 # For how many turns a starting voter looks for a leader, if its candidacy would depose one.

@@ -9,13 +9,13 @@ import sys
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from kbroker.controller.raft.candidacy import Candidacy
-from kbroker.controller.raft.following import LogFollowing
-from kbroker.controller.raft.leadership import Leadership
-from kbroker.controller.raft.leading import Leading
-from kbroker.controller.raft.requests import Requests
+from kbroker.controller.raft.candidate_rules import Candidacy
+from kbroker.controller.raft.follower_rules import LogFollowing
+from kbroker.controller.raft.inflight_requests import Requests
+from kbroker.controller.raft.leader_rules import Leadership
+from kbroker.controller.raft.leader_state import Leading
+from kbroker.controller.raft.role_state import Standing
 from kbroker.controller.raft.roles import Unattached
-from kbroker.controller.raft.standing import Standing
 from kbroker.controller.raft.voters import Membership, MembershipHistory
 
 from .storm import storm

@@ -6,7 +6,7 @@ import pytest
 
 from kbroker.controller.raft.control import ControlType
 from kbroker.controller.raft.effects import Append, Flushed, Resign
-from kbroker.controller.raft.leading import Leading
+from kbroker.controller.raft.leader_state import Leading
 from kbroker.controller.raft.log import LogPosition
 from kbroker.controller.raft.messages import (
     BeginQuorumEpoch,

@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from .control import leader_change_batch, quorum_batch
-from .leading import Leading
+from .leader_state import Leading
 from .log import NewBatch
 from .roles import Candidate, Leader, Resigned
 
@@ -17,9 +17,9 @@ if TYPE_CHECKING:
 
     from .effects import Outbox
     from .log_state import LogState
-    from .roster import Roster
-    from .standing import Standing
+    from .role_state import Standing
     from .timeouts import RaftConfig, Timeouts
+    from .voter_view import Roster
     from .voters import Membership
 
 # The leader tolerates some travel time beyond the followers' fetch timeout

@@ -12,11 +12,11 @@ from .roles import Candidate, Follower, Leader, Prospective, Resigned, Unattache
 from .transitions import become_follower, become_unattached, stand_soon
 
 if TYPE_CHECKING:
-    from .leadership import Leadership
+    from .leader_rules import Leadership
     from .log_state import LogState
-    from .roster import Roster
-    from .standing import Standing
+    from .role_state import Standing
     from .timeouts import RaftConfig, Timeouts
+    from .voter_view import Roster
 
 
 class Candidacy:

@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING
 
 from .effects import SnapshotChunk
 from .messages import Fetch, FetchSnapshot, UpdateVoter
+from .role_state import PartialSnapshot
 from .roles import Follower
-from .standing import PartialSnapshot
 
 if TYPE_CHECKING:
     from collections.abc import Container, Iterator
@@ -21,9 +21,9 @@ if TYPE_CHECKING:
     from .log import LogPosition, SnapshotId
     from .log_state import LogState
     from .messages import FetchReply, FetchSnapshotReply, Request
-    from .roster import Roster
-    from .standing import Standing
+    from .role_state import Standing
     from .timeouts import RaftConfig, Timeouts
+    from .voter_view import Roster
     from .voters import QuorumRecords
 
 

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from .inflight_requests import ANYBODY
 from .messages import (
     BeginQuorumEpochReply,
     EndQuorumEpochReply,
@@ -19,18 +20,17 @@ from .messages import (
     Vote,
     VoteReply,
 )
-from .requests import ANYBODY
 from .roles import Candidate, Follower, Prospective, Resigned
 from .transitions import learn
 
 if TYPE_CHECKING:
-    from .candidacy import Candidacy
-    from .following import LogFollowing
+    from .candidate_rules import Candidacy
+    from .follower_rules import LogFollowing
+    from .inflight_requests import Requests
     from .messages import Reply, Request
-    from .requests import Requests
-    from .roster import Roster
-    from .standing import Standing
+    from .role_state import Standing
     from .timeouts import RaftConfig, Timeouts
+    from .voter_view import Roster
 
 
 class Replies:

@@ -10,9 +10,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from .effects import Ask
+from .inflight_requests import ANYBODY
 from .messages import BeginQuorumEpoch, EndQuorumEpoch, Fetch, Vote
 from .quorum import is_lost
-from .requests import ANYBODY
 from .roles import NEVER, Candidate, Follower, Prospective, Resigned, Unattached
 
 if TYPE_CHECKING:
@@ -20,14 +20,14 @@ if TYPE_CHECKING:
     from random import Random
 
     from .effects import Outbox
-    from .following import LogFollowing
-    from .leading import Leading
+    from .follower_rules import LogFollowing
+    from .inflight_requests import Requests
+    from .leader_state import Leading
     from .log import EpochLog
     from .messages import Request
-    from .requests import Requests
-    from .roster import Roster
-    from .standing import Standing
+    from .role_state import Standing
     from .timeouts import RaftConfig
+    from .voter_view import Roster
     from .voters import Endpoint
 
 

@@ -21,9 +21,9 @@ from .roles import (
 
 if TYPE_CHECKING:
     from .effects import Outbox
-    from .leading import Leading
+    from .inflight_requests import Requests
+    from .leader_state import Leading
     from .log import SnapshotId
-    from .requests import Requests
     from .roles import Role
     from .timeouts import Timeouts
 
@@ -47,7 +47,7 @@ class FollowerState:
 
 
 class Standing:
-    """The current role. `leading`, `follower` and `requests` start anew with each role or epoch."""
+    """The current role. `leader_state`, `follower` and `requests` start anew with each role or epoch."""
 
     def __init__(
         self, local_id: int, stored: ElectionState | None, timeouts: Timeouts, outbox: Outbox

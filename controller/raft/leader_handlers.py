@@ -16,13 +16,13 @@ from .roles import Unattached
 from .transitions import become_unattached, stand_soon
 
 if TYPE_CHECKING:
-    from .leadership import Leadership
-    from .leading import Leading
+    from .leader_rules import Leadership
+    from .leader_state import Leading
     from .log import EpochLog
     from .messages import Fetch, FetchSnapshot, Known, UpdateVoter
-    from .roster import Roster
-    from .standing import Standing
+    from .role_state import Standing
     from .timeouts import Timeouts
+    from .voter_view import Roster
     from .voters import ReplicaKey
 
 

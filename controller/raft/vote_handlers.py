@@ -21,9 +21,9 @@ from .transitions import become_unattached, learn, stand_soon
 if TYPE_CHECKING:
     from .log import EpochLog
     from .messages import BeginQuorumEpoch, EndQuorumEpoch, Vote
-    from .roster import Roster
-    from .standing import Standing
+    from .role_state import Standing
     from .timeouts import RaftConfig, Timeouts
+    from .voter_view import Roster
     from .voters import ReplicaKey
 
 
