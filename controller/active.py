@@ -18,7 +18,7 @@ from .features import (
     KRAFT_VERSION,
     METADATA_VERSION,
 )
-from .image_records import controller_record
+from .image.to_records import controller_record
 from .own_registration import own_image
 from .raft.roles import NEVER
 from .raft.voters import Membership

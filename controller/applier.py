@@ -13,8 +13,8 @@ import trio
 
 from kbroker.wire.errors import ErrorCode, RequestError
 
-from .delta import ImageDelta
-from .image import MetadataImage
+from .image.delta import ImageDelta
+from .image.metadata_image import MetadataImage
 from .records import decode_record
 
 if TYPE_CHECKING:
@@ -157,7 +157,7 @@ class Applier:
 
     async def _succeed(self, successor: MetadataImage) -> tuple[ImageDelta, int, int]:
         """Replace the image with a snapshot's. Return the delta, end offset and epoch."""
-        from .difference import difference
+        from .image.snapshot_delta import difference
 
         told = self.image if self._first_delta is None else MetadataImage(self.image.levels)
         delta = await trio.to_thread.run_sync(difference, told, successor)

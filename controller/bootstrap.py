@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from kbroker.wire.message import Message
 
     from .features import FeatureLevels
-    from .image import MetadataImage
+    from .image.metadata_image import MetadataImage
     from .raft.log import LogBatch, NewBatch
     from .raft.voters import VoterSet
 

@@ -9,7 +9,7 @@ if TYPE_CHECKING:
     from random import Random
 
     from .channel import Caller
-    from .image import MetadataImage
+    from .image.metadata_image import MetadataImage
     from .raft.node import RaftNode
     from .settings import ControllerSettings
     from .state.config_schema import ConfigSchema

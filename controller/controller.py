@@ -46,8 +46,8 @@ if TYPE_CHECKING:
 
     from .applier import Listener
     from .channel import Caller, NodeChannel
-    from .image import MetadataImage
-    from .model import BrokerImage, ControllerImage
+    from .image.metadata_image import MetadataImage
+    from .image.parts import BrokerImage, ControllerImage
     from .raft.control import ControlType
     from .raft.effects import Answered, Asked, Unanswered
     from .raft.log import ReplicatedLog

@@ -36,8 +36,8 @@ if TYPE_CHECKING:
 
     from kbroker.wire.message import Message
 
-    from .delta import ImageDelta
-    from .image import MetadataImage
+    from .image.delta import ImageDelta
+    from .image.metadata_image import MetadataImage
     from .raft.effects import Answered, Asked, Effects, Event, Unanswered
     from .raft.log import ReplicatedLog
     from .raft.node import RaftNode

@@ -10,8 +10,8 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from .bootstrap import BOOTSTRAP_SNAPSHOT, begins_with_bootstrap
-from .delta import ImageDelta
-from .image import MetadataImage
+from .image.delta import ImageDelta
+from .image.metadata_image import MetadataImage
 from .raft.control import electorate, quorum_said
 from .raft.log import EpochLog
 from .raft.voters import SILENT, MembershipHistory

@@ -13,7 +13,7 @@ from kbroker.wire.messages.controller_registration import (
     Listener,
 )
 
-from .model import ControllerImage
+from .image.parts import ControllerImage
 
 if TYPE_CHECKING:
     from .settings import ControllerSettings

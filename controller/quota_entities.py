@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from kbroker.common.security.principal import CONTROL, Principal
 
 if TYPE_CHECKING:
-    from .kept import KeptRecords
+    from .image.plain_records import KeptRecords
 
 USER: Final = "user"
 CLIENT_ID: Final = "client-id"

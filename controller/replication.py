@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from .features import FeatureLevels
-    from .image import MetadataImage
+    from .image.metadata_image import MetadataImage
     from .raft.effects import Asked, Effects, SnapshotChunk
     from .raft.log import ArrivingSnapshot, ReplicatedLog
     from .raft.messages import Reply

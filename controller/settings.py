@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from kbroker.common.releases.release import Release
 
     from .features import FeatureLevels
-    from .model import EndpointImage
+    from .image.parts import EndpointImage
 
 
 @dataclass(frozen=True, slots=True, kw_only=True, eq=False, repr=False)

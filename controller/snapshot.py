@@ -18,7 +18,7 @@ from kbroker.wire.records.snapshot_header_record import SnapshotHeaderRecord
 from kbroker.wire.records.topic_record import TopicRecord
 
 from .features import METADATA_VERSION
-from .image_records import broker_record, controller_record, partition_record
+from .image.to_records import broker_record, controller_record, partition_record
 from .raft.control import ControlType
 from .raft.log import NewBatch
 from .records import encode_records
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
     from kbroker.wire.message import Message
 
-    from .image import MetadataImage
+    from .image.metadata_image import MetadataImage
 
 RECORDS_A_BATCH: Final = 1024
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.controller.model import NO_LEADER, LeaderRecovery
+from kbroker.controller.image.parts import NO_LEADER, LeaderRecovery
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.alter_partition import (
     AlterPartitionResponse,
@@ -24,7 +24,7 @@ from .topic_settings import allows_unclean_election, topic_min_isr
 
 if TYPE_CHECKING:
     from kbroker.controller.context import DecisionContext
-    from kbroker.controller.image import MetadataImage, PartitionImage
+    from kbroker.controller.image.metadata_image import MetadataImage, PartitionImage
     from kbroker.wire.message import Message
     from kbroker.wire.messages.alter_partition import (
         AlterPartitionRequest,

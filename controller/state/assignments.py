@@ -7,15 +7,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from kbroker.controller.image_records import partition_record
-from kbroker.controller.model import PartitionImage
+from kbroker.controller.image.parts import PartitionImage
+from kbroker.controller.image.to_records import partition_record
 from kbroker.wire.errors import ErrorCode, RequestError
 
 from .placement import PlacementError, default_directory, place_replicas
 
 if TYPE_CHECKING:
     from kbroker.controller.context import DecisionContext
-    from kbroker.controller.image import MetadataImage
+    from kbroker.controller.image.metadata_image import MetadataImage
     from kbroker.wire.records.partition_record import PartitionRecord
 
 # More new partitions than this in one request are refused at once (MAX_PARTITIONS_PER_BATCH).

@@ -16,7 +16,7 @@ from kbroker.controller.features import (
     KRAFT_VERSION,
     METADATA_VERSION,
 )
-from kbroker.controller.model import RESERVED_DIRECTORIES_MAX
+from kbroker.controller.image.parts import RESERVED_DIRECTORIES_MAX
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.broker_heartbeat import BrokerHeartbeatResponse
 from kbroker.wire.messages.broker_registration import BrokerRegistrationResponse
@@ -44,7 +44,7 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
 
     from kbroker.controller.context import DecisionContext
-    from kbroker.controller.image import BrokerImage, MetadataImage
+    from kbroker.controller.image.metadata_image import BrokerImage, MetadataImage
     from kbroker.wire.message import Message
     from kbroker.wire.messages.broker_heartbeat import BrokerHeartbeatRequest
     from kbroker.wire.messages.broker_registration import BrokerRegistrationRequest

@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
 
     from kbroker.controller.context import DecisionContext
-    from kbroker.controller.kept import KeptRecords
+    from kbroker.controller.image.plain_records import KeptRecords
     from kbroker.wire.message import Message
 
 Entity: TypeAlias = tuple[tuple[str, str | None], ...]

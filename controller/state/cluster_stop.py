@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from kbroker.controller.model import NO_LEADER
+from kbroker.controller.image.parts import NO_LEADER
 from kbroker.wire.messages.broker_heartbeat import BrokerHeartbeatResponse
 from kbroker.wire.records.broker_registration_change_record import BrokerRegistrationChangeRecord
 
@@ -20,7 +20,7 @@ from .result import Result
 
 if TYPE_CHECKING:
     from kbroker.controller.context import DecisionContext
-    from kbroker.controller.image import MetadataImage
+    from kbroker.controller.image.metadata_image import MetadataImage
     from kbroker.wire.messages.broker_heartbeat import BrokerHeartbeatRequest
 
 # How long a controlled shutdown waits for the other brokers. The broker serves meanwhile.

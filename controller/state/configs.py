@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping, Sequence
 
     from kbroker.controller.context import DecisionContext
-    from kbroker.controller.image import MetadataImage
+    from kbroker.controller.image.metadata_image import MetadataImage
     from kbroker.wire.message import Message
     from kbroker.wire.messages.incremental_alter_configs import (
         AlterableConfig,

@@ -11,8 +11,8 @@ from kbroker.controller.features import (
     CONTROLLER_REGISTRATION_SINCE,
     CONTROLLER_UNREGISTRATION_SINCE,
 )
-from kbroker.controller.image_records import controller_record
-from kbroker.controller.model import ControllerImage, EndpointImage
+from kbroker.controller.image.parts import ControllerImage, EndpointImage
+from kbroker.controller.image.to_records import controller_record
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.controller_registration import ControllerRegistrationResponse
 from kbroker.wire.messages.unregister_controller import UnregisterControllerResponse

@@ -26,7 +26,7 @@ from .result import Result
 
 if TYPE_CHECKING:
     from kbroker.controller.context import DecisionContext
-    from kbroker.controller.image import MetadataImage, TopicImage
+    from kbroker.controller.image.metadata_image import MetadataImage, TopicImage
     from kbroker.wire.message import Message
     from kbroker.wire.messages.create_partitions import (
         CreatePartitionsRequest,

@@ -8,7 +8,7 @@ from __future__ import annotations
 from functools import cache
 from typing import TYPE_CHECKING
 
-from kbroker.controller.model import collision_key
+from kbroker.controller.image.parts import collision_key
 from kbroker.controller.topic_names import CLUSTER_METADATA, INTERNAL_TOPICS, invalid_topic_name
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.errors import ErrorCode, RequestError, refusal
@@ -38,7 +38,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
     from kbroker.controller.context import DecisionContext
-    from kbroker.controller.image import MetadataImage
+    from kbroker.controller.image.metadata_image import MetadataImage
     from kbroker.controller.settings import ControllerSettings
     from kbroker.wire.message import Message
     from kbroker.wire.messages.create_topics import CreatableTopic, CreateTopicsRequest

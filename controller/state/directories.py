@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from kbroker.controller.features import DIRECTORY_ASSIGNMENT_SINCE
-from kbroker.controller.model import (
+from kbroker.controller.image.parts import (
     DAMAGED_DIRECTORY,
     LOST_DIRECTORY,
     MIGRATING_DIRECTORY,
@@ -32,7 +32,7 @@ from .topic_settings import topic_min_isr
 
 if TYPE_CHECKING:
     from kbroker.controller.context import DecisionContext
-    from kbroker.controller.image import BrokerImage, MetadataImage
+    from kbroker.controller.image.metadata_image import BrokerImage, MetadataImage
     from kbroker.wire.message import Message
     from kbroker.wire.messages.assign_replicas_to_dirs import AssignReplicasToDirsRequest
     from kbroker.wire.records.partition_change_record import PartitionChangeRecord

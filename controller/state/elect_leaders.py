@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from kbroker.controller.model import NO_LEADER
+from kbroker.controller.image.parts import NO_LEADER
 from kbroker.wire.errors import ErrorCode, RequestError, refusal
 from kbroker.wire.messages.elect_leaders import (
     ElectLeadersResponse,
@@ -22,7 +22,7 @@ from .topic_settings import topic_min_isr
 
 if TYPE_CHECKING:
     from kbroker.controller.context import DecisionContext
-    from kbroker.controller.image import MetadataImage, TopicImage
+    from kbroker.controller.image.metadata_image import MetadataImage, TopicImage
     from kbroker.wire.messages.elect_leaders import ElectLeadersRequest
     from kbroker.wire.records.partition_change_record import PartitionChangeRecord
 

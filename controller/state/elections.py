@@ -15,13 +15,13 @@ from kbroker.controller.features import (
     DIRECTORY_ASSIGNMENT_SINCE,
     ISR_SHRINKS_IN_ITS_EPOCH_SINCE,
 )
-from kbroker.controller.model import (
+from kbroker.controller.image.parts import (
     LOST_DIRECTORY,
     MIGRATING_DIRECTORY,
     NO_LEADER,
     UNASSIGNED_DIRECTORY,
 )
-from kbroker.controller.model import LeaderRecovery as Recovery
+from kbroker.controller.image.parts import LeaderRecovery as Recovery
 from kbroker.wire.records.partition_change_record import PartitionChangeRecord
 
 from .placement import default_directory
@@ -29,7 +29,7 @@ from .placement import default_directory
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Mapping
 
-    from kbroker.controller.image import MetadataImage, PartitionImage
+    from kbroker.controller.image.metadata_image import MetadataImage, PartitionImage
 
 NO_LEADER_CHANGE = -2
 

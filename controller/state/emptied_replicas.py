@@ -10,10 +10,10 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from kbroker.controller.model import NO_LEADER
+from kbroker.controller.image.parts import NO_LEADER
 
 if TYPE_CHECKING:
-    from kbroker.controller.image import MetadataImage, PartitionImage
+    from kbroker.controller.image.metadata_image import MetadataImage, PartitionImage
 
     from .elections import Change
 

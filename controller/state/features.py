@@ -18,7 +18,7 @@ from kbroker.controller.features import (
     KRAFT_VERSION,
     METADATA_VERSION,
 )
-from kbroker.controller.model import NO_LEADER
+from kbroker.controller.image.parts import NO_LEADER
 from kbroker.wire.codes import CLUSTER_DEFAULT, ResourceType, UpgradeType
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.update_features import UpdatableFeatureResult, UpdateFeaturesResponse
@@ -34,7 +34,7 @@ if TYPE_CHECKING:
 
     from kbroker.controller.context import DecisionContext
     from kbroker.controller.features import FeatureLevels
-    from kbroker.controller.image import MetadataImage
+    from kbroker.controller.image.metadata_image import MetadataImage
     from kbroker.controller.settings import ControllerSettings
     from kbroker.wire.message import Message
     from kbroker.wire.messages.update_features import FeatureUpdateKey, UpdateFeaturesRequest

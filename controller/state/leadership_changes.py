@@ -8,12 +8,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.controller.model import NO_LEADER, PLACEHOLDER_DIRECTORIES
+from kbroker.controller.image.parts import NO_LEADER, PLACEHOLDER_DIRECTORIES
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
-    from kbroker.controller.image import MetadataImage
+    from kbroker.controller.image.metadata_image import MetadataImage
     from kbroker.wire.records.partition_change_record import PartitionChangeRecord
 
     from .config_schema import ConfigSchema

@@ -10,14 +10,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.controller.model import MIGRATING_DIRECTORY, UNASSIGNED_DIRECTORY
+from kbroker.controller.image.parts import MIGRATING_DIRECTORY, UNASSIGNED_DIRECTORY
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
     from random import Random
 
     from kbroker.common.releases.release import Release
-    from kbroker.controller.image import BrokerImage, MetadataImage
+    from kbroker.controller.image.metadata_image import BrokerImage, MetadataImage
 
 
 class PlacementError(Exception):

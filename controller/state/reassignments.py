@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
 
     from kbroker.controller.context import DecisionContext
-    from kbroker.controller.image import MetadataImage, PartitionImage, TopicImage
+    from kbroker.controller.image.metadata_image import MetadataImage, PartitionImage, TopicImage
     from kbroker.wire.messages.alter_partition_reassignments import (
         AlterPartitionReassignmentsRequest,
         ReassignablePartition,

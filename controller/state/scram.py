@@ -20,7 +20,7 @@ from .result import Result
 
 if TYPE_CHECKING:
     from kbroker.controller.context import DecisionContext
-    from kbroker.controller.image import MetadataImage
+    from kbroker.controller.image.metadata_image import MetadataImage
     from kbroker.wire.message import Message
 
     Change = ScramCredentialDeletion | ScramCredentialUpsertion

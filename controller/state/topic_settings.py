@@ -8,7 +8,7 @@ from kbroker.controller.bootstrap import MIN_INSYNC_REPLICAS
 from kbroker.wire.codes import CLUSTER_DEFAULT, ResourceType
 
 if TYPE_CHECKING:
-    from kbroker.controller.image import MetadataImage
+    from kbroker.controller.image.metadata_image import MetadataImage
 
     from .config_schema import ConfigSchema
 

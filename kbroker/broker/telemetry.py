@@ -33,8 +33,8 @@ if TYPE_CHECKING:
     from kbroker.common.network.connection_info import ConnectionInfo
     from kbroker.common.patterns import Pattern
     from kbroker.common.releases.behaviour import Behaviour
-    from kbroker.controller.delta import ImageDelta
-    from kbroker.controller.image import MetadataImage
+    from kbroker.controller.image.delta import ImageDelta
+    from kbroker.controller.image.metadata_image import MetadataImage
 
 log = logging.getLogger("kbroker.telemetry")
 

@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 
     from kbroker.controller.applier import Listener
-    from kbroker.controller.image import MetadataImage
+    from kbroker.controller.image.metadata_image import MetadataImage
     from kbroker.controller.raft.effects import Answer, Ask
     from kbroker.controller.rpcs.table import Rpc
     from kbroker.wire.message import Message

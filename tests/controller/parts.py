@@ -19,7 +19,7 @@ from kbroker.controller.contacts import Contacts
 from kbroker.controller.context import DecisionContext
 from kbroker.controller.controller import Controller
 from kbroker.controller.features import levels_of
-from kbroker.controller.image import MetadataImage
+from kbroker.controller.image.metadata_image import MetadataImage
 from kbroker.controller.raft.voters import ReplicaKey, VoterSet
 from kbroker.controller.settings import ControllerSettings
 from kbroker.controller.state.brokers import (

@@ -8,9 +8,9 @@ import pytest
 import trio
 
 from kbroker.controller.applier import Applier
-from kbroker.controller.delta import ImageDelta
-from kbroker.controller.difference import difference
-from kbroker.controller.image import MetadataImage
+from kbroker.controller.image.delta import ImageDelta
+from kbroker.controller.image.metadata_image import MetadataImage
+from kbroker.controller.image.snapshot_delta import difference
 from kbroker.controller.raft.log import NewBatch
 from kbroker.controller.records import encode_records
 from kbroker.wire.records.broker_registration_change_record import BrokerRegistrationChangeRecord

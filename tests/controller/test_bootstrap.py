@@ -52,7 +52,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping
 
     from kbroker.controller.controller import Controller
-    from kbroker.controller.image import MetadataImage
+    from kbroker.controller.image.metadata_image import MetadataImage
     from kbroker.wire.message import Message
 
 METADATA = f"{DATA}/__cluster_metadata-0"

@@ -40,7 +40,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from kbroker.common.releases.release import Release
-    from kbroker.controller.delta import ImageDelta
+    from kbroker.controller.image.delta import ImageDelta
     from kbroker.wire.messages.incremental_alter_configs import (
         IncrementalAlterConfigsRequest,
     )

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from kbroker.controller.context import QuorumContext
 from kbroker.controller.describe_quorum import answer_describe_quorum
-from kbroker.controller.image import EndpointImage
+from kbroker.controller.image.metadata_image import EndpointImage
 from kbroker.controller.raft.effects import Asked
 from kbroker.controller.raft.log import EpochLog
 from kbroker.controller.raft.messages import Fetch

@@ -8,9 +8,9 @@ from contextlib import AsyncExitStack
 import pytest
 import trio
 
-from kbroker.controller.delta import ImageDelta
 from kbroker.controller.driver import Driver
-from kbroker.controller.image import MetadataImage
+from kbroker.controller.image.delta import ImageDelta
+from kbroker.controller.image.metadata_image import MetadataImage
 from kbroker.controller.raft.log import EpochLog
 from kbroker.controller.raft.node import RaftNode
 from kbroker.controller.raft.roles import NEVER

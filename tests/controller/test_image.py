@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING
 import pytest
 
 from kbroker.controller.features import UnsupportedLevel
-from kbroker.controller.image import MetadataImage
-from kbroker.controller.model import MIGRATING_DIRECTORY
+from kbroker.controller.image.metadata_image import MetadataImage
+from kbroker.controller.image.parts import MIGRATING_DIRECTORY
 from kbroker.controller.snapshot import snapshot_records
 from kbroker.wire.records.abort_transaction_record import AbortTransactionRecord
 from kbroker.wire.records.access_control_entry_record import AccessControlEntryRecord

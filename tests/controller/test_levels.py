@@ -8,9 +8,9 @@ import pytest
 
 from kbroker.common.releases.release import RELEASES
 from kbroker.controller.features import UnsupportedLevel, levels_of
-from kbroker.controller.image import MetadataImage
+from kbroker.controller.image.metadata_image import MetadataImage
+from kbroker.controller.image.parts import MIGRATING_DIRECTORY
 from kbroker.controller.loader import load
-from kbroker.controller.model import MIGRATING_DIRECTORY
 from kbroker.controller.raft.voters import ReplicaKey, VoterSet
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.create_topics import CreateTopicsRequest, CreateTopicsResponse

@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kbroker.controller.image import MetadataImage
+from kbroker.controller.image.metadata_image import MetadataImage
 from kbroker.controller.records import decode_record, encode_record, record_version
 from kbroker.controller.snapshot import snapshot_records
 from kbroker.storage.record.batch import batches, records

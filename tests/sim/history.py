@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     from collections.abc import Collection
 
     from kbroker.broker.partitions.partition import Partition
-    from kbroker.controller.image import PartitionImage
+    from kbroker.controller.image.metadata_image import PartitionImage
 
     from .cluster import Node
     from .model import Model

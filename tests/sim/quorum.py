@@ -23,7 +23,7 @@ from .stored import BATCH, BEFORE_LENGTH, SEGMENT
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from kbroker.controller.image import MetadataImage
+    from kbroker.controller.image.metadata_image import MetadataImage
     from kbroker.controller.raft.node import RaftNode
 
     from .cluster import Node, SimCluster

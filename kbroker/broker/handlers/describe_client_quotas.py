@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from kbroker.common.java_order import hash_map_order, string_hash
 from kbroker.common.steps import ENTRY_COST, converted
-from kbroker.controller.kept import quota_key
+from kbroker.controller.image.plain_records import quota_key
 from kbroker.controller.quota_entities import (
     ENTITY_TYPES,
     IP,

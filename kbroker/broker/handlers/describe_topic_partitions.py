@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
     from kbroker.broker.requests.cluster_view import PartitionCopy
     from kbroker.broker.requests.services import RequestContext
-    from kbroker.controller.image import TopicImage
+    from kbroker.controller.image.metadata_image import TopicImage
     from kbroker.storage.record.incremental_compression import Steps
 
 

@@ -56,7 +56,7 @@ if TYPE_CHECKING:
     from kbroker.broker.requests.cluster_view import PartitionCopy
     from kbroker.broker.requests.services import RequestContext
     from kbroker.config import BrokerConfig
-    from kbroker.controller.image import MetadataImage, PartitionImage, TopicImage
+    from kbroker.controller.image.metadata_image import MetadataImage, PartitionImage, TopicImage
     from kbroker.storage.record.incremental_compression import Steps
 
     Wanted = Collection[str] | Collection[bytes] | None  # names, ids, or None for all topics

@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     from collections.abc import Coroutine, Iterator
 
     from kbroker.broker.requests.services import RequestContext
-    from kbroker.controller.image import MetadataImage
+    from kbroker.controller.image.metadata_image import MetadataImage
     from kbroker.storage.record.incremental_compression import Steps
 
     Answer = OffsetFetchResponseGroup | Coroutine[Any, Any, OffsetFetchResponseGroup]

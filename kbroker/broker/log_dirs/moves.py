@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from kbroker.config.keys.quotas import MOVE_RATE
-from kbroker.controller.model import MIGRATING_DIRECTORY
+from kbroker.controller.image.parts import MIGRATING_DIRECTORY
 from kbroker.storage.append_origin import Origin
 from kbroker.storage.errors import (
     CorruptBatch,

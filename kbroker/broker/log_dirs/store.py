@@ -17,7 +17,7 @@ import trio
 
 from kbroker.common import descriptors
 from kbroker.config import log_config
-from kbroker.controller.model import MIGRATING_DIRECTORY, UNASSIGNED_DIRECTORY
+from kbroker.controller.image.parts import MIGRATING_DIRECTORY, UNASSIGNED_DIRECTORY
 from kbroker.controller.topic_names import CLUSTER_METADATA
 from kbroker.storage.errors import CaseCollision, DiskError, DiskFull, OutOfDescriptors
 from kbroker.storage.file_names import STRAY_DIR

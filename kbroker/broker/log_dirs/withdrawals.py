@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from kbroker.controller.features import DIRECTORY_ASSIGNMENT_SINCE
-from kbroker.controller.model import LOST_DIRECTORY, NO_LEADER
+from kbroker.controller.image.parts import LOST_DIRECTORY, NO_LEADER
 from kbroker.controller.topic_names import INTERNAL_TOPICS
 from kbroker.storage.errors import DiskError
 
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
     from kbroker.broker.partitions.partition import Partition
     from kbroker.broker.partitions.table import PartitionTable
-    from kbroker.controller.image import MetadataImage
+    from kbroker.controller.image.metadata_image import MetadataImage
     from kbroker.storage.log_dir.log_dir import LogDir
 
     from .assignments import Assignments

@@ -16,8 +16,8 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from kbroker.broker.partitions.partition import Partition
-    from kbroker.controller.image import MetadataImage
-    from kbroker.controller.model import TopicImage
+    from kbroker.controller.image.metadata_image import MetadataImage
+    from kbroker.controller.image.parts import TopicImage
 
     from .families import Sample
     from .pages import Bundles

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.controller.model import LeaderRecovery
+from kbroker.controller.image.parts import LeaderRecovery
 from kbroker.controller.raft.roles import Follower, Leader, Resigned
 
 from . import families
@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from kbroker.controller.controller import Controller
-    from kbroker.controller.delta import ImageDelta
+    from kbroker.controller.image.delta import ImageDelta
     from kbroker.controller.raft.node import RaftNode
 
     from .families import Sample

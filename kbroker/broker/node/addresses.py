@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from kbroker.broker.server.binding import BoundListeners
     from kbroker.config import BrokerConfig
     from kbroker.config.listeners import Endpoint
-    from kbroker.controller.image import MetadataImage
+    from kbroker.controller.image.metadata_image import MetadataImage
 
     from .authentication import NodeAuthentication
 

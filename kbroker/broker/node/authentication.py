@@ -38,8 +38,8 @@ if TYPE_CHECKING:
     from kbroker.client.connection import Connect
     from kbroker.client.errors import AuthenticationFailed
     from kbroker.common.clock import Clock
-    from kbroker.controller.delta import ImageDelta
-    from kbroker.controller.image import MetadataImage
+    from kbroker.controller.image.delta import ImageDelta
+    from kbroker.controller.image.metadata_image import MetadataImage
     from kbroker.security.authentication.tls.server import TlsServer
     from kbroker.security.authentication.tls.session import Context
 

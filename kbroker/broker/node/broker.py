@@ -56,8 +56,8 @@ if TYPE_CHECKING:
     from kbroker.common.clock import Clock
     from kbroker.common.network.transport import Network
     from kbroker.config import BrokerConfig
-    from kbroker.controller.image import MetadataImage
-    from kbroker.controller.model import EndpointImage
+    from kbroker.controller.image.metadata_image import MetadataImage
+    from kbroker.controller.image.parts import EndpointImage
     from kbroker.security.authentication.sides import ListenerSecurity
     from kbroker.storage.disk.interface import Disk
 

@@ -16,8 +16,8 @@ if TYPE_CHECKING:
 
     from kbroker.client.connection import Connect, Connection
     from kbroker.config import BrokerConfig
-    from kbroker.controller.delta import ImageDelta
-    from kbroker.controller.image import MetadataImage
+    from kbroker.controller.image.delta import ImageDelta
+    from kbroker.controller.image.metadata_image import MetadataImage
     from kbroker.wire.message import Message, Request
 
 ResponseT = TypeVar("ResponseT", bound="Message")

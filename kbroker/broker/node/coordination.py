@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from kbroker.common.clock import Clock
     from kbroker.config import DynamicConfigs
     from kbroker.controller.channel import ForwardingChannel
-    from kbroker.controller.image import MetadataImage
+    from kbroker.controller.image.metadata_image import MetadataImage
 
     from .broker_channel import BrokerChannel
 

@@ -10,11 +10,11 @@ import logging
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.common.text import count_text
-from kbroker.controller.model import LeaderRecovery
+from kbroker.controller.image.parts import LeaderRecovery
 
 if TYPE_CHECKING:
     from kbroker.broker.partitions.partition import Partition
-    from kbroker.controller.image import MetadataImage, PartitionImage
+    from kbroker.controller.image.metadata_image import MetadataImage, PartitionImage
 
 LINES_MAX: Final = 10
 

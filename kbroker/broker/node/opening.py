@@ -41,7 +41,7 @@ if TYPE_CHECKING:
     from kbroker.client.connection import Connect
     from kbroker.common.clock import Clock
     from kbroker.config import BrokerConfig
-    from kbroker.controller.model import EndpointImage
+    from kbroker.controller.image.parts import EndpointImage
     from kbroker.storage.disk.interface import Disk
     from kbroker.storage.log_dir.log_dir import LogDir
 

@@ -19,7 +19,7 @@ from kbroker.broker.partitions.partition import NO_LEADER_EPOCH, Partition
 from kbroker.broker.partitions.turns import Turn
 from kbroker.config import log_config
 from kbroker.controller.features import DIRECTORY_ASSIGNMENT_SINCE
-from kbroker.controller.model import DAMAGED_DIRECTORY, LOST_DIRECTORY, NO_LEADER
+from kbroker.controller.image.parts import DAMAGED_DIRECTORY, LOST_DIRECTORY, NO_LEADER
 from kbroker.storage.errors import DiskError, DiskFull, StorageError
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.errors import ErrorCode
@@ -36,8 +36,8 @@ if TYPE_CHECKING:
     from kbroker.broker.partitions.table import PartitionTable
     from kbroker.broker.replication.fetchers import Fetchers
     from kbroker.config import DynamicConfigs
-    from kbroker.controller.delta import ImageDelta
-    from kbroker.controller.image import MetadataImage, PartitionImage, TopicImage
+    from kbroker.controller.image.delta import ImageDelta
+    from kbroker.controller.image.metadata_image import MetadataImage, PartitionImage, TopicImage
     from kbroker.storage.log_dir.log_dir import LogDir
 
 # Creating or removing a log takes about 0.5 ms, and more on a slow disk.

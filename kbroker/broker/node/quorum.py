@@ -16,7 +16,7 @@ from kbroker.config.listeners import (
     reachable,
 )
 from kbroker.config.roles import BROKER, CONTROLLER
-from kbroker.controller.model import EndpointImage
+from kbroker.controller.image.parts import EndpointImage
 from kbroker.controller.raft.roles import PRE_VOTE_SINCE
 from kbroker.controller.raft.timeouts import RaftConfig
 from kbroker.controller.raft.voters import Endpoint, ReplicaKey, Voter, VoterSet

@@ -21,7 +21,7 @@ from kbroker.controller.features import (
     METADATA_VERSION,
     levels_of,
 )
-from kbroker.controller.model import DAMAGED_DIRECTORY
+from kbroker.controller.image.parts import DAMAGED_DIRECTORY
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.broker_heartbeat import BrokerHeartbeatRequest, BrokerHeartbeatResponse
 from kbroker.wire.messages.broker_registration import (
@@ -39,8 +39,8 @@ if TYPE_CHECKING:
     from kbroker.broker.server.binding import ListenerSettings
     from kbroker.config import BrokerConfig
     from kbroker.controller.channel import TimedChannel
-    from kbroker.controller.delta import ImageDelta
-    from kbroker.controller.image import MetadataImage
+    from kbroker.controller.image.delta import ImageDelta
+    from kbroker.controller.image.metadata_image import MetadataImage
 
 CATCH_UP_POLL_S = 0.005
 REGISTRATION_RETRY_S = 0.1

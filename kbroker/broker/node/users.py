@@ -12,7 +12,7 @@ from .errors import StartupError
 
 if TYPE_CHECKING:
     from kbroker.controller.channel import ControllerChannel
-    from kbroker.controller.image import MetadataImage
+    from kbroker.controller.image.metadata_image import MetadataImage
 
 
 async def set_users(entries: str, controller: ControllerChannel, image: MetadataImage) -> None:

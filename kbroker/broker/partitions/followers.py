@@ -13,13 +13,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
 
-from kbroker.controller.model import LOST_DIRECTORY
+from kbroker.controller.image.parts import LOST_DIRECTORY
 from kbroker.wire.errors import ErrorCode, RequestError
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from kbroker.controller.image import PartitionImage
+    from kbroker.controller.image.metadata_image import PartitionImage
 
 UNKNOWN: Final = -1  # an offset or an epoch of a follower that has not fetched yet
 LONG_AGO_MS: Final = -(1 << 62)

@@ -34,7 +34,7 @@ from .pending_flush import PendingFlush
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from kbroker.controller.image import PartitionImage
+    from kbroker.controller.image.metadata_image import PartitionImage
     from kbroker.storage.disk.interface import FileRange
     from kbroker.storage.errors import StorageError
     from kbroker.storage.log.append_info import AppendInfo

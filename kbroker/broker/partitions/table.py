@@ -9,7 +9,7 @@ from kbroker.wire.errors import ErrorCode, RequestError
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
-    from kbroker.controller.image import MetadataImage
+    from kbroker.controller.image.metadata_image import MetadataImage
 
     from .counts import BrokerCounts
     from .partition import Partition

@@ -32,8 +32,8 @@ if TYPE_CHECKING:
     from kbroker.broker.partitions.table import PartitionTable
     from kbroker.config import BrokerConfig
     from kbroker.controller.channel import ControllerChannel
-    from kbroker.controller.delta import ImageDelta
-    from kbroker.controller.image import MetadataImage
+    from kbroker.controller.image.delta import ImageDelta
+    from kbroker.controller.image.metadata_image import MetadataImage
 
 RETRY_S: Final = 0.05
 REFUSED_S: Final = 0.5  # delay before leaders reconsider a rejected change

@@ -12,7 +12,7 @@ from functools import partial
 from operator import attrgetter
 from typing import TYPE_CHECKING, NamedTuple, TypeVar
 
-from kbroker.controller.model import LOST_DIRECTORY, MIGRATING_DIRECTORY, UNASSIGNED_DIRECTORY
+from kbroker.controller.image.parts import LOST_DIRECTORY, MIGRATING_DIRECTORY, UNASSIGNED_DIRECTORY
 from kbroker.storage.record.incremental_compression import at_once
 
 if TYPE_CHECKING:
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
     from kbroker.broker.requests.services import Services
     from kbroker.common.network.connection_info import ConnectionInfo
-    from kbroker.controller.image import BrokerImage, MetadataImage, PartitionImage
+    from kbroker.controller.image.metadata_image import BrokerImage, MetadataImage, PartitionImage
     from kbroker.storage.record.incremental_compression import Steps
 
 T = TypeVar("T")

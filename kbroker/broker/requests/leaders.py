@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar
 
 from kbroker.common.java_order import hash_map_order
-from kbroker.controller.model import NO_LEADER
+from kbroker.controller.image.parts import NO_LEADER
 from kbroker.wire.errors import ErrorCode
 
 if TYPE_CHECKING:

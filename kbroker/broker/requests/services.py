@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     from kbroker.common.network.connection_info import ConnectionInfo
     from kbroker.config import BrokerConfig, DynamicConfigs
     from kbroker.controller.channel import ForwardingChannel
-    from kbroker.controller.image import MetadataImage
+    from kbroker.controller.image.metadata_image import MetadataImage
     from kbroker.security.authorization.authorizer import Authorizer
     from kbroker.wire.message import Message
     from kbroker.wire.messages.api_versions import ApiVersion

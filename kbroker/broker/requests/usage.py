@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from collections.abc import Coroutine, Generator
 
     from kbroker.common.network.connection_info import ConnectionInfo
-    from kbroker.controller.image import MetadataImage
+    from kbroker.controller.image.metadata_image import MetadataImage
     from kbroker.wire.message import Message
 
     from .results import Result

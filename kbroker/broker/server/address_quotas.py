@@ -16,7 +16,7 @@ from kbroker.controller.quota_entities import CONNECTION_CREATION_RATE, IP, Quot
 if TYPE_CHECKING:
     from kbroker.broker.requests.usage import Accounts
     from kbroker.common.network.transport import Transport
-    from kbroker.controller.image import MetadataImage
+    from kbroker.controller.image.metadata_image import MetadataImage
 
 # Throttled connections that wait to be closed. Further ones are closed at once.
 HELD_MAX: Final = 100

@@ -8,7 +8,7 @@ from kbroker.broker.coordinators.group.types import SHARE
 from kbroker.wire.errors import ErrorCode, RequestError
 
 if TYPE_CHECKING:
-    from kbroker.controller.image import MetadataImage
+    from kbroker.controller.image.metadata_image import MetadataImage
 
 MEMBER_ID_LENGTH_MAX: Final = 36
 

@@ -9,7 +9,7 @@ import trio
 
 from kbroker.broker.coordinators.runtime.peers import until_replaced
 from kbroker.broker.errors import refusal
-from kbroker.controller.model import NO_LEADER
+from kbroker.controller.image.parts import NO_LEADER
 from kbroker.storage.errors import StorageError
 from kbroker.storage.record import any_format
 from kbroker.storage.record.batch import HEADER

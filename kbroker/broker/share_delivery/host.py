@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from kbroker.controller.model import NO_LEADER
+from kbroker.controller.image.parts import NO_LEADER
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Iterable
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from kbroker.broker.partitions.table import PartitionTable
     from kbroker.common.clock import Clock
     from kbroker.config import BrokerConfig, DynamicConfigs
-    from kbroker.controller.image import MetadataImage
+    from kbroker.controller.image.metadata_image import MetadataImage
     from kbroker.wire.messages.create_topics import CreatableTopic
 
     from .service import ShareService

@@ -26,7 +26,7 @@ from kbroker.wire.messages.read_share_group_state_summary import PartitionData
 
 if TYPE_CHECKING:
     from kbroker.broker.coordinators.group.share.group import PartitionId
-    from kbroker.controller.image import TopicImage
+    from kbroker.controller.image.metadata_image import TopicImage
     from kbroker.wire.messages.describe_share_group_offsets import (
         DescribeShareGroupOffsetsRequestGroup,
     )

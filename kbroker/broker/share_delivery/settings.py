@@ -8,7 +8,7 @@ from kbroker.broker.coordinators.group.types import SHARE
 
 if TYPE_CHECKING:
     from kbroker.config import BrokerConfig, DynamicConfigs
-    from kbroker.controller.image import MetadataImage
+    from kbroker.controller.image.metadata_image import MetadataImage
 
 DEAD_LETTERS_SINCE: Final = 2  # the level of share.version
 GROUPS_CACHED_MAX: Final = 2000

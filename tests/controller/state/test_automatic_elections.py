@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from kbroker.controller.model import NO_LEADER, LeaderRecovery
+from kbroker.controller.image.parts import NO_LEADER, LeaderRecovery
 from kbroker.controller.state import automatic_elections
 from kbroker.controller.state.automatic_elections import NEXT_TURN_MS, AutomaticElections
 from kbroker.controller.state.delete_topics import decide_delete_topics

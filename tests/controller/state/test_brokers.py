@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from kbroker.controller.features import ELIGIBLE_LEADER_REPLICAS, KRAFT_VERSION
-from kbroker.controller.image import MetadataImage
+from kbroker.controller.image.metadata_image import MetadataImage
 from kbroker.controller.snapshot import snapshot_records
 from kbroker.controller.state.brokers import (
     broker_with_epoch,

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from kbroker.controller.features import CONTROLLER_UNREGISTRATION_SINCE, METADATA_VERSION
-from kbroker.controller.image import MetadataImage
-from kbroker.controller.image_records import controller_record
-from kbroker.controller.model import ControllerImage
+from kbroker.controller.image.metadata_image import MetadataImage
+from kbroker.controller.image.parts import ControllerImage
+from kbroker.controller.image.to_records import controller_record
 from kbroker.controller.records import decode_record, encode_record
 from kbroker.controller.snapshot import snapshot_records
 from kbroker.controller.state.controllers import decide_unregister_controller

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from kbroker.controller.features import DIRECTORY_ASSIGNMENT_SINCE, METADATA_VERSION
-from kbroker.controller.model import LOST_DIRECTORY, UNASSIGNED_DIRECTORY
+from kbroker.controller.image.parts import LOST_DIRECTORY, UNASSIGNED_DIRECTORY
 from kbroker.controller.state import directories
 from kbroker.controller.state.directories import decide_assign_replicas_to_dirs
 from kbroker.controller.state.elections import change_partition
@@ -21,7 +21,7 @@ from tests.controller.parts import Cluster, directory_of, topic
 from .assigning import assign
 
 if TYPE_CHECKING:
-    from kbroker.controller.image import MetadataImage
+    from kbroker.controller.image.metadata_image import MetadataImage
     from kbroker.wire.records.partition_change_record import PartitionChangeRecord
 
 ONE, TWO = b"directory one...", b"directory two..."

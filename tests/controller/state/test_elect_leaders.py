@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kbroker.controller.model import NO_LEADER
+from kbroker.controller.image.parts import NO_LEADER
 from kbroker.controller.state.elect_leaders import decide_elect_leaders
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.elect_leaders import ElectLeadersRequest, TopicPartitions

@@ -3,7 +3,7 @@
 import pytest
 
 from kbroker.controller.features import ELIGIBLE_LEADER_REPLICAS
-from kbroker.controller.model import LOST_DIRECTORY, NO_LEADER, LeaderRecovery
+from kbroker.controller.image.parts import LOST_DIRECTORY, NO_LEADER, LeaderRecovery
 from kbroker.controller.state.elect_leaders import elect
 from kbroker.controller.state.elections import Election
 from tests.controller.parts import LEVELS, SCHEMA, Cluster, topic

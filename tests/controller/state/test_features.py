@@ -7,8 +7,8 @@ from dataclasses import replace
 import pytest
 
 from kbroker.controller.features import METADATA_VERSION
-from kbroker.controller.image import ControllerImage
-from kbroker.controller.image_records import controller_record
+from kbroker.controller.image.metadata_image import ControllerImage
+from kbroker.controller.image.to_records import controller_record
 from kbroker.controller.state.features import decide_update_features
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.update_features import (

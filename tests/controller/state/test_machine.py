@@ -18,7 +18,7 @@ from hypothesis.stateful import (
     run_state_machine_as_test,
 )
 
-from kbroker.controller.image import MetadataImage
+from kbroker.controller.image.metadata_image import MetadataImage
 from kbroker.controller.records import decode_record, encode_record
 from kbroker.controller.snapshot import snapshot_records
 from kbroker.controller.state.automatic_elections import AutomaticElections

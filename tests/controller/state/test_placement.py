@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kbroker.controller.model import BrokerImage
+from kbroker.controller.image.parts import BrokerImage
 from kbroker.controller.state.placement import PlacementError, place_replicas
 
 

@@ -25,7 +25,7 @@ from kbroker.wire.records.partition_change_record import PartitionChangeRecord
 from tests.controller.parts import Cluster, directory_of, topic
 
 if TYPE_CHECKING:
-    from kbroker.controller.model import PartitionImage
+    from kbroker.controller.image.parts import PartitionImage
 
 Target = tuple[int, list[int] | None]
 Moving = tuple[str, int, list[int], list[int], list[int]]

@@ -27,7 +27,7 @@ from kbroker.broker.share_delivery.host import ShareHost
 from kbroker.broker.telemetry import Telemetry
 from kbroker.common.network.connection_info import ConnectionInfo
 from kbroker.config import BrokerConfig, DynamicConfigs
-from kbroker.controller.image import MetadataImage
+from kbroker.controller.image.metadata_image import MetadataImage
 from kbroker.storage.checkpoint.checkpoint_files import MetaProperties
 from kbroker.storage.log_dir.startup import open_log_dir
 

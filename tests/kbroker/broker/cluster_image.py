@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.controller.image import MetadataImage
+from kbroker.controller.image.metadata_image import MetadataImage
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.records.config_record import ConfigRecord
 from kbroker.wire.records.partition_record import PartitionRecord
@@ -15,8 +15,8 @@ from kbroker.wire.records.topic_record import TopicRecord
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
 
-    from kbroker.controller.delta import ImageDelta
-    from kbroker.controller.image import TopicImage
+    from kbroker.controller.image.delta import ImageDelta
+    from kbroker.controller.image.metadata_image import TopicImage
     from kbroker.wire.message import Message
 
 NODE_ID = 1

@@ -11,8 +11,8 @@ import trio.testing
 from kbroker.broker.telemetry import INSTANCES_MAX, Telemetry
 from kbroker.common.network.connection_info import ConnectionInfo
 from kbroker.common.releases.release import RELEASES
-from kbroker.controller.delta import ImageDelta
-from kbroker.controller.image import MetadataImage
+from kbroker.controller.image.delta import ImageDelta
+from kbroker.controller.image.metadata_image import MetadataImage
 from kbroker.storage.record.compression import Codec, compress
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.message import ZERO_UUID

@@ -50,7 +50,7 @@ if TYPE_CHECKING:
     from kbroker.broker.partitions.commit_queue import Wait
     from kbroker.common.clock import Clock
     from kbroker.config import BrokerConfig
-    from kbroker.controller.image import MetadataImage
+    from kbroker.controller.image.metadata_image import MetadataImage
     from kbroker.storage.record.incremental_compression import Steps
     from kbroker.wire.messages.heartbeat import HeartbeatRequest
     from kbroker.wire.messages.join_group import JoinGroupRequest

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar, cast
 if TYPE_CHECKING:
     from kbroker.common.releases.release import Release
     from kbroker.config import BrokerConfig
-    from kbroker.controller.image import MetadataImage
+    from kbroker.controller.image.metadata_image import MetadataImage
 
     from .consumer.rules import ConsumerRules
     from .modern.rules import ModernRules

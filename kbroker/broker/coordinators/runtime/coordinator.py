@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
     from kbroker.broker.partitions.commit_queue import Wait
     from kbroker.common.clock import Clock
-    from kbroker.controller.image import MetadataImage
+    from kbroker.controller.image.metadata_image import MetadataImage
 
     from .partition import CoordinatedPartition, LeaderReplica
     from .proof import Proof

@@ -8,13 +8,13 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from kbroker.common.java_order import string_hash
-from kbroker.controller.model import NO_LEADER
+from kbroker.controller.image.parts import NO_LEADER
 from kbroker.wire.errors import ErrorCode, RequestError
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
-    from kbroker.controller.image import MetadataImage
+    from kbroker.controller.image.metadata_image import MetadataImage
 
 FIND_TIMEOUT_S: Final = 10.0  # then the client retries
 LOOK_AGAIN_S: Final = 0.1  # how often to recheck the leader while waiting for the local load

@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from kbroker.broker.partitions.table import PartitionTable
     from kbroker.common.clock import Clock
     from kbroker.config import BrokerConfig
-    from kbroker.controller.image import MetadataImage
+    from kbroker.controller.image.metadata_image import MetadataImage
 
     from .apis import Parts, StateApi
 

@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from kbroker.broker.coordinators.runtime.deadlines import Deadlines
     from kbroker.broker.coordinators.runtime.result import Now
     from kbroker.config import BrokerConfig
-    from kbroker.controller.image import MetadataImage
+    from kbroker.controller.image.metadata_image import MetadataImage
 
     from .batches import StateBatch
     from .records import ShareKey

@@ -50,7 +50,7 @@ if TYPE_CHECKING:
     from kbroker.broker.partitions.producer_ids import ProducerIdPool
     from kbroker.common.clock import Clock
     from kbroker.config import BrokerConfig
-    from kbroker.controller.image import MetadataImage
+    from kbroker.controller.image.metadata_image import MetadataImage
     from kbroker.storage.record.incremental_compression import Steps
     from kbroker.wire.messages.list_transactions import ListTransactionsRequest
 

@@ -14,7 +14,7 @@ import trio
 
 from kbroker.broker.coordinators.runtime.marker import Marker
 from kbroker.broker.partitions.turns import TimedTurn
-from kbroker.controller.model import NO_LEADER
+from kbroker.controller.image.parts import NO_LEADER
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.write_txn_markers import (
     WritableTxnMarker,
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 
     from kbroker.broker.coordinators.runtime.partition import CoordinatedPartition
     from kbroker.broker.coordinators.runtime.peers import Peers
-    from kbroker.controller.image import MetadataImage
+    from kbroker.controller.image.metadata_image import MetadataImage
     from kbroker.wire.messages.write_txn_markers import WriteTxnMarkersResponse
 
     from .marker_writer import MarkerWriter, Written

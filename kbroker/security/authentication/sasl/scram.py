@@ -34,7 +34,7 @@ if TYPE_CHECKING:
 
     from kbroker.common.clock import Clock
     from kbroker.common.security.credentials import ScramMechanism
-    from kbroker.controller.image import MetadataImage
+    from kbroker.controller.image.metadata_image import MetadataImage
     from kbroker.wire.records.user_scram_credential_record import UserScramCredentialRecord
 
 # Deriving a token's credential takes milliseconds, so those of the latest tokens are kept.

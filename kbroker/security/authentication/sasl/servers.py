@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from kbroker.common.clock import Clock
-    from kbroker.controller.image import MetadataImage
+    from kbroker.controller.image.metadata_image import MetadataImage
     from kbroker.security.authentication.settings import SecuritySettings
 
     from .exchange import Challenge, ServerStep, Success

@@ -27,7 +27,7 @@ from kbroker.broker.coordinators.runtime.result import Now, Parked, Result
 from kbroker.broker.partitions.commit_queue import CommitQueue, Wait
 from kbroker.compat.kit import request_for
 from kbroker.config import BrokerConfig
-from kbroker.controller.image import MetadataImage, TopicImage
+from kbroker.controller.image.metadata_image import MetadataImage, TopicImage
 from kbroker.controller.topic_names import CONSUMER_OFFSETS
 from kbroker.storage.disk.interface import FileRange
 from kbroker.storage.record import batch as record_batch

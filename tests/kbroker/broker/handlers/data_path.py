@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from kbroker.broker.partitions.partition import Partition
 from kbroker.broker.requests.services import RequestContext
 from kbroker.compat.kit import batches
-from kbroker.controller.model import PartitionImage
+from kbroker.controller.image.parts import PartitionImage
 from kbroker.storage.disk.os_disk import OsDisk
 from kbroker.storage.loader.log_loader import open_log
 from kbroker.storage.log_config import LogConfig

@@ -12,7 +12,7 @@ from tests.kbroker.broker.cluster_image import NODE_ID, ClusterImage
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from kbroker.controller.delta import ImageDelta
+    from kbroker.controller.image.delta import ImageDelta
     from kbroker.wire.message import Message, Request
 
 

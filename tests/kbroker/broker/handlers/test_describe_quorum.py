@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from kbroker.broker.handlers import describe_quorum
-from kbroker.controller.model import EndpointImage
+from kbroker.controller.image.parts import EndpointImage
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.codec import decode, encode
 from kbroker.wire.errors import ErrorCode

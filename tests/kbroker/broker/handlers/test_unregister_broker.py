@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from kbroker.broker.handlers import unregister_broker
-from kbroker.controller.model import NO_LEADER
+from kbroker.controller.image.parts import NO_LEADER
 from kbroker.controller.state.brokers import decide_unregister_broker
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.errors import ErrorCode, RequestError

@@ -20,7 +20,7 @@ from kbroker.broker.partitions.table import PartitionTable
 from kbroker.compat.kit.waiting import TIMEOUT_S
 from kbroker.config import BrokerConfig, DynamicConfigs
 from kbroker.config.keys.quotas import MOVE_RATE
-from kbroker.controller.model import LOST_DIRECTORY, MIGRATING_DIRECTORY
+from kbroker.controller.image.parts import LOST_DIRECTORY, MIGRATING_DIRECTORY
 from kbroker.storage.append_origin import Origin
 from kbroker.storage.checkpoint.checkpoint_files import MetaProperties
 from kbroker.storage.checkpoint.leader_epoch_cache import LeaderEpochCache

@@ -9,7 +9,7 @@ import pytest
 
 from kbroker.broker.log_dirs.store import LOGS_A_THREAD, RELEASED_LOGS_MAX, LogStore
 from kbroker.config import BrokerConfig, DynamicConfigs
-from kbroker.controller.model import UNASSIGNED_DIRECTORY
+from kbroker.controller.image.parts import UNASSIGNED_DIRECTORY
 from kbroker.storage.checkpoint.checkpoint_files import MetaProperties, has_clean_shutdown
 from kbroker.storage.errors import DiskError, OutOfDescriptors
 from kbroker.storage.file_names import DELETE_DIR, FUTURE_DIR, STRAY_DIR, parse_partition_dir

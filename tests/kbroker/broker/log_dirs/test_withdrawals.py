@@ -10,7 +10,7 @@ import trio.testing
 
 from kbroker.broker.log_dirs.assignments import Assignments
 from kbroker.broker.log_dirs.withdrawals import AGAIN_S, Withdrawals
-from kbroker.controller.model import LOST_DIRECTORY
+from kbroker.controller.image.parts import LOST_DIRECTORY
 from kbroker.storage.errors import DiskFull
 from kbroker.wire.messages.assign_replicas_to_dirs import (
     AssignReplicasToDirsRequest,

@@ -11,7 +11,7 @@ from kbroker.broker.metrics.node import NodeMetrics
 from kbroker.broker.node.broker import Broker
 from kbroker.broker.node.settings import BrokerSettings
 from kbroker.config import BrokerConfig
-from kbroker.controller.model import EndpointImage
+from kbroker.controller.image.parts import EndpointImage
 from kbroker.storage.errors import DiskError
 from tests.kbroker.broker.cluster_image import ClusterImage
 from tests.sim.broker import Machine

@@ -3,7 +3,7 @@
 import pytest
 import trio
 
-from kbroker.controller.model import DAMAGED_DIRECTORY, LOST_DIRECTORY
+from kbroker.controller.image.parts import DAMAGED_DIRECTORY, LOST_DIRECTORY
 
 from .damaged import (
     BIG,

@@ -6,7 +6,7 @@ import trio
 
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
-from kbroker.controller.model import LOST_DIRECTORY
+from kbroker.controller.image.parts import LOST_DIRECTORY
 from kbroker.controller.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.offset_commit import OffsetCommitResponse

@@ -8,9 +8,9 @@ import pytest
 
 from kbroker.compat.kit import request_for
 from kbroker.config.topic_spec import TopicSpec
-from kbroker.controller.delta import ImageDelta
 from kbroker.controller.features import DIRECTORY_ASSIGNMENT_SINCE
-from kbroker.controller.model import LOST_DIRECTORY
+from kbroker.controller.image.delta import ImageDelta
+from kbroker.controller.image.parts import LOST_DIRECTORY
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.delete_topics import (
     DeleteTopicsRequest,

@@ -8,7 +8,7 @@ import pytest
 
 from kbroker.broker.node.quorum import controller_endpoints, raft_config
 from kbroker.config.broker import BrokerConfig
-from kbroker.controller.model import EndpointImage
+from kbroker.controller.image.parts import EndpointImage
 from kbroker.controller.raft.timeouts import RaftConfig
 from kbroker.controller.raft.voters import Endpoint
 

@@ -14,8 +14,8 @@ from kbroker.broker.node.addresses import listeners
 from kbroker.broker.node.registration import Registration, registration_request
 from kbroker.config import BrokerConfig
 from kbroker.config.topic_spec import TopicSpec
-from kbroker.controller.delta import ImageDelta
-from kbroker.controller.model import DAMAGED_DIRECTORY
+from kbroker.controller.image.delta import ImageDelta
+from kbroker.controller.image.parts import DAMAGED_DIRECTORY
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.assign_replicas_to_dirs import (
     AssignReplicasToDirsRequest,

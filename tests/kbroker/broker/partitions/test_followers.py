@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from kbroker.broker.partitions.followers import Followers, IsrChange
-from kbroker.controller.model import PartitionImage
+from kbroker.controller.image.parts import PartitionImage
 from kbroker.wire.errors import ErrorCode, RequestError
 from tests.kbroker.broker.broker_parts import Isrs
 

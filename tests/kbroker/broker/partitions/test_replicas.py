@@ -29,7 +29,7 @@ from kbroker.broker.replication.fetcher import position
 from kbroker.broker.replication.isr_changes import FINAL, isr_request
 from kbroker.broker.replication.truncation import truncation_offset
 from kbroker.broker.requests.services import RequestContext
-from kbroker.controller.image import MetadataImage
+from kbroker.controller.image.metadata_image import MetadataImage
 from kbroker.controller.state.alter_partition import decide_alter_partition
 from kbroker.controller.state.elect_leaders import decide_elect_leaders
 from kbroker.storage.append_origin import Origin

@@ -34,7 +34,7 @@ if TYPE_CHECKING:
 
     from kbroker.broker.partitions.partition import Partition
     from kbroker.client.connection import Connect
-    from kbroker.controller.delta import ImageDelta
+    from kbroker.controller.image.delta import ImageDelta
 
 
 def begin_transaction(partition: Partition) -> None:

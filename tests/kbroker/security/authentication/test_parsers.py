@@ -11,7 +11,7 @@ from cryptography import x509
 
 from kbroker.common.clock import SystemClock
 from kbroker.common.security.credentials import SCRAM_BY_NAME
-from kbroker.controller.image import MetadataImage
+from kbroker.controller.image.metadata_image import MetadataImage
 from kbroker.security.authentication.errors import AuthenticationError
 from kbroker.security.authentication.sasl.exchange import Success
 from kbroker.security.authentication.sasl.jaas import (

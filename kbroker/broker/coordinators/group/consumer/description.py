@@ -9,7 +9,7 @@ from kbroker.wire.messages import consumer_group_describe as wire
 from .group import by_topic, held_epochs
 
 if TYPE_CHECKING:
-    from kbroker.controller.image import MetadataImage
+    from kbroker.controller.image.metadata_image import MetadataImage
 
     from .assignors import Assignment
     from .group import ConsumerGroup

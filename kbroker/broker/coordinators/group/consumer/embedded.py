@@ -22,7 +22,7 @@ from kbroker.wire.records.consumer_protocol_subscription import ConsumerProtocol
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from kbroker.controller.image import MetadataImage
+    from kbroker.controller.image.metadata_image import MetadataImage
     from kbroker.wire.records.consumer_protocol_subscription import TopicPartition as OwnedTopic
 
     from .assignors import Assignment

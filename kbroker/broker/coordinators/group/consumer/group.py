@@ -47,7 +47,7 @@ from kbroker.wire.records.consumer_group_target_assignment_metadata_value import
 )
 
 if TYPE_CHECKING:
-    from kbroker.controller.image import MetadataImage
+    from kbroker.controller.image.metadata_image import MetadataImage
 
     from .assignors import Assignment
 

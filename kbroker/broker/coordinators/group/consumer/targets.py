@@ -13,7 +13,7 @@ from .group import target_value
 
 if TYPE_CHECKING:
     from kbroker.config import BrokerConfig
-    from kbroker.controller.image import MetadataImage
+    from kbroker.controller.image.metadata_image import MetadataImage
 
     from .assignors import Assignor
     from .group import ConsumerGroup, Target

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
     from kbroker.broker.coordinators.group.records import RecordKind, ValueT
-    from kbroker.controller.image import MetadataImage
+    from kbroker.controller.image.metadata_image import MetadataImage
     from kbroker.wire.message import Message
 
 INITIAL_EPOCH: Final = 1  # of a group and of its empty assignment

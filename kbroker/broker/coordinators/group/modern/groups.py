@@ -10,7 +10,7 @@ if TYPE_CHECKING:
     from kbroker.broker.coordinators.group.classic.groups import ClassicGroups
     from kbroker.broker.coordinators.group.records import ModernRecord, RecordKind
     from kbroker.config import BrokerConfig
-    from kbroker.controller.image import MetadataImage
+    from kbroker.controller.image.metadata_image import MetadataImage
     from kbroker.wire.message import Message
 
     from .group import AnyGroup

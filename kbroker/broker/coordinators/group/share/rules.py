@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from kbroker.broker.coordinators.group.classic.group import ClassicGroup
     from kbroker.broker.coordinators.group.classic.join_rules import Client
     from kbroker.broker.coordinators.runtime.result import Now
-    from kbroker.controller.image import TopicImage
+    from kbroker.controller.image.metadata_image import TopicImage
     from kbroker.wire.messages.offset_commit import OffsetCommitRequest
     from kbroker.wire.messages.offset_fetch import OffsetFetchRequestGroup
 

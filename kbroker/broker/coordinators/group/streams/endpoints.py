@@ -15,7 +15,7 @@ from .topology import input_topics
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from kbroker.controller.image import MetadataImage
+    from kbroker.controller.image.metadata_image import MetadataImage
 
     from .group import StreamsGroup
     from .tasks import TaskIds

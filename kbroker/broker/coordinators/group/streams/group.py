@@ -37,7 +37,7 @@ from .tasks import Tasks, flatten
 from .topology import Topology, input_topics
 
 if TYPE_CHECKING:
-    from kbroker.controller.image import MetadataImage
+    from kbroker.controller.image.metadata_image import MetadataImage
 
     from .layout import Layout
     from .tasks import Task

@@ -10,7 +10,7 @@ from kbroker.wire.records.streams_group_metadata_value import LastAssignmentConf
 
 if TYPE_CHECKING:
     from kbroker.config import BrokerConfig
-    from kbroker.controller.image import MetadataImage
+    from kbroker.controller.image.metadata_image import MetadataImage
 
 
 class Settings(NamedTuple):

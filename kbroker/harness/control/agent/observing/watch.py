@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
     from kbroker.broker.requests.results import Result
     from kbroker.broker.requests.services import RequestContext
-    from kbroker.controller.model import TopicImage
+    from kbroker.controller.image.parts import TopicImage
     from kbroker.harness.check.events import Event
 
     from .observer import Observer

@@ -3,19 +3,18 @@
 The functions accept every record of a log that Kafka or kbroker wrote. A record that contradicts
 what came before it is a broken invariant.
 
-This module and `image.py` import each other because `MetadataImage.replay` calls these functions,
-and they name the image as the type of their argument.
+This module and `metadata_image.py` import each other because `MetadataImage.replay` calls these
+functions, and they name the image as the type of their argument.
 """
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Final
 
+from kbroker.controller.features import KRAFT_VERSION
 from kbroker.wire.codes import ResourceType
 
-from .features import KRAFT_VERSION
-from .kept import quota_key
-from .model import (
+from .parts import (
     MIGRATING_DIRECTORY,
     NO_LEADER,
     BrokerImage,
@@ -26,6 +25,7 @@ from .model import (
     TopicImage,
     collision_key,
 )
+from .plain_records import quota_key
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping
@@ -62,7 +62,7 @@ if TYPE_CHECKING:
     from kbroker.wire.records.zk_migration_state_record import ZkMigrationStateRecord
 
     from .delta import ImageDelta
-    from .image import MetadataImage
+    from .metadata_image import MetadataImage
 
 BEGIN_TRANSACTION: Final = 23
 END_TRANSACTION: Final = 24

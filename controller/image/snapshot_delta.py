@@ -11,7 +11,7 @@ from .delta import ImageDelta
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from .image import MetadataImage
+    from .metadata_image import MetadataImage
 
 K = TypeVar("K")
 V = TypeVar("V")

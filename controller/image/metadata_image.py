@@ -13,11 +13,10 @@ from copy import copy
 from typing import TYPE_CHECKING, Final
 
 from kbroker.common.releases.release import DEFAULT
+from kbroker.controller.features import ELIGIBLE_LEADER_REPLICAS, METADATA_VERSION, levels_of
 
 from .delta import ImageDelta
-from .features import ELIGIBLE_LEADER_REPLICAS, METADATA_VERSION, levels_of
-from .kept import KeptRecords
-from .model import (
+from .parts import (
     NO_LEADER,
     BrokerImage,
     ControllerImage,
@@ -25,14 +24,14 @@ from .model import (
     PartitionImage,
     TopicImage,
 )
+from .plain_records import KeptRecords
 from .replay import ABORT_TRANSACTION, BEGIN_TRANSACTION, END_TRANSACTION, REPLAY
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
+    from kbroker.controller.features import FeatureLevels
     from kbroker.wire.message import Message
-
-    from .features import FeatureLevels
 
 __all__ = [
     "NO_LEADER",

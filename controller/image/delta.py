@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from .model import TopicImage
+    from .parts import TopicImage
 
 
 @dataclass(slots=True)

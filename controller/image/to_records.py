@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from kbroker.controller.features import DIRECTORY_ASSIGNMENT_SINCE
 from kbroker.wire.records.partition_record import PartitionRecord
 from kbroker.wire.records.register_broker_record import (
     BrokerEndpoint,
@@ -16,10 +17,8 @@ from kbroker.wire.records.register_controller_record import (
     RegisterControllerRecord,
 )
 
-from .features import DIRECTORY_ASSIGNMENT_SINCE
-
 if TYPE_CHECKING:
-    from .image import BrokerImage, ControllerImage, MetadataImage, PartitionImage
+    from .metadata_image import BrokerImage, ControllerImage, MetadataImage, PartitionImage
 
 
 def controller_record(controller: ControllerImage) -> RegisterControllerRecord:
