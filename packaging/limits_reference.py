@@ -18,8 +18,10 @@ from kbroker.drills.judge.explain import findings
 from kbroker.drills.links import relay
 from kbroker.drills.plan import planning, ranking, waiting
 from kbroker.drills.reports import page, text
-from kbroker.drills.run import feeding, lines, opening, progress, supervisor
+from kbroker.drills.run.results import results_command
 from kbroker.drills.run.scene import load, processes
+from kbroker.drills.run.services import supervisor
+from kbroker.drills.run.system import feeding, progress, system_start
 from kbroker.drills.search import suspicions
 from kbroker.drills.suite import command, plans, runs
 from kbroker.drills.troubles import trouble
@@ -188,9 +190,10 @@ def _drills() -> dict[str, str]:
             f"`--timeout`: by default {runs.LIMIT_FACTOR:g} times the calm run's time, plus "
             f"{_time(runs.LIMIT_SLACK_S)}, plus {_time(runs.HIT_S)} for each injected fault"
         ),
-        "`--setup`": _time(opening.SETUP_S),
+        "`--setup`": _time(system_start.SETUP_S),
         "`--results`": (
-            f"{_time(lines.RESULTS_S)}, or {_time(lines.POLL_RESULTS_S)} while the service runs; "
+            f"{_time(results_command.RESULTS_S)}, or "
+            f"{_time(results_command.POLL_RESULTS_S)} while the service runs; "
             f"{_size(FILE_BYTES_MAX)}"
         ),
         "`--feed`": f"{_time(feeding.FEED_S)} for each record, one record at a time",

@@ -13,7 +13,8 @@ from kbroker.config.broker_values import BROKER_KEYS
 from kbroker.config.topic import GROUP_KEYS, TOPIC_KEYS
 from kbroker.drills.options import BUDGET_S
 from kbroker.drills.plan.waiting import PATIENCE_S
-from kbroker.drills.run import feeding, lines, live_system, opening
+from kbroker.drills.run.results import results_command
+from kbroker.drills.run.system import feeding, live_system, system_start
 from kbroker.drills.troubles import trouble
 from kbroker.harness.control.operations.waits import TIMEOUT_S
 from kbroker.harness.control.seed import read_seed
@@ -36,8 +37,8 @@ def sentences():
         (r"`--budget( SECONDS)?`(?<!beyond `--budget`)", BUDGET_S),
         (r"`--patience`(?! while)", PATIENCE_S),
         (r"(?i)\bwait\w*\b.*(timeout|times? out|timed out)|timeout.*what is missing", TIMEOUT_S),
-        (r"^\| `--setup` \|", opening.SETUP_S),
-        (r"^\| `--results` \|", lines.RESULTS_S),
+        (r"^\| `--setup` \|", system_start.SETUP_S),
+        (r"^\| `--results` \|", results_command.RESULTS_S),
         (r"^\| `--feed` \|", feeding.FEED_S),
         (r"SIGKILL.*SIGTERM|SIGTERM.*SIGKILL", live_system.GRACE_S),
         (r"^\|[^|]*`(long-down|blackout)`", trouble.LONG_OUTAGE_S),

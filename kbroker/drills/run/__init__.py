@@ -2,12 +2,13 @@
 
 `start_system` gives a `LiveSystem`, which has all that lasts one start. For each cell:
 
-1. `rounds.play` begins a `LiveRound`, and writes the first portion of a new copy of the seed.
+1. `round_runner.play` begins a `LiveRound`, and writes the first portion of a new copy of the seed.
 2. `scene/` brings about the cell's moment, at which the `Interceptor` holds a call of the service.
    It runs the trouble's action, and then restores the service.
 3. `play` writes the last portion, and waits for the results. Each wait goes through `Progress`,
    which has the `Watch` read the brokers and enter new results into the ledger.
-4. `observing.py` sums up the round as a `Played`. The judge gets that and the ledger's pages.
+4. `observation.py` sums up the round as a `Played`. The judge gets that and the ledger's pages.
 
-After the last cell of a start, `rounds.conclude` waits for late results and stops the service.
+After the last cell of a start, `round_runner.conclude` waits for late results and stops the
+service.
 """

@@ -19,7 +19,7 @@ from kbroker.drills.plan.ranking import is_long_wait
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator, Sequence
 
-    from kbroker.drills.run.system import System
+    from kbroker.drills.run.services.description import System
     from kbroker.drills.troubles.cells import Cell
 
     from .budget import Budget

@@ -17,14 +17,14 @@ from kbroker.drills.judge.calm.failures import JOINS_LATE, OTHER_OUTCOMES
 from kbroker.drills.judge.calm.run import failed_round, judge_calm
 from kbroker.drills.judge.inputs import CalmRound, CalmRun
 from kbroker.drills.plan.waiting import AUTO_COMMIT_S, calm_end, limits_of
-from kbroker.drills.run.invariant import violation_of
-from kbroker.drills.run.live_system import START_MARGIN
-from kbroker.drills.run.observing import end_round, new_round, with_end, with_rate
-from kbroker.drills.run.opening import start_system
-from kbroker.drills.run.progress import ResultCount
-from kbroker.drills.run.readiness import wait_first_result
-from kbroker.drills.run.system import System
-from kbroker.drills.run.usage import Usage
+from kbroker.drills.run.rounds.invariant import violation_of
+from kbroker.drills.run.rounds.observation import end_round, new_round, with_end, with_rate
+from kbroker.drills.run.rounds.readiness import wait_first_result
+from kbroker.drills.run.services.description import System
+from kbroker.drills.run.services.resource_usage import Usage
+from kbroker.drills.run.system.live_system import START_MARGIN
+from kbroker.drills.run.system.progress import ResultCount
+from kbroker.drills.run.system.system_start import start_system
 from kbroker.drills.seed.inputs import portions_of
 from kbroker.drills.troubles.moments import Link, Phase
 from kbroker.drills.troubles.profile import TIMER_S, Pace, Profile
@@ -44,8 +44,8 @@ if TYPE_CHECKING:
     from kbroker.drills.judge.compare.ledger import Page
     from kbroker.drills.options import Options
     from kbroker.drills.plan.waiting import Limits, State
-    from kbroker.drills.run.live_service import LiveService
-    from kbroker.drills.run.live_system import LiveSystem
+    from kbroker.drills.run.services.live_service import LiveService
+    from kbroker.drills.run.system.live_system import LiveSystem
     from kbroker.drills.seed.inputs import Template
     from kbroker.drills.verdicts import Verdict
 

@@ -41,7 +41,7 @@ if TYPE_CHECKING:
 
     from kbroker.drills.bug_keys import BugKey
     from kbroker.drills.results import DrillFinding
-    from kbroker.drills.run.system import System
+    from kbroker.drills.run.services.description import System
     from kbroker.drills.troubles.cells import Cell
     from kbroker.drills.verdicts import Verdict
 

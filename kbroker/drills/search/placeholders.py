@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.common.text import suggestion
-from kbroker.drills.run.surroundings import placeholders_left
+from kbroker.drills.run.services.environment import placeholders_left
 from kbroker.drills.wording import COMMAND_FAILED
 
 if TYPE_CHECKING:

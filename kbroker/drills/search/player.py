@@ -13,8 +13,8 @@ from kbroker.drills.judge.attribute.blame import Blame
 from kbroker.drills.judge.inputs import Start
 from kbroker.drills.judge.rounds import judge_round, judge_start
 from kbroker.drills.plan.waiting import Limits, limits_of
-from kbroker.drills.run.opening import start_system
-from kbroker.drills.run.rounds import conclude, is_fit_to_go_on, play
+from kbroker.drills.run.rounds.round_runner import conclude, is_fit_to_go_on, play
+from kbroker.drills.run.system.system_start import start_system
 from kbroker.drills.verdicts import Verdict
 from kbroker.harness.control.triggers.steps import CLUSTER_NODES_MIN
 
@@ -27,8 +27,8 @@ if TYPE_CHECKING:
     from kbroker.drills.events.played import Played
     from kbroker.drills.judge.compare.differences import Differences
     from kbroker.drills.judge.compare.ledger import Page
-    from kbroker.drills.run.live_system import LiveSystem
-    from kbroker.drills.run.system import System
+    from kbroker.drills.run.services.description import System
+    from kbroker.drills.run.system.live_system import LiveSystem
     from kbroker.drills.troubles.cells import Cell
 
 EXTRA_CALM_ROUNDS_MAX: Final = 3  # that show whether a wrong field only varies with time

@@ -11,8 +11,8 @@ from kbroker.client.groups import CONSUMER_TYPE, STREAMS_TYPE
 from kbroker.drills.events.log import mark_of
 from kbroker.drills.judge.topology import Connections, Topology, Write
 from kbroker.drills.options.services import UNNAMED
-from kbroker.drills.run.readiness import partitions_to_await
-from kbroker.drills.run.watch import is_internal
+from kbroker.drills.run.results.topic_watch import is_internal
+from kbroker.drills.run.rounds.readiness import partitions_to_await
 from kbroker.drills.troubles import aims
 from kbroker.drills.troubles.events import Called, Wrote
 from kbroker.drills.troubles.moments import Phase, Site
@@ -24,8 +24,8 @@ if TYPE_CHECKING:
 
     from kbroker.drills.events.summary import RoundSummary
     from kbroker.drills.judge.compare.ledger import Page
-    from kbroker.drills.run.live_service import LiveService
-    from kbroker.drills.run.live_system import LiveSystem
+    from kbroker.drills.run.services.live_service import LiveService
+    from kbroker.drills.run.system.live_system import LiveSystem
     from kbroker.drills.troubles.moments import Callee
     from kbroker.drills.troubles.profile import Profile
 

@@ -8,8 +8,8 @@ from kbroker.common.inputs import UserError, address_text
 
 if TYPE_CHECKING:
     from kbroker.drills.judge.inputs import CalmRound
-    from kbroker.drills.run.live_service import LiveService
-    from kbroker.drills.run.live_system import LiveSystem
+    from kbroker.drills.run.services.live_service import LiveService
+    from kbroker.drills.run.system.live_system import LiveSystem
 
 
 def is_silent(live: LiveSystem, service: LiveService) -> bool:

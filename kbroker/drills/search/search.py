@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Sequence
 
     from kbroker.drills.plan.schedule import Schedule
-    from kbroker.drills.run.system import System
+    from kbroker.drills.run.services.description import System
     from kbroker.drills.troubles.cells import Cell
     from kbroker.drills.verdicts import Verdict
 

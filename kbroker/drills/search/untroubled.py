@@ -18,7 +18,7 @@ from kbroker.drills.judge.grade.facts import Fact
 from kbroker.drills.judge.grade.levels import regraded
 from kbroker.drills.outcomes.drills import calm_result
 from kbroker.drills.plan.waiting import limits_of
-from kbroker.drills.run.opening import start_system
+from kbroker.drills.run.system.system_start import start_system
 from kbroker.drills.troubles.cells import Cell
 from kbroker.drills.troubles.trouble import Excuse
 from kbroker.drills.verdicts import Verdict
@@ -29,8 +29,8 @@ if TYPE_CHECKING:
     from kbroker.drills.events.played import Played
     from kbroker.drills.options import Options
     from kbroker.drills.results import DrillFinding, DrillResult
-    from kbroker.drills.run.live_system import LiveSystem
-    from kbroker.drills.run.system import System
+    from kbroker.drills.run.services.description import System
+    from kbroker.drills.run.system.live_system import LiveSystem
     from kbroker.drills.verdicts import FinalVerdicts
 
 UNTROUBLED_S_MAX: Final = 90.0  # enough for a timer of a minute

@@ -5,7 +5,7 @@ import re
 import pytest
 
 from kbroker.drills.catalogue import NAMED
-from kbroker.drills.run.rounds import CUT_SHORT
+from kbroker.drills.run.rounds.round_runner import CUT_SHORT
 from tests.interop.runner import drill
 
 from . import services

@@ -16,8 +16,8 @@ from kbroker.client.transactional_producer import fence_producer
 from kbroker.drills.clock import unix_time_s
 from kbroker.drills.judge.compare.outputs import is_of_lines
 from kbroker.drills.plan.waiting import AUTO_COMMIT_S, GAPS, is_consumed
-from kbroker.drills.run import leftovers
-from kbroker.drills.run.errors import is_of
+from kbroker.drills.run.results.kafka_errors import is_of
+from kbroker.drills.run.services import leftovers
 from kbroker.drills.troubles import aims
 from kbroker.drills.troubles.events import ChangeMet, Performed, Truncated
 from kbroker.drills.troubles.profile import TIMER_S
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Sequence
 
     from kbroker.client.cluster import TopicPartition
-    from kbroker.drills.run.live_system import LiveSystem
+    from kbroker.drills.run.system.live_system import LiveSystem
     from kbroker.harness.control.hub import Hub
     from kbroker.harness.control.messages import Fields
 

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from kbroker.client.cluster import TopicPartition
     from kbroker.client.json_records import GivenRecord
     from kbroker.drills.judge.compare.ledger import Page
-    from kbroker.drills.run.live_system import LiveSystem
+    from kbroker.drills.run.system.live_system import LiveSystem
     from kbroker.drills.seed.inputs import Portions
     from kbroker.drills.troubles.scene import Extra, Run
     from kbroker.drills.troubles.trouble import Trouble

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
-from kbroker.drills.run.backlog import add_backlog
+from kbroker.drills.run.system.backlog import add_backlog
 from kbroker.drills.troubles.events import UnusualInputWritten
 from kbroker.drills.troubles.trouble import Target
 from kbroker.harness.control.batches import Batch
@@ -18,8 +18,8 @@ if TYPE_CHECKING:
 
     from kbroker.client.json_records import GivenRecord
     from kbroker.drills.judge.compare.ledger import Page
-    from kbroker.drills.run.backlog import Change
-    from kbroker.drills.run.live_system import LiveSystem
+    from kbroker.drills.run.system.backlog import Change
+    from kbroker.drills.run.system.live_system import LiveSystem
     from kbroker.drills.seed.inputs import Input
     from kbroker.drills.troubles.cells import Cell
 

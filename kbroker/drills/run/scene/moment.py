@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from kbroker.drills.plan.waiting import AUTO_COMMIT_S, GAPS, SUSPECT_LOST_S
-from kbroker.drills.run import leftovers
-from kbroker.drills.run.instances import FIRST
+from kbroker.drills.run.services import leftovers
+from kbroker.drills.run.services.instances import FIRST
 from kbroker.drills.seed.inputs import visible
 from kbroker.drills.troubles import aims
 from kbroker.drills.troubles.events import Remarked
@@ -28,8 +28,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from contextlib import ExitStack
 
-    from kbroker.drills.run.interceptor import Call, Trap
-    from kbroker.drills.run.live_system import LiveSystem
+    from kbroker.drills.run.services.interceptor import Call, Trap
+    from kbroker.drills.run.system.live_system import LiveSystem
     from kbroker.drills.troubles.cells import Cell
 
     from .feed import RoundFeed

@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from kbroker.drills.plan.waiting import AUTO_COMMIT_S, GAPS, SUSPECT_LOST_S, has_paused
-from kbroker.drills.run import share_groups
-from kbroker.drills.run.instances import FIRST, SECOND
-from kbroker.drills.run.surroundings import INSTANCE_VARIABLE
+from kbroker.drills.run.services import share_groups
+from kbroker.drills.run.services.environment import INSTANCE_VARIABLE
+from kbroker.drills.run.services.instances import FIRST, SECOND
 from kbroker.drills.troubles.events import SecondInstanceJoined
 from kbroker.drills.troubles.moments import Site
 from kbroker.drills.troubles.profile import HEARTBEAT_S, TIMER_S
@@ -24,8 +24,8 @@ if TYPE_CHECKING:
     from kbroker.client.cluster import TopicPartition
     from kbroker.drills.events.played import Stopping
     from kbroker.drills.plan.waiting import State
-    from kbroker.drills.run.live_service import LiveService
-    from kbroker.drills.run.live_system import LiveSystem
+    from kbroker.drills.run.services.live_service import LiveService
+    from kbroker.drills.run.system.live_system import LiveSystem
 
     from .feed import RoundFeed
 

@@ -27,8 +27,8 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from kbroker.drills.judge.compare.ledger import Page
-    from kbroker.drills.run.interceptor import Call, Trap
-    from kbroker.drills.run.live_system import LiveSystem
+    from kbroker.drills.run.services.interceptor import Call, Trap
+    from kbroker.drills.run.system.live_system import LiveSystem
     from kbroker.drills.seed.inputs import Input
     from kbroker.drills.troubles.cells import Cell
     from kbroker.drills.troubles.scene import Scene

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
 
     from kbroker.drills.judge.compare.ledger import Page
-    from kbroker.drills.run.live_system import LiveSystem
+    from kbroker.drills.run.system.live_system import LiveSystem
     from kbroker.harness.control.entries import Entry
 
 # Of a run, unless its first record is larger, so that any batch of it is within the topic's limit.

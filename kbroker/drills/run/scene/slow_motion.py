@@ -11,12 +11,12 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from kbroker.drills.plan.waiting import AUTO_COMMIT_S
-from kbroker.drills.run.instances import FIRST
+from kbroker.drills.run.services.instances import FIRST
 from kbroker.system.processes import SIGCONT, SIGSTOP
 
 if TYPE_CHECKING:
-    from kbroker.drills.run.interceptor import Trap
-    from kbroker.drills.run.live_system import LiveSystem
+    from kbroker.drills.run.services.interceptor import Trap
+    from kbroker.drills.run.system.live_system import LiveSystem
 
     from .feed import RoundFeed
 

@@ -8,7 +8,7 @@ from .sharing import remedies
 
 if TYPE_CHECKING:
     from kbroker.drills.options import Options
-    from kbroker.drills.run.usage import Usage
+    from kbroker.drills.run.services.resource_usage import Usage
     from kbroker.system.usage.interface import Machine
 
 JOBS_MAX: Final = 8  # the single brokers and the relays of all jobs share one event loop

@@ -10,7 +10,7 @@ import os
 import re
 from typing import TYPE_CHECKING, Final
 
-from kbroker.drills.run.surroundings import (
+from kbroker.drills.run.services.environment import (
     JOB_VARIABLE,
     LINK_VARIABLE,
     PORT_VARIABLE,
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
     from kbroker.drills.options import Options
     from kbroker.drills.options.services import ServiceOptions
-    from kbroker.drills.run.usage import Usage
+    from kbroker.drills.run.services.resource_usage import Usage
 
 _JOB: Final = rf"(?:(?<!\$)\{{job\}}|\$\{{?{JOB_VARIABLE}\}}?)"
 _NAME_WITH_JOB: Final = re.compile(rf"(?<![\w./-])[\w./-]*{_JOB}[\w.-]*")

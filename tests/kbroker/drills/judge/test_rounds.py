@@ -2,7 +2,7 @@ import pytest
 
 from kbroker.drills.events.summary import RoundSummary
 from kbroker.drills.judge.compare.differences import Differences
-from kbroker.drills.run.rounds import is_fit_to_go_on
+from kbroker.drills.run.rounds.round_runner import is_fit_to_go_on
 from tests.kbroker.drills.judge.judged import CALM, judged, outcome, summary
 from tests.kbroker.drills.samples import (
     STALLED,

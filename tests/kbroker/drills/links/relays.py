@@ -9,7 +9,7 @@ import trio.testing
 
 from kbroker.drills.events.log import EventLog
 from kbroker.drills.links.relay import Relay, open_relay
-from kbroker.drills.run.interceptor import Interceptor
+from kbroker.drills.run.services.interceptor import Interceptor
 from tests.kbroker.drills.samples import DB
 
 HOST = "127.0.0.1"

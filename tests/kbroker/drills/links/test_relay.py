@@ -10,7 +10,7 @@ import trio.testing
 
 from kbroker.drills.links import relay as module
 from kbroker.drills.links.relay import open_relay
-from kbroker.drills.run.interceptor import Call
+from kbroker.drills.run.services.interceptor import Call
 from kbroker.drills.troubles.definitions import TROUBLES
 from kbroker.drills.troubles.events import LinkEffect
 from tests.kbroker.drills.run.certificates import self_signed

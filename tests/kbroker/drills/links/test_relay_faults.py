@@ -10,7 +10,7 @@ import trio
 from kbroker.common.inputs import UserError
 from kbroker.drills.links import http_messages, relay_port
 from kbroker.drills.links.relay_port import RelayPort
-from kbroker.drills.run.interceptor import Call
+from kbroker.drills.run.services.interceptor import Call
 from kbroker.drills.troubles.definitions import TROUBLES
 from kbroker.drills.troubles.events import LinkEffect
 from tests.kbroker.drills.samples import DB, cell

@@ -4,11 +4,11 @@ import trio
 
 from kbroker.drills.events.log import EventLog
 from kbroker.drills.plan.waiting import Limits
-from kbroker.drills.run.interceptor import Interceptor
-from kbroker.drills.run.live_service import LiveService, reading_of
-from kbroker.drills.run.live_system import LiveSystem
-from kbroker.drills.run.surroundings import Surroundings
-from kbroker.drills.run.system import System
+from kbroker.drills.run.services.description import System
+from kbroker.drills.run.services.environment import Surroundings
+from kbroker.drills.run.services.interceptor import Interceptor
+from kbroker.drills.run.services.live_service import LiveService, reading_of
+from kbroker.drills.run.system.live_system import LiveSystem
 from kbroker.drills.seed.inputs import Template
 from kbroker.harness.control.seed import Seed
 from kbroker.local.environment import BOOTSTRAP_VARIABLE

@@ -5,9 +5,9 @@ from dataclasses import dataclass, field, replace
 
 import trio
 
-from kbroker.drills.run import leftovers
 from kbroker.drills.run.scene import brokers
 from kbroker.drills.run.scene.feed import BAD_KEY
+from kbroker.drills.run.services import leftovers
 from kbroker.drills.troubles.events import Fetched
 from kbroker.harness.control.batches import Batch
 from kbroker.harness.control.entries import Gap, Transaction

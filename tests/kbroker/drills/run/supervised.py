@@ -1,8 +1,8 @@
 """A shell script under a supervisor."""
 
 from kbroker.compat.kit.waiting import until_async
-from kbroker.drills.run.supervisor import Supervisor
-from kbroker.drills.run.surroundings import INSTANCE_VARIABLE, Launch
+from kbroker.drills.run.services.environment import INSTANCE_VARIABLE, Launch
+from kbroker.drills.run.services.supervisor import Supervisor
 from kbroker.harness.control.link import plain_nursery
 
 

@@ -6,8 +6,8 @@ from typing import NamedTuple
 from kbroker.drills.events.reading import Reading
 from kbroker.drills.events.readings import Readings
 from kbroker.drills.judge.compare.ledger import Ledger, Page
-from kbroker.drills.run.lines import Lines, Script
-from kbroker.drills.run.watch import Watch
+from kbroker.drills.run.results.results_command import Lines, Script
+from kbroker.drills.run.results.topic_watch import Watch
 from kbroker.drills.sandbox import open_sandbox
 from kbroker.harness.control.hub import Hub
 from tests.kbroker.drills.samples import options, page_with

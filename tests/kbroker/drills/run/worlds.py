@@ -6,8 +6,9 @@ from dataclasses import replace
 
 import trio
 
-from kbroker.drills.run import leftovers, rounds
+from kbroker.drills.run.rounds import round_runner
 from kbroker.drills.run.scene import brokers
+from kbroker.drills.run.services import leftovers
 from kbroker.drills.troubles.definitions import shares
 from kbroker.drills.troubles.moments import SITE_OF_API, Site
 from kbroker.drills.troubles.profile import Trait
@@ -89,7 +90,7 @@ class World(Scripted):
             self.troubles = tried.troubles
             for callee in callees if self.makes_calls else ():
                 nursery.start_soon(self._call, Site.COMMIT if callee is Site.DUE_COMMIT else callee)
-            ended = await rounds.play(live, tried, cut_s)
+            ended = await round_runner.play(live, tried, cut_s)
             nursery.cancel_scope.cancel()
         return judged(live, ended)
 

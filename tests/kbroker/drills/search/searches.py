@@ -9,7 +9,7 @@ from kbroker.drills.events.readings import Readings
 from kbroker.drills.judge.compare.ledger import Ledger
 from kbroker.drills.plan.schedule import Schedule
 from kbroker.drills.results import Accepted
-from kbroker.drills.run.system import System
+from kbroker.drills.run.services.description import System
 from kbroker.drills.search import player
 from kbroker.drills.search.search import Search
 from kbroker.drills.troubles.moments import Link, Site

@@ -16,7 +16,7 @@ from kbroker.drills.plan.planning import Planned
 from kbroker.drills.plan.schedule import Schedule
 from kbroker.drills.reports.text import brief, details
 from kbroker.drills.results import Accepted, DrillReport
-from kbroker.drills.run.system import System
+from kbroker.drills.run.services.description import System
 from kbroker.drills.search import player
 from kbroker.drills.verdicts import Verdict
 from tests.kbroker.drills.samples import STALLED, cell, checked, options, played

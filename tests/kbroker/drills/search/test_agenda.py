@@ -6,7 +6,7 @@ import pytest
 import trio
 
 from kbroker.drills.plan.schedule import Schedule
-from kbroker.drills.run.system import System
+from kbroker.drills.run.services.description import System
 from kbroker.drills.search.agenda import AHEAD_MAX, Agenda
 from kbroker.drills.search.budget import Budget
 from tests.kbroker.drills.samples import cell, options, profile

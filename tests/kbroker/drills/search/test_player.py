@@ -1,6 +1,6 @@
 """Reruns of cells on a fresh service, with scripted rounds."""
 
-from kbroker.drills.run.system import System
+from kbroker.drills.run.services.description import System
 from kbroker.drills.search.player import Player
 from tests.kbroker.drills.samples import cell, options, profile
 

@@ -11,8 +11,8 @@ from kbroker.drills.events.reading import Reading
 from kbroker.drills.events.readings import Readings
 from kbroker.drills.judge.compare.ledger import Ledger, Page
 from kbroker.drills.judge.compare.outputs import Identifier, fields_of
-from kbroker.drills.run.lines import Lines
-from kbroker.drills.run.watch import Watch
+from kbroker.drills.run.results.results_command import Lines
+from kbroker.drills.run.results.topic_watch import Watch
 from kbroker.drills.sandbox import open_sandbox
 from kbroker.drills.seed.inputs import Copy
 from kbroker.harness.control.operations import perform

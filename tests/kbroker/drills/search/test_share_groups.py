@@ -21,8 +21,8 @@ from kbroker.drills.judge.explain.diagnosis.order import why_reordered
 from kbroker.drills.judge.explain.diagnosis.repeats import why_repeated
 from kbroker.drills.judge.explain.story import story_of
 from kbroker.drills.plan.planning import plan, why_impossible
-from kbroker.drills.run.lines import Lines
-from kbroker.drills.run.watch import Watch
+from kbroker.drills.run.results.results_command import Lines
+from kbroker.drills.run.results.topic_watch import Watch
 from kbroker.drills.sandbox import open_sandbox
 from kbroker.drills.troubles.events import Settled
 from kbroker.drills.troubles.moments import Phase, Site, site_of

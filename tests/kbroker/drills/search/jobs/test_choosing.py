@@ -5,7 +5,7 @@ import pytest
 
 from kbroker.drills.options.services import ServiceOptions
 from kbroker.drills.options.templates import FileTemplate
-from kbroker.drills.run.usage import Usage
+from kbroker.drills.run.services.resource_usage import Usage
 from kbroker.drills.search.jobs.choosing import choose, is_open
 from kbroker.system.usage.interface import Machine
 from tests.kbroker.drills.samples import options

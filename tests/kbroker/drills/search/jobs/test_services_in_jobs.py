@@ -33,7 +33,7 @@ HIDDEN_FILE = OWN_FOLDER | {
 def test_a_service_gets_several_jobs_only_if_it_shares_no_file(
     folder, monkeypatch, options, folders, observer
 ):
-    monkeypatch.setattr("kbroker.drills.run.usage.Observer", observer)
+    monkeypatch.setattr("kbroker.drills.run.services.resource_usage.Observer", observer)
     monkeypatch.setattr(calm, "this_machine", lambda: Machine(64, 1 << 40))
     only = ["crash-before-commit", "fetch+lost-response"]
     report = drill(service=True, seed="seed.jsonl", only=only, **options)

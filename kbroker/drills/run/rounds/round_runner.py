@@ -1,0 +1,365 @@
+"""Plays one round: writes a copy of the seed before, during and after the troubles of a cell."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from functools import partial
+from typing import TYPE_CHECKING, Final
+
+import trio
+
+from kbroker.client.errors import ClientError
+from kbroker.drills.events.proof import INHERITED, why_not_happened
+from kbroker.drills.plan.waiting import WARNED_STUCK_S, Limits, last_end, round_end
+from kbroker.drills.run.scene.feed import RoundFeed
+from kbroker.drills.run.scene.load import RoundLoad
+from kbroker.drills.run.scene.scene import RoundScene
+from kbroker.drills.run.system.backlog import records_per_second, wait_drained, write_backlog
+from kbroker.drills.run.system.counting import Counting, follow_results
+from kbroker.drills.seed.inputs import Portions, portions_of
+from kbroker.drills.troubles.events import Remarked, StrictModeRefused
+from kbroker.drills.troubles.moments import Phase, Site
+from kbroker.drills.troubles.profile import TIMER_S
+from kbroker.drills.troubles.scene import Unreached
+from kbroker.drills.troubles.trouble import Does, Excuse
+from kbroker.harness.control.errors import ControlError
+
+from .invariant import violation_of
+from .observation import end_round, new_round, with_end, with_processes, with_rate, with_stop
+from .quiet_topics import QuietTurns
+from .readiness import wait_ready_for_more
+from .streaming import streamed
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from kbroker.drills.events.played import End, Played
+    from kbroker.drills.judge.compare.differences import Differences
+    from kbroker.drills.judge.compare.ledger import Page
+    from kbroker.drills.plan.waiting import State
+    from kbroker.drills.run.system.live_system import LiveSystem
+    from kbroker.drills.troubles.cells import Cell
+
+CUT_SHORT: Final = "the search had no more time for the backlog, which the service was working off"
+
+
+async def play(live: LiveSystem, cell: Cell, cut_s: float = float("inf")) -> Played:
+    """Play a cell on running services, and return what was observed.
+
+    The round stops waiting for a backlog at the time `cut_s`. Raises UserError or ClientError.
+    """
+    live.begin_round(_limits_for(live, cell), cut_s, cell)
+    live.round.summary.look_for(cell.troubles)
+    for each in cell.troubles:
+        if each.broker_settings:  # such a trouble has no action that would log it
+            live.log.add(Remarked(trio.current_time(), each.story_clause))
+    played = new_round(live, cell)
+    play_input = _play_quiet if cell.load.is_quiet else _play_copy
+    played = await play_input(live, played) if live.has_read else _never_read(live, played)
+    if live.progress.is_cut:
+        live.ledger.leave_round_unjudged()
+        # No service is to blame for the input that it had no time for.
+        services = {name: replace(e, has_caught_up=True) for name, e in played.services.items()}
+        played = replace(played, services=services, unreached=CUT_SHORT, is_consumed=True)
+    if live.sandbox.hub.strict_refusals:
+        live.log.add(StrictModeRefused(live.sandbox.began_s))
+    live.round.summary.look_for(())  # the service's final SIGTERM is no evidence of a trouble
+    return await end_round(live, _checked_for_links(live, played))
+
+
+async def conclude(live: LiveSystem, rounds: Sequence[Played]) -> list[Played]:
+    """Check that the service still works, wait for missing results, and stop it.
+
+    Returns the rounds, updated with what was seen meanwhile.
+
+    A trouble can break a service in a way that only later input shows. Each round gets such input
+    from the next one. The last round gets one more copy of the seed instead, and is blamed for any
+    harm to that copy.
+    """
+    lacks_results = bool(_differences_by_round(live)[rounds[-1].number].missing)
+    if lacks_results:
+        rounds = await _wait_for_results(live, rounds)
+    if has_passed := _has_passed_so_far(live, rounds[-1]):
+        rounds = [*rounds[:-1], await _with_another_copy(live, rounds[-1])]
+    if has_passed or not lacks_results:
+        rounds = await _wait_for_results(live, rounds)
+    may_come = _awaits_results(live, rounds[-1]) and not _counting(live)().is_complete
+    await live.stop(may_hurry=not may_come)
+    return [*rounds[:-1], replace(rounds[-1], results_failures=dict(live.lines.failures))]
+
+
+def is_fit_to_go_on(played: Played, differences: Differences) -> bool:
+    """Return True if the service has recovered from a round, so the next needs no restart."""
+    hit = played.hit
+    rereads = hit.has_new_group or (differences.repeats_start and not hit.summary.commits)
+    is_broken = played.end != "finished" or played.violation is not None
+    return not (is_broken or differences.lacks_end or differences.wrong or rereads)
+
+
+def _limits_for(live: LiveSystem, cell: Cell) -> Limits:
+    """Return the time limits of a round, which are longer if its troubles may delay the service."""
+    # A backoff that doubles can last as long again as the outage.
+    more_s = cell.lasts_s if cell.is_long else 0.0
+    limits = Limits(*(each + more_s for each in live.limits))
+    if cell.excuses(Excuse.STOPS) and live.system.options.patience_s is None:
+        return limits._replace(stuck_s=max(limits.stuck_s, WARNED_STUCK_S))
+    return limits
+
+
+async def _play_copy(live: LiveSystem, played: Played) -> Played:
+    """Write a copy of the seed around the cell's troubles, and wait for its results."""
+    cell, progress, rate = played.cell, live.progress, None
+    if cell.begins_with_backlog:
+        pages = [await write_backlog(live, cell)]
+        feed = RoundFeed(live, pages[0], Portions([], [], [], []))
+    else:
+        pages, feed = await _lead_up(live, cell)
+    page = pages[0]
+    if progress.end is not None:
+        live.round.has_withheld = True
+        return replace(with_end(live, played, progress.end), unreached=INHERITED)
+    scene = RoundScene(live, cell, feed)
+    try:
+        async with streamed(scene, pages):
+            given_up = await scene.play()
+    except (ClientError, ControlError) as error:
+        return _void(played, f"a step of the drill failed: {error}")
+    if cell.excuses(Excuse.LOSS) or cell.excuses(Excuse.REPLAYS):
+        played = _with_concerned(live, played, page, feed)
+    if not cell.begins_with_backlog:
+        await wait_ready_for_more(live)
+        try:
+            await feed.load.write_last(page, feed.after)
+        except ControlError as error:  # such as a transaction of the input that has timed out
+            return _void(played, f"a step of the drill failed: {error}")
+    end = await (wait_drained(live, page) if cell.backlog_copies else _settle(live, cell, page))
+    if end == "finished" and cell.begins_with_backlog and not cell.has_action:
+        rate = records_per_second(live, page, cell.backlog_copies)
+    # If the seed has no ids, further input ends the collection of results, so it has to wait until
+    # none is missing.
+    may_probe = progress.state.is_complete or live.ledger.separates_copies or not page.is_judged
+    if end == "finished" and may_probe and not live.round.summary.has_input_since_troubles:
+        end = await _probe(live)
+    if end == "finished" and not progress.is_cut:
+        played = replace(played, violation=await violation_of(live))
+    played = with_stop(with_end(live, played, end), scene.processes)
+    return replace(with_rate(played, rate), unreached=given_up)
+
+
+async def _play_quiet(live: LiveSystem, played: Played) -> Played:
+    """Play a cell in which each input topic in turn gets no records for a while.
+
+    Afterwards, one ordinary copy of the seed shows whether the service still works.
+    """
+    try:
+        played = await QuietTurns(live, played).play()
+    except Unreached as error:
+        return _void(played, str(error))
+    except (ClientError, ControlError) as error:
+        return _void(played, f"a step of the drill failed: {error}")
+    last = await _play_copy(live, new_round(live))
+    return replace(
+        with_end(live, played, last.end),
+        unreached=played.unreached or last.unreached,
+        is_void=last.is_void,
+        violation=last.violation,
+    )
+
+
+def _with_concerned(live: LiveSystem, played: Played, page: Page, feed: RoundFeed) -> Played:
+    """Record which input records had been written when the trouble ended, and which twice.
+
+    A trouble excuses the loss or the repeat of only those records.
+    """
+    number = page.copy.number
+    given = {n: range(len(each.copy.records)) for n, each in live.ledger.pages.items()}
+    if not played.cell.begins_with_backlog:
+        given[number] = range(page.given_count)
+    return replace(played, given=given, doubled=feed.doubled)
+
+
+async def _lead_up(live: LiveSystem, cell: Cell) -> tuple[list[Page], RoundFeed]:
+    """Make the round's copy of the seed, and write the portion that comes before the trouble.
+
+    Returns the ledger pages whose results the round waits for, and a feed with the rest of the
+    copy.
+    """
+    pages = [page := live.open_page()]
+    follow_results(live, cell, pages)
+    portions, load = portions_of(page.copy.inputs), RoundLoad(live, cell, pages)
+    if cell.moment.phase is Phase.FIRST:
+        portions = portions._replace(before=[], during=portions.before + portions.during)
+    else:
+        await live.feed(page, await load.trickle(page, portions.before), insists=True)
+        await live.wait_paused()
+    return pages, RoundFeed(live, page, portions, load)
+
+
+async def _settle(live: LiveSystem, cell: Cell, page: Page) -> End:
+    """Wait until the round has its results and commits, or gives up. Return how it has ended."""
+    progress, pace = live.progress, live.pace
+    is_at_commit = cell.moment.callee in (Site.COMMIT, Site.END, Site.HEARTBEAT)
+    has_other_action = cell.has_action and not cell.does(Does.RESTART)
+    disturbs_commits = has_other_action or (is_at_commit and not cell.has_action)
+    # Waiting for the auto-commit timer in every round would take most of the budget.
+    needs_commit = pace.commits_promptly or (pace.commits_by_timer and disturbs_commits)
+    decide = partial(round_end, pace=pace, limits=live.round.limits, needs_commit=needs_commit)
+    end = await progress.decide(decide)
+    can_push = live.ledger.separates_copies and live.feeder.is_idle
+    is_over = end in ("finished", "uncommitted")
+    if is_over and can_push and not await _stops_setting_aside(live, page):
+        return "unrecovered"
+    # Outside its group, a service is not waiting for a fuller batch, and input could hide a hang.
+    may_gather = all(e.reading.members or not live.profile_of(e).has_group for e in live.services)
+    if end == "uncommitted" or (end == "stuck" and can_push and may_gather):
+        return await _push(live, end)
+    return end
+
+
+async def _stops_setting_aside(live: LiveSystem, page: Page) -> bool:
+    """Return False if the service keeps sending all new records to a dead letter topic.
+
+    A stale connection or an open circuit breaker may cost some records after a trouble. So while
+    the last record of a copy is a dead letter, another copy is written, up to the round's time
+    limit. These copies are not judged.
+    """
+    progress = live.progress
+    deadline = trio.current_time() + live.round.limits.stuck_s
+    while live.differences_in(page).sets_end_aside:
+        if trio.current_time() >= deadline:
+            return False
+        progress.resume()
+        page = live.open_page(is_judged=False)
+        await live.feed(page, page.copy.inputs)
+        await progress.allow(lambda state: state.quiet_s >= TIMER_S, live.round.limits.stuck_s)
+        await progress.look()
+    return True
+
+
+async def _push(live: LiveSystem, end: End) -> End:
+    """Write more input, and wait again for the round's missing commits or results.
+
+    A correct service may commit only with its next record, or store only full batches. The further
+    input is not judged. Returns "finished" if it has helped, and otherwise `end`.
+    """
+    progress, readings = live.progress, live.readings
+    ends = readings.input_ends
+    await _feed_unjudged(live)
+
+    def is_over(state: State) -> bool:
+        return readings.has_committed(ends) if end == "uncommitted" else state.is_complete
+
+    limit_s = live.round.limits.stuck_s if end == "uncommitted" else live.round.limits.lost_s
+    if await progress.wait(is_over, limit_s) and await live.wait_paused():
+        return "finished"
+    return end
+
+
+async def _probe(live: LiveSystem) -> End:
+    """Write more input to see that the service still works, and return how the round ends.
+
+    This is needed if the service had fetched all its input before the troubles happened.
+    """
+    await _feed_unjudged(live)
+    is_taken = await live.progress.wait(lambda state: state.is_fetched, lines=False)
+    return "finished" if is_taken and await live.wait_paused() else live.progress.end or "stuck"
+
+
+async def _feed_unjudged(live: LiveSystem) -> None:
+    """Write a further copy of the seed, whose results the judge will ignore."""
+    live.progress.resume()
+    if not live.ledger.separates_copies:
+        live.ledger.close()  # the results of this copy would look like repeats
+    page = live.open_page(is_judged=False)
+    await live.feed(page, page.copy.inputs, insists=True)
+
+
+def _never_read(live: LiveSystem, played: Played) -> Played:
+    """End a round whose service has not begun to read its input.
+
+    The service is blamed only if the cell's trouble is a cold start of the brokers, and it hangs
+    after one of their refusals. Otherwise the round is void.
+    """
+    end = live.progress.end
+    if played.cell.broker_settings and live.sandbox.hub.strict_refusals and end == "stuck":
+        live.open_page()
+        live.round.has_withheld = True
+        return with_end(live, played, end)
+    late = next((each for each in live.services if not each.reading.is_reading), live.target)
+    last_exit = late.instances.last_exit
+    who = late.name if late.is_in_system else "the service"
+    how = f"It {last_exit.text}" if last_exit else "Raise --patience"
+    return _void(played, f"{who} did not begin to read. {how}")
+
+
+def _checked_for_links(live: LiveSystem, played: Played) -> Played:
+    """Make a round void if the real server behind a link was down. The service is not to blame."""
+    for each in live.services:
+        for link, failure in each.unreachable_servers.items():
+            return _void(played, f"the server of the link {link} is gone: {failure}")
+    return played
+
+
+def _void(played: Played, reason: str) -> Played:
+    """Mark a round as void: the drill itself has failed, so nothing counts against the service."""
+    return replace(played, unreached=reason, is_void=True, end="stuck")
+
+
+def _has_passed_so_far(live: LiveSystem, last: Played) -> bool:
+    """Return True if a round has all its results, and those of another copy could be told apart."""
+    if not live.ledger.separates_copies or last.unreached or why_not_happened(last):
+        return False
+    differences = _differences_by_round(live)[last.number]
+    return is_fit_to_go_on(last, differences) and not differences.missing
+
+
+async def _with_another_copy(live: LiveSystem, last: Played) -> Played:
+    """Write one more copy of the seed without any trouble, and count it as part of round `last`."""
+    ended = _checked_for_links(live, await _play_copy(live, new_round(live)))
+    return replace(
+        with_processes(live, with_end(live, last, ended.end)),
+        unreached=ended.unreached if ended.is_void else None,
+        is_void=ended.is_void,
+        violation=ended.violation,
+        ended_s=trio.current_time(),
+    )
+
+
+async def _wait_for_results(live: LiveSystem, rounds: Sequence[Played]) -> Sequence[Played]:
+    """Wait for the results that any round still lacks, and return the rounds.
+
+    If unread records are left in a topic after the wait, the rounds that lack results are marked as
+    unfinished, so that their results do not count as lost.
+    """
+    progress, last, counting = live.progress, rounds[-1], _counting(live)
+    if not _awaits_results(live, last) or counting().is_complete:
+        return rounds
+    progress.begin(counting, live.round.limits.stuck_s, live.system.options.timeout_s)
+    end = await progress.decide(partial(last_end, limits=live.round.limits))
+    if progress.state.is_drained or progress.state.is_complete:
+        return rounds
+    # The missing results may still wait in a topic, such as one for retries.
+    left, differences = with_end(live, last, end), _differences_by_round(live)
+
+    def unfinished(played: Played) -> Played:
+        services = {
+            name: replace(played.of(name), has_caught_up=now.has_caught_up, behind=now.behind)
+            for name, now in left.services.items()
+        }
+        return replace(played, end=end, limit_s=left.limit_s, is_consumed=False, services=services)
+
+    return [unfinished(each) if differences[each.number].missing else each for each in rounds]
+
+
+def _awaits_results(live: LiveSystem, last: Played) -> bool:
+    return last.end == "finished" and not live.ledger.is_closed
+
+
+def _counting(live: LiveSystem) -> Counting:
+    return Counting(live, [each for each in live.ledger.pages.values() if each.is_judged])
+
+
+def _differences_by_round(live: LiveSystem) -> dict[int, Differences]:
+    """Compare each round's results, including late ones, with those of the calm run."""
+    live.ledger.end_round(live.round.number)  # with the results that have come late
+    return live.differences_by_round()

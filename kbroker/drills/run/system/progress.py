@@ -1,0 +1,369 @@
+"""Follows a system through a round: how long it has been silent, and how far it has got."""
+
+from __future__ import annotations
+
+from collections import Counter
+from contextlib import suppress
+from itertools import pairwise
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+import trio
+
+from kbroker.client.errors import ClientError
+from kbroker.drills.plan.waiting import State, given_up
+from kbroker.drills.run.services import leftovers, share_groups
+from kbroker.drills.timeline import Noted
+from kbroker.drills.troubles.events import (
+    AllInstancesEnded,
+    CallArrived,
+    Performed,
+    ProcessChanged,
+    StartMoved,
+)
+from kbroker.drills.troubles.moments import Site
+from kbroker.drills.troubles.profile import Pace
+from kbroker.harness.check import events as checker
+from kbroker.harness.control.errors import ControlError
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from kbroker.drills.events.played import End
+    from kbroker.drills.events.readings import Readings
+    from kbroker.drills.judge.compare.ledger import Ledger
+    from kbroker.drills.run.results.topic_watch import Watch
+    from kbroker.drills.sandbox import Sandbox
+    from kbroker.drills.troubles.events import Event
+
+    from .feeding import Feeder
+
+STARTING_FACTOR: Final = 5  # the patience is so many times longer until a start has fetched
+LOOK_S_MIN: Final = 0.015  # between two looks
+LOOK_S_MAX: Final = 0.2  # without an event, since neither silence nor --results causes one
+LOOK_SHARE: Final = 0.1  # of the wait for a round's end so far: looks cost more than most requests
+# The checker takes events from the brokers only every 50 ms, which is too late for a timed moment.
+HURRY_S: Final = 0.002
+# At most so much between two looks counts as silence, since the whole machine may have stood still.
+STEP_S_MAX: Final = 0.5
+COMPLETE_LINES_S: Final = 1.0  # between two runs of --results, while a round waits for a commit
+DISCONNECTED_S: Final = 3.0  # of silence, after which members without a connection are removed
+ABANDONED_S: Final = 1.0  # of silence, after which the locks of an idle share group are cut short
+
+
+class ResultCount(NamedTuple):
+    """How far the results of a round have got."""
+
+    score: int = 0  # rises with each result that is progress
+    is_complete: bool = False
+
+
+class Progress:
+    """Does all waiting for the service, so that no wait outlasts a service that is stuck.
+
+    Each look advances two clocks: `quiet_s` since the service last did anything, and `stalled_s`
+    since its last new result or commit. `plan/waiting.py` decides from them.
+    """
+
+    def __init__(
+        self,
+        *,
+        sandbox: Sandbox,
+        watch: Watch,
+        readings: Readings,
+        ledger: Ledger,
+        feeder: Feeder,
+        count_exits: Callable[[], int],
+        is_calm_run: bool,
+    ) -> None:
+        self.state = State()  # as of the last look
+        self.longest_wait_s = 0.0  # for progress that did come
+        self._sandbox, self._watch, self._readings = sandbox, watch, readings
+        self._ledger, self._feeder, self._count_exits = ledger, feeder, count_exits
+        self._is_calm_run = is_calm_run
+        # `begin` sets these anew.
+        self.end: End | None = None  # once it is set, no wait takes any time
+        self.is_cut = False  # the end is due to `cut_s`
+        self.stuck_s = 0.0
+        self._count_results: Callable[[], ResultCount] = ResultCount
+        self._results = ResultCount()
+        self._counted_version: object = None
+        self._deadline = self._cut_s = float("inf")
+        # Times of trio.current_time().
+        self._looked_s = self._fed_s = trio.current_time()
+        self._result_times: list[float] = []
+        self._committed_s: dict[str, float] = {}  # of the services that have committed all input
+        self._removed_s = float("-inf")  # the last attempt on disconnected members
+        self._share_polls: Counter[str] = Counter()  # by member, during the present silence
+        self._lines_s = float("-inf")  # the last look that asked for --results
+        self._quiet_s = self._stalled_s = 0.0
+        self._look_s = self._compared_s = 0.0  # how long the last look took, and its comparing
+        self._signs: object = None  # any change in them ends a silence
+        self._exits_before = 0  # as of the last progress
+        self._highest: dict[object, int] = {}  # of the commits
+        self._news = trio.Event()  # is set and replaced at each event that can end a wait
+        self._news_at_look = self._news
+
+    def feed(self, event: Event) -> None:
+        """Wake the waits, unless the event is one that an idle service keeps causing."""
+        is_rebalancing = self._readings.is_rebalancing
+        if isinstance(event, checker.SharePolled):
+            self._share_polls[event.member] += 1
+        if _is_routine(event) and not is_rebalancing:
+            return
+        if is_rebalancing or _changes_brokers(event):
+            self._watch.note_change()
+        self._news.set()
+        self._news = trio.Event()
+
+    async def wait_for_news(self, limit_s: float) -> None:
+        with trio.move_on_after(limit_s):
+            await self._news.wait()
+
+    async def expect(self, is_met: Callable[[], bool], limit_s: float) -> bool:
+        """Wait for events that are due at once, without any look. Return False after the limit."""
+        began_s = trio.current_time()
+        while True:
+            await self._sandbox.catch_up()
+            waited_s = trio.current_time() - began_s
+            if is_met() or waited_s >= limit_s:
+                return is_met()
+            await self.wait_for_news(max(HURRY_S, waited_s / 20))
+
+    def begin(
+        self,
+        count_results: Callable[[], ResultCount],
+        stuck_s: float,
+        timeout_s: float | None,
+        cut_s: float = float("inf"),
+    ) -> None:
+        """Begin to follow a round.
+
+        From `cut_s` on, it ends as soon as the service shows progress. One that shows none is
+        followed further, since it may be stuck.
+        """
+        self._count_results, self._results = count_results, ResultCount()
+        self._counted_version = None
+        self.stuck_s, self.end, self.is_cut = stuck_s, None, False
+        self._deadline, self._cut_s = trio.current_time() + (timeout_s or float("inf")), cut_s
+        self.renew()
+
+    def resume(self) -> None:
+        """Take back the end of the round, because more input is to come."""
+        self.end = None
+
+    def renew(self) -> None:
+        """Start the clocks anew, because the round has changed the service's situation."""
+        self._watch.note_change()
+        if self.end is None:
+            self._quiet_s = self._stalled_s = 0.0
+            self._exits_before = self._count_exits()
+
+    def note_input(self) -> None:
+        self._fed_s = trio.current_time()
+        self._result_times, self._committed_s = [], {}
+        self.renew()
+
+    async def wait(
+        self, is_met: Callable[[State], bool], limit_s: float = float("inf"), *, lines: bool = True
+    ) -> bool:
+        """Look until a condition is met. Return False after the limit, or if the round has ended.
+
+        The time counts against the service: if it stalls, the round ends as stuck.
+
+        Without `lines`, --results is not run: it takes long, and may wait for a held call's lock.
+        """
+        deadline = trio.current_time() + limit_s
+        while self.end is None:
+            if is_met(state := await self.look(lines=lines)):
+                return True
+            self.end = self.end or given_up(state, self.stuck_s)
+            if trio.current_time() >= deadline:
+                break
+            await self._pause()
+        return False
+
+    async def allow(
+        self, is_met: Callable[[State], bool], limit_s: float, *, lines: bool = False
+    ) -> bool:
+        """Wait like `wait`, but for something optional: the time does not count as a stall."""
+        deadline = trio.current_time() + limit_s
+        while self.end is None and not is_met(await self.look(lines=lines)):
+            if trio.current_time() >= deadline:
+                self.renew()
+                return False
+            await self._pause()
+        self.renew()
+        return self.end is None
+
+    async def decide(self, decide: Callable[[State], End | None]) -> End:
+        """Look until `decide` ends the round."""
+        began_s = trio.current_time()
+        while self.end is None:
+            state = await self.look()
+            self.end = decide(state) or self.end
+            if self.end is None:
+                # The calm run measures the service's pace with these looks.
+                waited_s = 0.0 if self._is_calm_run else trio.current_time() - began_s
+                await self._pause(LOOK_SHARE * waited_s)
+        return self.end
+
+    async def look(self, *, lines: bool = True) -> State:
+        """Read the brokers, advance the clocks, and return the new state."""
+        readings, feeder = self._readings, self._feeder
+        await self._remove_disconnected()
+        await self._expire_abandoned_locks()
+        began_s, self._news_at_look = trio.current_time(), self._news
+        # With all results there, --results can only show repeats, which the stop reads too.
+        pause_s = min(self._quiet_s, COMPLETE_LINES_S) if self._results.is_complete else 0.0
+        if lines := lines and began_s >= self._lines_s + pause_s:
+            self._lines_s = began_s
+        is_seen = await self._watch.look(lines=lines)
+        now_s = trio.current_time()
+        step_s = min(began_s - self._looked_s, STEP_S_MAX) + min(now_s - began_s, STEP_S_MAX)
+        self._quiet_s += step_s
+        # The calm run has shown that it can start, and a start suffers most on a busy machine.
+        is_starting = not self._is_calm_run and any(e.inputs and not e.positions for e in readings)
+        self._stalled_s += step_s / STARTING_FACTOR if is_starting else step_s
+        version = (self._ledger.version, feeder.acknowledged, feeder.is_idle)
+        if version != self._counted_version:
+            self._counted_version = version
+            self._note_results(now_s)
+        self._note_commits()
+        activity, exit_count = sum(each.activity for each in readings), self._count_exits()
+        signs = (version, activity, readings.committed, exit_count)
+        if signs != self._signs or not is_seen:
+            self._signs, self._quiet_s = signs, 0.0
+            self._share_polls.clear()
+        is_fed = is_seen and feeder.is_idle
+        self._committed_s = {
+            name: self._committed_s.get(name, now_s)
+            for name, each in readings.by_service.items()
+            if is_fed and each.has_committed(each.input_ends)
+        }
+        self.state = State(
+            quiet_s=self._quiet_s,
+            stalled_s=self._stalled_s,
+            has_results=self._results.score > 0,
+            is_complete=self._results.is_complete and feeder.is_idle,
+            is_fetched=is_fed and readings.is_fetched,
+            is_committed=is_fed and readings.has_caught_up,
+            is_drained=is_fed and readings.is_drained,
+            is_rebalancing=readings.is_rebalancing,
+            exits=exit_count - self._exits_before,
+        )
+        if now_s >= self._cut_s and not (self.end or self._stalled_s or self.state.is_complete):
+            self.end, self.is_cut = "timeout", True
+        if now_s >= self._deadline:
+            self.end = self.end or "timeout"
+        self._looked_s = trio.current_time()
+        self._look_s, self._compared_s = self._looked_s - began_s, self._looked_s - now_s
+        return self.state
+
+    def measure(self, *services: str) -> Pace:
+        """Return the pace since the last portion of the input, with the commits of some services.
+
+        By default, those of all count.
+        """
+        times = self._result_times or [self._fed_s]
+        readings = self._readings.by_service
+        names = [each for each in services or readings if readings[each].inputs]
+        commits = [self._committed_s.get(each, float("inf")) for each in names]
+        has_commit = max(commits, default=float("inf")) < float("inf")
+        return Pace(
+            work_s=times[-1] - self._fed_s,
+            busy_s=times[-1] - times[0],
+            gap_s=max((later - earlier for earlier, later in pairwise(times)), default=0.0),
+            commit_s=max(commits) - self._fed_s if has_commit else None,
+        )
+
+    async def _remove_disconnected(self) -> None:
+        """Remove the members that a silent group waits for, although their client has left them.
+
+        A service may replace its consumer without leaving the group, as Kafka Streams does with a
+        thread that has failed. It goes on only when the old member's session has expired.
+        """
+        sandbox, readings = self._sandbox, self._readings
+        silence_s = min(self._quiet_s, trio.current_time() - self._removed_s)
+        groups_seen = (group for each in readings for group in each.groups)
+        has_successor = readings.is_rebalancing or any(e.members[1:] for e in groups_seen)
+        if silence_s < DISCONNECTED_S or not has_successor:
+            return
+        self._removed_s = trio.current_time()
+        with suppress(ClientError, ControlError):  # then the next attempt or the timeout does it
+            async with sandbox.clearing_away():
+                groups = await leftovers.evict_once(sandbox.hub)
+            for group in groups:
+                text = "a member is gone without leaving, and its session is cut short"
+                sandbox.monitor.timeline.add(Noted(trio.current_time(), "group", group, text))
+
+    async def _expire_abandoned_locks(self) -> None:
+        """Release the records that stay locked although the service keeps asking for others.
+
+        A client forgets records whose acknowledgement has failed. They come again only when their
+        locks have expired.
+        """
+        sandbox, polls = self._sandbox, self._share_polls
+        if self._is_calm_run or not self._share_polls or self._quiet_s < ABANDONED_S:
+            return
+        if not (groups := [name for e in self._readings for name in e.idle_share_groups(polls)]):
+            return
+        self._share_polls.clear()
+        with suppress(ClientError, ControlError):  # then the next attempt or the timeout does it
+            for group in await share_groups.expire_locks(sandbox.hub, groups):
+                text = "records stay locked that nobody acknowledges, and their locks are cut short"
+                sandbox.monitor.timeline.add(Noted(trio.current_time(), "group", group, text))
+
+    async def _pause(self, least_s: float = 0.0) -> None:
+        """Wait for the next event, or until enough time has passed to matter."""
+        began_s = trio.current_time()
+        # Comparing blocks the broker's event loop, so leave that at least as much time again.
+        least_s = min(max(least_s, LOOK_S_MIN, self._look_s), LOOK_S_MAX)
+        await trio.sleep(max(least_s, self._compared_s))
+        with trio.move_on_at(began_s + min(self._quiet_s / 4, LOOK_S_MAX)):
+            await self._news_at_look.wait()
+
+    def _note_results(self, now_s: float) -> None:
+        before, self._results = self._results, self._count_results()
+        self._results = self._results._replace(score=max(self._results.score, before.score))
+        if self._results.score > before.score:
+            self._result_times.append(now_s)
+            self._note_progress()
+
+    def _note_commits(self) -> None:
+        feeder = self._feeder
+        marks: dict[object, int] = {feeder: feeder.acknowledged}
+        # Only the seed counts: retries could go on for ever, also through the input's own topic.
+        for reading in self._readings:
+            ends = reading.seeded_ends
+            marks |= {key: min(n, ends.get(key[1], 0)) for key, n in reading.committed.items()}
+        for key, number in marks.items():
+            if number > self._highest.get(key, 0):
+                self._highest[key] = number
+                self._note_progress()
+
+    def _note_progress(self) -> None:
+        self.longest_wait_s = max(self.longest_wait_s, self._stalled_s)
+        self._stalled_s, self._exits_before = 0.0, self._count_exits()
+
+
+def _is_routine(event: Event) -> bool:
+    if isinstance(event, CallArrived):
+        return event.callee in (Site.FETCH, Site.HEARTBEAT)
+    if isinstance(event, checker.SharePolled | checker.ShareStarts | checker.ShareAcquired):
+        return True
+    # A response with records is also a step of its own.
+    return isinstance(event, checker.Polled | checker.Fetching | checker.Served | checker.Heard)
+
+
+def _changes_brokers(event: Event) -> bool:
+    """Return False for an event after which groups and topics are as they were."""
+    match event:
+        case CallArrived():
+            return event.callee is Site.JOIN  # the checker reports it only after the rebalance
+        case checker.Written():
+            return event.is_stored
+        case checker.Greeted() | checker.Described() | checker.Listed():
+            return False
+    return isinstance(
+        event, checker.Event | Performed | ProcessChanged | AllInstancesEnded | StartMoved
+    )

@@ -1,0 +1,107 @@
+"""The end of a start: what the last round's trouble does to later input counts against it."""
+
+import pytest
+import trio
+
+from kbroker.drills.judge.compare.ledger import Ledger
+from kbroker.drills.plan.waiting import limits_of
+from kbroker.drills.run.rounds import round_runner
+from kbroker.drills.run.services import leftovers
+from tests.kbroker.drills.run.scripted import ORDERS, Scripted, judged
+from tests.kbroker.drills.samples import cell
+
+
+@pytest.fixture(autouse=True)
+def _without_brokers(monkeypatch):
+    async def nothing(*_):
+        return []
+
+    for name in ("evict", "evict_once", "abort_all"):
+        monkeypatch.setattr(leftovers, name, nothing)
+
+
+async def last_verdict(live, played):
+    """Return why the round is not reached, and the rule and the count of each finding."""
+    (played,) = await round_runner.conclude(live, [played])
+    verdict = judged(live, played)
+    return verdict.played.unreached, [(each.rule, each.count) for each in verdict.findings]
+
+
+async def test_a_correct_service_gets_one_more_copy_after_the_last_round(autojump_clock):
+    system = Scripted()
+    played = await round_runner.play(system.live, cell("idle+sigkill"))
+    assert await last_verdict(system.live, played) == (None, [])
+    assert len(system.orders) == 2 * ORDERS
+
+
+async def test_the_last_round_fails_if_the_service_drops_later_input(autojump_clock):
+    live = Scripted().live
+    played = await round_runner.play(live, cell("idle+sigkill"))
+    live.ledger.add = lambda _: None
+    assert await last_verdict(live, played) == (None, [("lost", ORDERS)])
+
+
+async def test_the_last_round_fails_if_the_service_takes_no_later_input(autojump_clock):
+    system = Scripted()
+    played = await round_runner.play(system.live, cell("idle+sigkill"))
+    system.works = lambda: False
+    _, findings = await last_verdict(system.live, played)
+    assert [rule for rule, _ in findings] == ["stuck"]
+
+
+@pytest.mark.parametrize(("comes_late", "copies", "lost"), [(False, 1, 1), (True, 2, ORDERS)])
+async def test_a_last_round_that_lacks_a_result_gets_another_copy_only_once_that_has_come(
+    autojump_clock, comes_late, copies, lost
+):
+    def add_withheld():
+        if comes_late and withheld and trio.current_time() > due_s:
+            add(withheld.pop())
+
+    system, withheld = Scripted(), []
+    live, add = system.live, system.live.ledger.add
+    live.ledger.add = lambda each: add(each) if withheld else withheld.append(each)
+    played = await round_runner.play(live, cell("idle+sigkill"))
+    due_s = trio.current_time() + 5
+    live.ledger.add, system.on_look = lambda _: None, add_withheld
+    assert await last_verdict(live, played) == (None, [("lost", lost)])
+    assert len(system.orders) == copies * ORDERS
+
+
+@pytest.mark.parametrize(("patience_s", "found"), [(None, [("lost", 1)]), (120, [])])
+async def test_a_result_that_comes_after_a_lease_is_awaited_only_with_a_given_patience(
+    autojump_clock, patience_s, found
+):
+    def end_lease():
+        if leased and trio.current_time() > 40:
+            live.ledger.add = add
+            add(leased.pop())
+
+    system, leased = Scripted(), []
+    live, add = system.live, system.live.ledger.add
+    live.limits = limits_of(live.pace, patience_s, is_thorough=True)
+    live.ledger.add = lambda each: add(each) if leased else leased.append(each)
+    system.on_look = end_lease
+    played = await round_runner.play(live, cell("idle+sigkill"))
+    assert await last_verdict(live, played) == (None, found)
+    assert trio.current_time() < (45 if patience_s else 25)
+
+
+async def test_no_further_copy_comes_if_its_results_could_not_be_told_apart(autojump_clock):
+    system = Scripted()
+    played = await round_runner.play(system.live, cell("idle+sigkill"))
+    system.live.ledger = Ledger(None)
+    await round_runner.conclude(system.live, [played])
+    assert len(system.orders) == ORDERS
+
+
+async def test_the_final_sigterm_does_not_count_as_the_last_rounds_trouble(autojump_clock):
+    async def stop_in_vain(number, which):
+        await stop(number, which)
+        return False
+
+    system = Scripted()
+    supervisor = system.live.instances.supervisor
+    stop, supervisor.begin_stop = supervisor.begin_stop, stop_in_vain
+    played = await round_runner.play(system.live, cell("idle+sigterm"))
+    supervisor.begin_stop = stop
+    assert await last_verdict(system.live, played) == ("no SIGTERM was sent", [])

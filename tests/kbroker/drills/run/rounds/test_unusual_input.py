@@ -1,0 +1,72 @@
+from itertools import pairwise
+
+import pytest
+
+from kbroker.drills.run.scene.feed import RoundFeed
+from kbroker.drills.run.scene.scene import RoundScene
+from kbroker.drills.run.system import backlog
+from kbroker.drills.run.system.backlog import write_backlog
+from kbroker.drills.run.system.feeding import TopicFeeder
+from kbroker.drills.seed.ids import ID_MARK
+from kbroker.drills.seed.inputs import portions_of, visible
+from kbroker.drills.troubles.cells import Cell
+from kbroker.drills.troubles.definitions import TROUBLES
+from kbroker.harness.control.entries import Gap
+from tests.kbroker.drills.run.live_systems import live_system_of
+from tests.kbroker.drills.samples import cell, given
+
+SEED = {"in": [given(value=b"%d" % ID_MARK, partition=each) for each in range(5)]}
+
+
+async def entries_with(trouble):
+    live = live_system_of(SEED)
+    page = live.open_page()
+    portions = portions_of(page.copy.inputs)
+    feed = RoundFeed(live, page, portions)
+    await trouble.prepare(RoundScene(live, Cell(troubles=(trouble,)), feed))
+    inputs = [*portions.before, *feed.during, *feed.meanwhile, *feed.after]
+    return [each.entry for each in inputs], page.copy.records
+
+
+@pytest.mark.parametrize(
+    ("trouble", "value"),
+    [
+        (TROUBLES["tombstone"], None),
+        (TROUBLES["empty-value"], b""),
+        (TROUBLES["empty-object"], b"{}"),
+    ],
+)
+async def test_a_bad_record_has_its_own_key_and_records_behind_it_in_its_partition(trouble, value):
+    entries, records = await entries_with(trouble)
+    bad = entries.pop(1)
+    assert (bad.key, bad.value, bad.partition) == (b"kbroker-drill", value, entries[1].partition)
+    assert entries == records
+
+
+async def test_aborted_transactions_have_other_ids_and_leave_the_visible_input_as_it_is():
+    entries, records = await entries_with(TROUBLES["aborted-input"])
+    aborted = [r.value for each in entries if not visible([each]) for r in each.records]
+    assert (visible(entries), len(aborted)) == (records, 5)
+    assert {each.value for each in records}.isdisjoint(aborted)
+
+
+async def test_each_gap_has_a_record_behind_it_in_its_partition():
+    entries, records = await entries_with(TROUBLES["gaps"])
+    gaps = [(a.partition, b.partition) for a, b in pairwise(entries) if isinstance(a, Gap)]
+    assert (visible(entries), gaps) == (records, [(1, 1), (2, 2), (3, 3)])
+
+
+async def test_transactional_input_ends_with_a_marker():
+    entries, records = await entries_with(TROUBLES["transactions"])
+    assert (visible(entries), entries[-1].is_committed) == (records, True)
+
+
+async def test_a_backlog_is_written_whole_in_several_parts(monkeypatch):
+    async def write(self, topic, entries, on_locations):
+        parts.append({each.value for each in entries})
+
+    parts = []
+    monkeypatch.setattr(TopicFeeder, "write", write)
+    monkeypatch.setattr(backlog, "WRITE_MAX", 300)
+    await write_backlog(live_system_of(SEED), cell("idle+backlog"))
+    assert (list(map(len, parts)), parts[0] & parts[1]) == ([300, 200], set())
