@@ -285,7 +285,7 @@ class ActiveController:
         Raises RequestError, as Kafka does, until every voter has reported its details and supports
         the level.
         """
-        leading = self._driver.node.leading
+        leading = self._driver.node.leader_state
         voters = None if leading is None else leading.described_voters()
         if voters is None or not all(each.supports(kraft_version) for each in voters):
             raise RequestError(

@@ -47,7 +47,7 @@ def answer_describe_quorum(
     response = DescribeQuorumResponse(
         topics=[DescribeQuorumResponseTopicData(topic_name=CLUSTER_METADATA, partitions=[answer])]
     )
-    leading = node.leading
+    leading = node.leader_state
     if leading is None:
         answer.error_code = ErrorCode.NOT_LEADER_OR_FOLLOWER
         answer.error_message = ErrorCode.NOT_LEADER_OR_FOLLOWER.message

@@ -99,7 +99,7 @@ def decide_remove_raft_voter(
 
 def _has_caught_up(context: QuorumContext, key: ReplicaKey) -> bool:
     """Return True if the replica is an observer that recently had the leader's whole log."""
-    leading = context.node.leading
+    leading = context.node.leader_state
     assert leading is not None
     _, observers = leading.tracker.replicas()
     return any(

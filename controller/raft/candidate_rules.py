@@ -12,14 +12,14 @@ from .roles import Candidate, Follower, Leader, Prospective, Resigned, Unattache
 from .transitions import become_follower, become_unattached, stand_soon
 
 if TYPE_CHECKING:
-    from .leader_rules import Leadership
+    from .leader_rules import LeaderRules
     from .log_state import LogState
     from .role_state import Standing
     from .timeouts import RaftConfig, Timeouts
     from .voter_view import Roster
 
 
-class Candidacy:
+class CandidateRules:
     """The rules by which a node stands for election."""
 
     def __init__(
@@ -29,14 +29,14 @@ class Candidacy:
         log_state: LogState,
         timeouts: Timeouts,
         config: RaftConfig,
-        leadership: Leadership,
+        leader_rules: LeaderRules,
     ) -> None:
         self._standing = standing
         self._roster = roster
         self._log_state = log_state
         self._timeouts = timeouts
         self._config = config
-        self._leadership = leadership
+        self._leader_rules = leader_rules
         self._log = log_state.log
 
     @property
@@ -115,7 +115,7 @@ class Candidacy:
             )
             role = self._standing.role
         if isinstance(role, Candidate) and is_won(role.granted, len(self._roster.voters)):
-            self._leadership.lead(role, now_ms)
+            self._leader_rules.lead(role, now_ms)
         elif isinstance(role, Prospective) and is_lost(role.rejected, len(self._roster.voters)):
             self._lose_pre_vote(role, now_ms)
         elif isinstance(role, Candidate) and role.rejected and self._has_heard_of_all(role):

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from .voters import QuorumRecords
 
 
-class LogFollowing:
+class FollowerRules:
     """The rules by which a follower replicates its leader's log."""
 
     def __init__(
@@ -140,7 +140,7 @@ class LogFollowing:
         self._standing.follower.snapshot = None
         if quorum is None or self._log.includes(snapshot):
             return
-        assert self._standing.leading is None, "a leader has all that is committed"
+        assert self._standing.leader_state is None, "a leader has all that is committed"
         self._log_state.start_over_at(snapshot, quorum)
 
     def on_resignation(self, now_ms: int) -> None:

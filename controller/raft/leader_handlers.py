@@ -16,8 +16,8 @@ from .roles import Unattached
 from .transitions import become_unattached, stand_soon
 
 if TYPE_CHECKING:
-    from .leader_rules import Leadership
-    from .leader_state import Leading
+    from .leader_rules import LeaderRules
+    from .leader_state import LeaderState
     from .log import EpochLog
     from .messages import Fetch, FetchSnapshot, Known, UpdateVoter
     from .role_state import Standing
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from .voters import ReplicaKey
 
 
-class ReplicaServing:
+class LeaderHandlers:
     """The rules by which a leader serves its replicas."""
 
     def __init__(
@@ -35,13 +35,13 @@ class ReplicaServing:
         roster: Roster,
         log: EpochLog,
         timeouts: Timeouts,
-        leadership: Leadership,
+        leader_rules: LeaderRules,
     ) -> None:
         self._standing = standing
         self._roster = roster
         self._log = log
         self._timeouts = timeouts
-        self._leadership = leadership
+        self._leader_rules = leader_rules
 
     def on_fetch(self, sender: object, fetch: Fetch, now_ms: int) -> FetchReply | None:
         """Return the response to a fetch, or None if the fetch has to wait."""
@@ -50,16 +50,18 @@ class ReplicaServing:
             refusal = Refusal.INVALID_REQUEST
         if refusal is Refusal.UNKNOWN_LEADER_EPOCH and fetch.replica.id >= 0:
             self._overtake(fetch.epoch, now_ms)
-        if refusal is not Refusal.NONE or self._standing.leading is None:
+        if refusal is not Refusal.NONE or self._standing.leader_state is None:
             return FetchReply(self._known, refusal)
-        return self._serve(self._standing.leading, sender, fetch, now_ms)
+        return self._serve(self._standing.leader_state, sender, fetch, now_ms)
 
     def _serve(
-        self, leading: Leading, sender: object, fetch: Fetch, now_ms: int
+        self, leader_state: LeaderState, sender: object, fetch: Fetch, now_ms: int
     ) -> FetchReply | None:
-        if leading.purgatory is None:
-            leading.purgatory = FetchPurgatory(leading.role, self._roster.described, self._log)
-        log, tracker, purgatory = self._log, leading.tracker, leading.purgatory
+        if leader_state.purgatory is None:
+            leader_state.purgatory = FetchPurgatory(
+                leader_state.role, self._roster.described, self._log
+            )
+        log, tracker, purgatory = self._log, leader_state.tracker, leader_state.purgatory
         if log.lies_before(fetch.offset, fetch.last_epoch):
             assert log.snapshot is not None, f"the log starts at {log.start_offset}"
             tracker.note_alive(fetch.replica, now_ms)
@@ -67,11 +69,11 @@ class ReplicaServing:
         diverging = log.divergence(fetch.offset, fetch.last_epoch) if fetch.offset > 0 else None
         if diverging is not None:
             tracker.note_alive(fetch.replica, now_ms)
-            reply = purgatory.reply(fetch, leading.fresh_watermark)
+            reply = purgatory.reply(fetch, leader_state.fresh_watermark)
             return reply._replace(diverging=diverging, read_from=None)
         tracker.note_fetch(fetch.replica, fetch.offset, log.end_offset, now_ms)
-        self._leadership.commit_replicated()
-        watermark = leading.fresh_watermark
+        self._leader_rules.commit_replicated()
+        watermark = leader_state.fresh_watermark
         is_news = watermark is not None and watermark > fetch.high_watermark
         if fetch.max_wait_ms > 0 and fetch.offset == log.end_offset and not is_news:
             purgatory.park(sender, fetch, now_ms)
@@ -84,15 +86,15 @@ class ReplicaServing:
         A removed voter may have raised its epoch among others that were removed. No vote request
         tells the present voters of that, and it could never follow a leader of a lower epoch.
         """
-        if self._standing.leading is not None and self._roster.kraft_version > 0:
+        if self._standing.leader_state is not None and self._roster.kraft_version > 0:
             become_unattached(self._standing, self._timeouts, epoch, now_ms)
             assert isinstance(self._standing.role, Unattached)
             stand_soon(self._standing, self._timeouts, self._standing.role, now_ms)
 
     def on_fetch_snapshot(self, fetch: FetchSnapshot, now_ms: int) -> FetchSnapshotReply:
         refusal = self._refusal(fetch.epoch, fetch.replica)
-        if refusal is Refusal.NONE and self._standing.leading is not None:
-            self._standing.leading.tracker.note_alive(fetch.replica, now_ms)
+        if refusal is Refusal.NONE and self._standing.leader_state is not None:
+            self._standing.leader_state.tracker.note_alive(fetch.replica, now_ms)
         return FetchSnapshotReply(
             self._known, fetch.snapshot, refusal, fetch.position, max_bytes=fetch.max_bytes
         )
@@ -103,15 +105,15 @@ class ReplicaServing:
         refusal = self._refusal(update.epoch, voter.key)
         if refusal is Refusal.NONE and not self._roster.voters.contains(voter.key):
             refusal = Refusal.VOTER_NOT_FOUND
-        if refusal is not Refusal.NONE or self._standing.leading is None:
+        if refusal is not Refusal.NONE or self._standing.leader_state is None:
             return UpdateVoterReply(self._known, refusal)
         if self._roster.kraft_version == 0:
-            self._standing.leading.describe(voter)
+            self._standing.leader_state.describe(voter)
         elif self._roster.voters.get(voter.key.id) != voter:
-            if not self._leadership.may_change_voters:
+            if not self._leader_rules.may_change_voters:
                 return UpdateVoterReply(self._known, Refusal.REQUEST_TIMED_OUT)
             membership = self._roster.history.latest.with_voter(voter)
-            self._leadership.change_membership(membership, now_ms)
+            self._leader_rules.change_membership(membership, now_ms)
         return UpdateVoterReply(self._known)
 
     @property
@@ -123,7 +125,7 @@ class ReplicaServing:
             return Refusal.FENCED_LEADER_EPOCH
         if epoch > self._standing.epoch:
             return Refusal.UNKNOWN_LEADER_EPOCH
-        if self._standing.leading is None:
+        if self._standing.leader_state is None:
             return Refusal.NOT_LEADER_OR_FOLLOWER
         if sender.id == self._roster.local.id:
             return Refusal.INVALID_REQUEST

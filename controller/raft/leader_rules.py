@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from .control import leader_change_batch, quorum_batch
-from .leader_state import Leading
+from .leader_state import LeaderState
 from .log import NewBatch
 from .roles import Candidate, Leader, Resigned
 
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 CHECK_QUORUM_TIMEOUT_FACTOR = 1.5
 
 
-class Leadership:
+class LeaderRules:
     """The rules for a node that leads. Only `lead` and the queries may be used on other nodes."""
 
     def __init__(
@@ -63,15 +63,15 @@ class Leadership:
 
     @property
     def _has_committed_voters(self) -> bool:
-        leading = self._standing.leading
-        watermark = None if leading is None else leading.fresh_watermark
+        leader_state = self._standing.leader_state
+        watermark = None if leader_state is None else leader_state.fresh_watermark
         return watermark is not None and self._roster.history.latest_offset < watermark
 
     @property
-    def _leading(self) -> Leading:
-        leading = self._standing.leading
-        assert leading is not None, f"{self._standing.role} does not lead"
-        return leading
+    def _leader_state(self) -> LeaderState:
+        leader_state = self._standing.leader_state
+        assert leader_state is not None, f"{self._standing.role} does not lead"
+        return leader_state
 
     def lead(self, won: Candidate, now_ms: int) -> None:
         """Become the leader, and append the epoch's first batch."""
@@ -87,8 +87,10 @@ class Leadership:
             latest = roster.history.latest
             membership = latest.with_voter(roster.described) if is_moved else latest
             self._log_state.note_membership(membership)
-        self._standing.leading = Leading(role, roster.local, roster.voters, now_ms, timeout)
-        self._leading.describe(roster.described)
+        self._standing.leader_state = LeaderState(
+            role, roster.local, roster.voters, now_ms, timeout
+        )
+        self._leader_state.describe(roster.described)
         self._append(
             leader_change_batch(
                 base_offset=start,
@@ -102,7 +104,7 @@ class Leadership:
 
     def resign(self, now_ms: int) -> None:
         """Give up leadership so that another voter can take over."""
-        successors = tuple(self._leading.tracker.successors())
+        successors = tuple(self._leader_state.tracker.successors())
         self._standing.become(
             Resigned(
                 epoch=self._standing.epoch,
@@ -114,8 +116,8 @@ class Leadership:
 
     def check_quorum(self, now_ms: int) -> None:
         """Forget silent observers, and resign if no majority has fetched in time."""
-        self._leading.tracker.forget_silent_observers(now_ms)
-        if self._leading.lost_quorum(now_ms):
+        self._leader_state.tracker.forget_silent_observers(now_ms)
+        if self._leader_state.lost_quorum(now_ms):
             self.resign(now_ms)
 
     def append(self, values: Sequence[bytes]) -> None:
@@ -125,24 +127,24 @@ class Leadership:
 
     def change_membership(self, membership: Membership, now_ms: int) -> None:
         """Append a membership change. It takes effect as soon as it is in the log."""
-        leading, base_offset = self._leading, self._log.end_offset
+        leader_state, base_offset = self._leader_state, self._log.end_offset
         assert membership.voters.ids == self._roster.voters.ids or self.may_change_voters
         self._log_state.note_membership(membership)
-        leading.tracker.change_voters(membership.voters, now_ms)
+        leader_state.tracker.change_voters(membership.voters, now_ms)
         self._append(quorum_batch(membership, base_offset=base_offset, epoch=self._standing.epoch))
 
     def on_flushed(self) -> None:
         """Count the leader's own flushed records towards the majority."""
-        self._leading.tracker.note_local(self._log.flushed_offset)
+        self._leader_state.tracker.note_local(self._log.flushed_offset)
         self.commit_replicated()
 
     def commit_replicated(self) -> None:
         """Advance the high watermark to the offset that a majority has replicated."""
-        leading = self._leading
-        if not leading.advance_watermark():
+        leader_state = self._leader_state
+        if not leader_state.advance_watermark():
             return
-        assert leading.fresh_watermark is not None
-        self._log_state.set_high_watermark(leading.fresh_watermark)
+        assert leader_state.fresh_watermark is not None
+        self._log_state.set_high_watermark(leader_state.fresh_watermark)
         self._wake_fetches()
 
     def _append(self, batch: NewBatch) -> None:
@@ -150,6 +152,6 @@ class Leadership:
         self._wake_fetches()
 
     def _wake_fetches(self) -> None:
-        leading = self._leading
-        if leading.purgatory is not None:
-            self._outbox.effects.answer += leading.purgatory.wake(leading.fresh_watermark)
+        leader_state = self._leader_state
+        if leader_state.purgatory is not None:
+            self._outbox.effects.answer += leader_state.purgatory.wake(leader_state.fresh_watermark)

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from .voters import ReplicaKey, Voter
 
 
-class Leading:
+class LeaderState:
     """One epoch of leadership. `fresh_watermark` is None until a record of this epoch is
     replicated.
     """

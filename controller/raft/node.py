@@ -16,7 +16,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, assert_never
 
-from .candidate_rules import Candidacy
+from .candidate_rules import CandidateRules
 from .effects import (
     Answered,
     Append,
@@ -31,7 +31,7 @@ from .effects import (
     Unanswered,
     Unwritten,
 )
-from .leader_rules import Leadership
+from .leader_rules import LeaderRules
 from .log_state import LogState
 from .role_state import Standing
 from .roles import Leader
@@ -43,7 +43,7 @@ if TYPE_CHECKING:
     from random import Random
 
     from .effects import Effects, Event
-    from .leader_state import Leading
+    from .leader_state import LeaderState
     from .log import EpochLog
     from .peers import Peers
     from .quorum import Tracker
@@ -85,8 +85,10 @@ class RaftNode:
         self._timeouts = timeouts = Timeouts(config, rng)
         self._log_state = log_state = LogState(log, history, timeouts, outbox)
         self._standing = standing = Standing(local.id, stored, timeouts, outbox)
-        self._leadership = Leadership(standing, roster, log_state, timeouts, config, outbox)
-        self._candidacy = Candidacy(standing, roster, log_state, timeouts, config, self._leadership)
+        self._leader_rules = LeaderRules(standing, roster, log_state, timeouts, config, outbox)
+        self._candidate_rules = CandidateRules(
+            standing, roster, log_state, timeouts, config, self._leader_rules
+        )
         self._peers: Peers | None = None
         if self.has_others:
             self._meet_peers()
@@ -103,8 +105,8 @@ class RaftNode:
                 config=self.config,
                 rng=self._rng,
                 outbox=self._outbox,
-                leadership=self._leadership,
-                candidacy=self._candidacy,
+                leader_rules=self._leader_rules,
+                candidate_rules=self._candidate_rules,
             )
         return self._peers
 
@@ -127,14 +129,14 @@ class RaftNode:
         return self._standing.leader_id
 
     @property
-    def leading(self) -> Leading | None:
+    def leader_state(self) -> LeaderState | None:
         """The state of this node's leadership; None unless it leads."""
-        return self._standing.leading
+        return self._standing.leader_state
 
     @property
     def tracker(self) -> Tracker | None:
         """The leader's view of its replicas; None on other nodes."""
-        return self.leading.tracker if self.leading is not None else None
+        return self.leader_state.tracker if self.leader_state is not None else None
 
     @property
     def high_watermark(self) -> int | None:
@@ -160,14 +162,17 @@ class RaftNode:
     @property
     def may_change_voters(self) -> bool:
         """True if this node leads, and a voter may be added or removed now."""
-        return self._leadership.may_change_voters
+        return self._leader_rules.may_change_voters
 
     @property
     def deadline_ms(self) -> int:
         """When step(Tick) is due at the latest."""
         deadline = self.role.deadline_ms
-        if self.leading is not None and self.leading.tracker.quorum_deadline_ms is not None:
-            deadline = self.leading.tracker.quorum_deadline_ms
+        if (
+            self.leader_state is not None
+            and self.leader_state.tracker.quorum_deadline_ms is not None
+        ):
+            deadline = self.leader_state.tracker.quorum_deadline_ms
         return min(deadline, self._peers.deadline_ms) if self._peers is not None else deadline
 
     # Events
@@ -185,7 +190,7 @@ class RaftNode:
         # Records that a process crash left in the page cache are not durable yet.
         self._outbox.effects.flush = log.flushed_offset < log.end_offset
         if not self.has_others:
-            self._candidacy.stand_for_pre_vote(now_ms)
+            self._candidate_rules.stand_for_pre_vote(now_ms)
         return self._finish_step(now_ms)
 
     def step(self, event: Event, now_ms: int) -> Effects:
@@ -194,9 +199,9 @@ class RaftNode:
             case Tick():
                 self._on_tick(now_ms)
             case Append():
-                self._leadership.append(event.values)
+                self._leader_rules.append(event.values)
             case ChangeMembership():
-                self._leadership.change_membership(event.membership, now_ms)
+                self._leader_rules.change_membership(event.membership, now_ms)
                 if self.has_others:
                     self._meet_peers()
             case Unwritten():
@@ -206,16 +211,16 @@ class RaftNode:
             case Asked():
                 self._meet_peers().on_request(event.sender, event.message, now_ms)
             case Answered():
-                self._meet_peers().replies.on_reply(event.token, event.message, now_ms)
+                self._meet_peers().responses.on_reply(event.token, event.message, now_ms)
             case Unanswered():
-                self._meet_peers().replies.on_silence(event.token, now_ms)
+                self._meet_peers().responses.on_silence(event.token, now_ms)
             case Condensed():
                 self._log_state.condense(event.start, event.snapshot)
             case SnapshotStored():
                 self._on_snapshot_stored(event, now_ms)
             case Resign():
-                if self.leading is not None and self.has_others:
-                    self._leadership.resign(now_ms)
+                if self.leader_state is not None and self.has_others:
+                    self._leader_rules.resign(now_ms)
             case _:
                 assert_never(event)
         return self._finish_step(now_ms)
@@ -226,29 +231,29 @@ class RaftNode:
         return self._outbox.take()
 
     def _on_tick(self, now_ms: int) -> None:
-        if self.leading is not None:
-            self._leadership.check_quorum(now_ms)
+        if self.leader_state is not None:
+            self._leader_rules.check_quorum(now_ms)
         elif now_ms >= self.role.deadline_ms:
-            self._candidacy.time_out(now_ms)
+            self._candidate_rules.time_out(now_ms)
 
     def _on_flushed(self, end_offset: int, now_ms: int) -> None:
         self._log_state.note_flushed(end_offset)
-        if self.leading is not None:
-            self._leadership.on_flushed()
-        self._candidacy.excuse_leader(now_ms)
+        if self.leader_state is not None:
+            self._leader_rules.on_flushed()
+        self._candidate_rules.excuse_leader(now_ms)
 
     def _on_unwritten(self, base_offset: int, now_ms: int) -> None:
         loses_membership = self.history.latest_offset >= base_offset
         self._log_state.roll_back(base_offset)
-        if self.leading is not None and loses_membership:
-            self.leading.tracker.change_voters(self.voters, now_ms)
-        if self.leading is not None and self.has_others:
-            self._leadership.resign(now_ms)
+        if self.leader_state is not None and loses_membership:
+            self.leader_state.tracker.change_voters(self.voters, now_ms)
+        if self.leader_state is not None and self.has_others:
+            self._leader_rules.resign(now_ms)
         elif self._peers is not None:
-            self._peers.replies.rest(now_ms)
+            self._peers.responses.rest(now_ms)
 
     def _on_snapshot_stored(self, event: SnapshotStored, now_ms: int) -> None:
         peers = self._meet_peers()
-        peers.following.on_snapshot_stored(event.snapshot, event.quorum)
+        peers.follower_rules.on_snapshot_stored(event.snapshot, event.quorum)
         if event.quorum is None:
-            peers.replies.rest(now_ms)
+            peers.responses.rest(now_ms)

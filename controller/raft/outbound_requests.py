@@ -20,9 +20,9 @@ if TYPE_CHECKING:
     from random import Random
 
     from .effects import Outbox
-    from .follower_rules import LogFollowing
+    from .follower_rules import FollowerRules
     from .inflight_requests import Requests
-    from .leader_state import Leading
+    from .leader_state import LeaderState
     from .log import EpochLog
     from .messages import Request
     from .role_state import Standing
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from .voters import Endpoint
 
 
-class Asking:
+class OutboundRequests:
     """The rules for which requests each role sends, and to whom."""
 
     def __init__(
@@ -43,7 +43,7 @@ class Asking:
         config: RaftConfig,
         rng: Random,
         outbox: Outbox,
-        following: LogFollowing,
+        follower_rules: FollowerRules,
     ) -> None:
         self._standing = standing
         self._roster = roster
@@ -52,19 +52,19 @@ class Asking:
         self._config = config
         self._rng = rng
         self._outbox = outbox
-        self._following = following
+        self._follower_rules = follower_rules
 
     @property
     def deadline_ms(self) -> int:
         """The time at which a leader next has to announce itself to a voter."""
-        leading = self._standing.leading
-        dues = () if leading is None else self._begin_epoch_dues(leading)
+        leader_state = self._standing.leader_state
+        dues = () if leader_state is None else self._begin_epoch_dues(leader_state)
         return min((due_ms for _, due_ms in dues), default=NEVER)
 
     def ask_what_is_due(self, now_ms: int) -> None:
         """Send the requests that the current role needs and that are not yet in flight."""
-        if self._standing.leading is not None:
-            self._tell_of_leadership(self._standing.leading, now_ms)
+        if self._standing.leader_state is not None:
+            self._tell_of_leadership(self._standing.leader_state, now_ms)
         match self._standing.role:
             case Prospective() | Candidate() as role:
                 self._ask_for_votes(role, now_ms)
@@ -113,7 +113,7 @@ class Asking:
     def _ask_for_records(self, role: Follower, now_ms: int) -> None:
         leader = self._roster.address(role.endpoints)
         under_way = self._requests.under_way(role.leader_id)
-        for message in self._following.wanted(role, under_way):
+        for message in self._follower_rules.wanted(role, under_way):
             self._ask(role.leader_id, leader, message, now_ms)
 
     def _look_for_leader(self, now_ms: int) -> None:
@@ -132,20 +132,22 @@ class Asking:
         ]
         if found:
             to = self._rng.choice(found)
-            self._ask(ANYBODY, to, self._following.fetch(self._log.durable_end), now_ms)
+            self._ask(ANYBODY, to, self._follower_rules.fetch(self._log.durable_end), now_ms)
 
-    def _begin_epoch_dues(self, leading: Leading) -> Iterator[tuple[int, int]]:
+    def _begin_epoch_dues(self, leader_state: LeaderState) -> Iterator[tuple[int, int]]:
         """Yield (voter id, due time) for the next BeginQuorumEpoch to each reachable voter.
 
         It is due when the voter has been silent for so long that it may not know the leader.
         """
-        for node_id, told_ms in leading.tracker.told().items():
+        for node_id, told_ms in leader_state.tracker.told().items():
             may_ask = self._requests.may_ask(BeginQuorumEpoch, node_id)
             if may_ask and self._roster.address_of(node_id):
                 yield node_id, told_ms + self._config.fetch_timeout_ms // 2
 
-    def _tell_of_leadership(self, leading: Leading, now_ms: int) -> None:
-        for node_id in [i for i, due_ms in self._begin_epoch_dues(leading) if now_ms >= due_ms]:
+    def _tell_of_leadership(self, leader_state: LeaderState, now_ms: int) -> None:
+        for node_id in [
+            i for i, due_ms in self._begin_epoch_dues(leader_state) if now_ms >= due_ms
+        ]:
             voter = self._roster.voters.get(node_id)
             assert voter is not None
             message = BeginQuorumEpoch(

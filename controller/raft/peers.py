@@ -8,20 +8,20 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from .effects import Answer
-from .follower_rules import LogFollowing
+from .follower_rules import FollowerRules
 from .inflight_requests import TOKEN_MAX, Requests
-from .leader_handlers import ReplicaServing
+from .leader_handlers import LeaderHandlers
 from .messages import BeginQuorumEpoch, EndQuorumEpoch, Fetch, FetchSnapshot, UpdateVoter, Vote
-from .outbound_requests import Asking
-from .response_handlers import Replies
-from .vote_handlers import Voting
+from .outbound_requests import OutboundRequests
+from .response_handlers import ResponseHandlers
+from .vote_handlers import VoteHandlers
 
 if TYPE_CHECKING:
     from random import Random
 
-    from .candidate_rules import Candidacy
+    from .candidate_rules import CandidateRules
     from .effects import Outbox
-    from .leader_rules import Leadership
+    from .leader_rules import LeaderRules
     from .log_state import LogState
     from .messages import Reply, Request
     from .role_state import Standing
@@ -42,53 +42,59 @@ class Peers:
         config: RaftConfig,
         rng: Random,
         outbox: Outbox,
-        leadership: Leadership,
-        candidacy: Candidacy,
+        leader_rules: LeaderRules,
+        candidate_rules: CandidateRules,
     ) -> None:
         log = log_state.log
         requests = standing.requests = Requests(rng.randrange(TOKEN_MAX))
-        following = LogFollowing(standing, roster, log_state, timeouts, config, outbox)
-        self.following = following
-        self.replies = Replies(standing, roster, requests, timeouts, config, candidacy, following)
-        self._asking = Asking(standing, roster, log, requests, config, rng, outbox, following)
-        self._voting = Voting(standing, roster, log, timeouts, config)
-        self._serving = ReplicaServing(standing, roster, log, timeouts, leadership)
-        self._leadership = leadership
+        follower_rules = FollowerRules(standing, roster, log_state, timeouts, config, outbox)
+        self.follower_rules = follower_rules
+        self.responses = ResponseHandlers(
+            standing, roster, requests, timeouts, config, candidate_rules, follower_rules
+        )
+        self._outbound = OutboundRequests(
+            standing, roster, log, requests, config, rng, outbox, follower_rules
+        )
+        self._vote_handlers = VoteHandlers(standing, roster, log, timeouts, config)
+        self._leader_handlers = LeaderHandlers(standing, roster, log, timeouts, leader_rules)
+        self._leader_rules = leader_rules
         self._standing = standing
         self._requests = requests
         self._outbox = outbox
 
     @property
     def deadline_ms(self) -> int:
-        deadline = min(self._requests.deadline_ms, self._asking.deadline_ms)
-        leading = self._standing.leading
-        if leading is not None and leading.purgatory is not None:
-            deadline = min(deadline, leading.purgatory.deadline_ms)
+        deadline = min(self._requests.deadline_ms, self._outbound.deadline_ms)
+        leader_state = self._standing.leader_state
+        if leader_state is not None and leader_state.purgatory is not None:
+            deadline = min(deadline, leader_state.purgatory.deadline_ms)
         return deadline
 
     def on_request(self, sender: object, message: Request, now_ms: int) -> None:
         match message:
             case Vote():
-                answer: Reply | None = self._voting.on_vote(message, now_ms)
+                answer: Reply | None = self._vote_handlers.on_vote(message, now_ms)
             case BeginQuorumEpoch():
-                answer = self._voting.on_begin_epoch(message, now_ms)
+                answer = self._vote_handlers.on_begin_epoch(message, now_ms)
             case EndQuorumEpoch():
-                answer = self._voting.on_end_epoch(message, now_ms)
+                answer = self._vote_handlers.on_end_epoch(message, now_ms)
             case UpdateVoter():
-                answer = self._serving.on_update_voter(message, now_ms)
+                answer = self._leader_handlers.on_update_voter(message, now_ms)
             case FetchSnapshot():
-                answer = self._serving.on_fetch_snapshot(message, now_ms)
+                answer = self._leader_handlers.on_fetch_snapshot(message, now_ms)
             case Fetch():
-                answer = self._serving.on_fetch(sender, message, now_ms)
+                answer = self._leader_handlers.on_fetch(sender, message, now_ms)
         if answer is not None:
             self._outbox.effects.answer.append(Answer(sender, answer))
 
     def finish_step(self, now_ms: int) -> None:
         """End the requests and waiting fetches whose time is up, and send what is due."""
         self._requests.forget_overdue(now_ms)
-        leading = self._standing.leading
-        if leading is not None and leading.purgatory is not None:
-            self._outbox.effects.answer += leading.purgatory.expire(leading.fresh_watermark, now_ms)
-        if self._leadership.is_relieved:
-            self._leadership.resign(now_ms)
-        self._asking.ask_what_is_due(now_ms)
+        leader_state = self._standing.leader_state
+        if leader_state is not None and leader_state.purgatory is not None:
+            self._outbox.effects.answer += leader_state.purgatory.expire(
+                leader_state.fresh_watermark, now_ms
+            )
+        if self._leader_rules.is_relieved:
+            self._leader_rules.resign(now_ms)
+        self._outbound.ask_what_is_due(now_ms)

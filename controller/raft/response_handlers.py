@@ -24,8 +24,8 @@ from .roles import Candidate, Follower, Prospective, Resigned
 from .transitions import learn
 
 if TYPE_CHECKING:
-    from .candidate_rules import Candidacy
-    from .follower_rules import LogFollowing
+    from .candidate_rules import CandidateRules
+    from .follower_rules import FollowerRules
     from .inflight_requests import Requests
     from .messages import Reply, Request
     from .role_state import Standing
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     from .voter_view import Roster
 
 
-class Replies:
+class ResponseHandlers:
     """The rules for what follows from the end of a request, and for when it is sent again."""
 
     def __init__(
@@ -43,16 +43,16 @@ class Replies:
         requests: Requests,
         timeouts: Timeouts,
         config: RaftConfig,
-        candidacy: Candidacy,
-        following: LogFollowing,
+        candidate_rules: CandidateRules,
+        follower_rules: FollowerRules,
     ) -> None:
         self._standing = standing
         self._roster = roster
         self._requests = requests
         self._timeouts = timeouts
         self._config = config
-        self._candidacy = candidacy
-        self._following = following
+        self._candidate_rules = candidate_rules
+        self._follower_rules = follower_rules
 
     def on_reply(self, token: int, reply: Reply, now_ms: int) -> None:
         request = self._requests.end(token)
@@ -66,22 +66,22 @@ class Replies:
         is_useless = reply.known.epoch < self._standing.epoch or reply.refusal is not Refusal.NONE
         if isinstance(reply, VoteReply):
             self._on_vote_reply(node_id, reply, now_ms)
-        elif isinstance(reply, BeginQuorumEpochReply) and self._standing.leading is not None:
-            self._standing.leading.tracker.acknowledge(node_id, now_ms)
+        elif isinstance(reply, BeginQuorumEpochReply) and self._standing.leader_state is not None:
+            self._standing.leader_state.tracker.acknowledge(node_id, now_ms)
         elif isinstance(reply, EndQuorumEpochReply) and isinstance(role, Resigned):
             rest = role.unacknowledged - {node_id}
             self._standing.become(role._replace(unacknowledged=rest))
         elif is_useless or node_id == ANYBODY:
-            self._following.on_refusal(asked)
+            self._follower_rules.on_refusal(asked)
             self._back_off(node_id, asked, now_ms)
             if isinstance(role, Follower) and reply.refusal is Refusal.NOT_LEADER_OR_FOLLOWER:
-                self._following.on_resignation(now_ms)
+                self._follower_rules.on_resignation(now_ms)
         elif isinstance(reply, FetchReply) and isinstance(asked, Fetch):
-            self._following.on_records(asked, reply, now_ms)
+            self._follower_rules.on_records(asked, reply, now_ms)
         elif isinstance(reply, FetchSnapshotReply):
-            self._following.on_chunk(reply, now_ms)
+            self._follower_rules.on_chunk(reply, now_ms)
         elif isinstance(reply, UpdateVoterReply):
-            self._following.on_described()
+            self._follower_rules.on_described()
 
     def on_silence(self, token: int, now_ms: int) -> None:
         """Handle a request that gets no response, which may mean that the leader is gone."""
@@ -92,14 +92,14 @@ class Replies:
         self._back_off(node_id, asked, now_ms, is_gone=True)
         role = self._standing.role
         if isinstance(role, Follower) and role.has_fetched and not isinstance(asked, UpdateVoter):
-            if self._following.forgives_silence():
+            if self._follower_rules.forgives_silence():
                 self._back_off(node_id, asked, now_ms)
             else:
                 # Voters that still hear from the leader will reject the pre-vote.
-                self._following.doubt(now_ms)
+                self._follower_rules.doubt(now_ms)
         if isinstance(role, Candidate) and isinstance(asked, Vote) and asked.epoch == role.epoch:
             self._standing.become(role._replace(silent=role.silent | {node_id}))
-            self._candidacy.count_votes(now_ms)
+            self._candidate_rules.count_votes(now_ms)
 
     def rest(self, now_ms: int) -> None:
         """Pause fetching for a while, because the disk is full."""
@@ -127,4 +127,4 @@ class Replies:
         else:
             role = role._replace(rejected=role.rejected | {node_id})
         self._standing.become(role)
-        self._candidacy.count_votes(now_ms)
+        self._candidate_rules.count_votes(now_ms)

@@ -22,7 +22,7 @@ from .roles import (
 if TYPE_CHECKING:
     from .effects import Outbox
     from .inflight_requests import Requests
-    from .leader_state import Leading
+    from .leader_state import LeaderState
     from .log import SnapshotId
     from .roles import Role
     from .timeouts import Timeouts
@@ -47,14 +47,14 @@ class FollowerState:
 
 
 class Standing:
-    """The current role. `leader_state`, `follower` and `requests` start anew with each role or epoch."""
+    """The role. `leader_state`, `follower` and `requests` start anew with each role or epoch."""
 
     def __init__(
         self, local_id: int, stored: ElectionState | None, timeouts: Timeouts, outbox: Outbox
     ) -> None:
         self.role: Role = Unattached(epoch=0, deadline_ms=0)
         self.stored = stored or ElectionState(epoch=0)
-        self.leading: Leading | None = None
+        self.leader_state: LeaderState | None = None
         self.follower = FollowerState()
         self.requests: Requests | None = None  # until this node has peers
         self._local_id = local_id
@@ -97,9 +97,9 @@ class Standing:
         if self.requests is not None:
             self.requests.clear()
         self.follower = FollowerState()
-        if self.leading is not None and self.leading.purgatory is not None:
-            self._outbox.effects.answer += self.leading.purgatory.abandon(self.role)
-        self.leading = None
+        if self.leader_state is not None and self.leader_state.purgatory is not None:
+            self._outbox.effects.answer += self.leader_state.purgatory.abandon(self.role)
+        self.leader_state = None
 
     def _persist(self) -> None:
         match self.role:

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from .voters import ReplicaKey
 
 
-class Voting:
+class VoteHandlers:
     """The rules by which a node takes part in the elections of others."""
 
     def __init__(

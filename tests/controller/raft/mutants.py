@@ -9,11 +9,11 @@ import sys
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from kbroker.controller.raft.candidate_rules import Candidacy
-from kbroker.controller.raft.follower_rules import LogFollowing
+from kbroker.controller.raft.candidate_rules import CandidateRules
+from kbroker.controller.raft.follower_rules import FollowerRules
 from kbroker.controller.raft.inflight_requests import Requests
-from kbroker.controller.raft.leader_rules import Leadership
-from kbroker.controller.raft.leader_state import Leading
+from kbroker.controller.raft.leader_rules import LeaderRules
+from kbroker.controller.raft.leader_state import LeaderState
 from kbroker.controller.raft.role_state import Standing
 from kbroker.controller.raft.roles import Unattached
 from kbroker.controller.raft.voters import Membership, MembershipHistory
@@ -29,7 +29,7 @@ SEEDS: Final = 1000
 
 
 def takes_watermark_while_diverging(
-    self: LogFollowing, asked: Fetch, reply: FetchReply, now_ms: int
+    self: FollowerRules, asked: Fetch, reply: FetchReply, now_ms: int
 ) -> None:
     on_records(self, asked, reply, now_ms)
     if reply.diverging is not None and reply.high_watermark >= 0:
@@ -42,7 +42,7 @@ def stores_no_vote(self: Standing) -> None:
         self._outbox.effects.persist = None
 
 
-def commits_by_count_alone(self: Leading) -> bool:
+def commits_by_count_alone(self: LeaderState) -> bool:
     replicated = self.tracker.replicated_offset()
     if replicated <= (self.fresh_watermark or 0):
         return False
@@ -65,7 +65,7 @@ def takes_any_answer(self: Requests, token: int) -> tuple[int, Request] | None:
     return None
 
 
-on_records = LogFollowing.on_records
+on_records = FollowerRules.on_records
 persist = Standing._persist
 
 
@@ -90,20 +90,20 @@ class Mutant(NamedTuple):
 MUTANTS: Final = (
     Mutant(
         "a follower takes the high watermark of a reply that says that its log diverges",
-        LogFollowing,
+        FollowerRules,
         "on_records",
         takes_watermark_while_diverging,
     ),
     Mutant(
         "a follower fetches on before its log is flushed",
-        LogFollowing,
+        FollowerRules,
         "_is_durable",
         property(lambda self: True),
     ),
     Mutant("a vote is told before it is stored", Standing, "_persist", stores_no_vote),
     Mutant(
         "records of older epochs are committed by count alone",
-        Leading,
+        LeaderState,
         "advance_watermark",
         commits_by_count_alone,
     ),
@@ -121,16 +121,16 @@ MUTANTS: Final = (
     ),
     Mutant(
         "a leader changes voters before a record of its epoch is committed",
-        Leadership,
+        LeaderRules,
         "may_change_voters",
         property(
-            lambda self: self._standing.leading is not None and self._roster.kraft_version > 0
+            lambda self: self._standing.leader_state is not None and self._roster.kraft_version > 0
         ),
     ),
     Mutant("an answer counts whatever it answers", Requests, "end", takes_any_answer),
     Mutant(
         "only a voter stands for election, though its removal may be known to it alone",
-        Candidacy,
+        CandidateRules,
         "may_stand",
         property(lambda self: self._roster.is_voter),
     ),

@@ -320,7 +320,11 @@ class Quorum:
         self.model.check(node, disk)
         if unwritten is not None:
             self.model.take_back(node_id, unwritten.base_offset)
-            if node.leading is not None and not node.has_others and effects.persist is not None:
+            if (
+                node.leader_state is not None
+                and not node.has_others
+                and effects.persist is not None
+            ):
                 self.crash(node_id)  # a single voter cannot begin its epoch
                 return
             self.step(node_id, unwritten)

@@ -135,11 +135,11 @@ class Storm:
     def change_voters(self) -> None:
         """Add or remove a voter, or upgrade static voters to dynamic ones."""
         leader = self.quorum.leader
-        if leader is None or leader.leading is None:
+        if leader is None or leader.leader_state is None:
             return
         now = leader.history.latest
         if now.kraft_version == 0:
-            described = leader.leading.described_voters()
+            described = leader.leader_state.described_voters()
             if described is not None:
                 self.quorum.change_membership(leader.local.id, Membership(1, described))
             return

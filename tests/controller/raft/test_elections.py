@@ -6,7 +6,7 @@ import pytest
 
 from kbroker.controller.raft.control import ControlType
 from kbroker.controller.raft.effects import Append, Flushed, Resign
-from kbroker.controller.raft.leader_state import Leading
+from kbroker.controller.raft.leader_state import LeaderState
 from kbroker.controller.raft.log import LogPosition
 from kbroker.controller.raft.messages import (
     BeginQuorumEpoch,
@@ -395,13 +395,13 @@ def test_a_restarted_leader_grants_no_vote_in_its_old_epoch() -> None:
 def test_older_records_commit_only_together_with_a_record_of_the_leaders_epoch() -> None:
     """Figure 8 of the Raft paper: a majority has them, and they may yet be overwritten."""
     role = Leader(epoch=4, start_offset=5, granting=frozenset({1, 2}))
-    leading = Leading(role, ONE, VoterSet.of(ONE, TWO, THREE), 0, 300)
-    leading.tracker.note_local(6)
-    leading.tracker.note_fetch(TWO, 5, 6, 1)
-    assert not leading.advance_watermark()
-    leading.tracker.note_fetch(TWO, 6, 6, 2)
-    assert leading.advance_watermark()
-    assert leading.fresh_watermark == 6
+    leader_state = LeaderState(role, ONE, VoterSet.of(ONE, TWO, THREE), 0, 300)
+    leader_state.tracker.note_local(6)
+    leader_state.tracker.note_fetch(TWO, 5, 6, 1)
+    assert not leader_state.advance_watermark()
+    leader_state.tracker.note_fetch(TWO, 6, 6, 2)
+    assert leader_state.advance_watermark()
+    assert leader_state.fresh_watermark == 6
 
 
 @pytest.mark.parametrize(

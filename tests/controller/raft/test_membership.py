@@ -147,12 +147,12 @@ def test_the_first_leader_writes_the_bootstrap_voter_set_into_the_log() -> None:
 def test_a_leader_knows_the_static_voter_set_once_every_voter_has_sent_update_voter() -> None:
     leads = LoneNode(key=KEYS[1])
     leads.lead()
-    assert leads.node.leading is not None
+    assert leads.node.leader_state is not None
     for node_id in (2, 3):
-        assert leads.node.leading.described_voters() is None
+        assert leads.node.leader_state.described_voters() is None
         voter = Voter(KEYS[node_id], endpoints_of(node_id))
         assert leads.ask(UpdateVoter(1, voter)) == UpdateVoterReply(leads.known(1))
-    assert leads.node.leading.described_voters() == named(1, 2, 3)
+    assert leads.node.leader_state.described_voters() == named(1, 2, 3)
     stranger = UpdateVoter(1, Voter(KEYS[7], endpoints_of(7)))
     assert leads.ask(stranger) == UpdateVoterReply(leads.known(1), Refusal.VOTER_NOT_FOUND)
 
