@@ -14,7 +14,7 @@ from .transitions import become_follower, become_unattached, stand_soon
 if TYPE_CHECKING:
     from .leader_rules import LeaderRules
     from .log_state import LogState
-    from .role_state import Standing
+    from .role_state import RoleState
     from .timeouts import RaftConfig, Timeouts
     from .voter_view import Roster
 
@@ -24,14 +24,14 @@ class CandidateRules:
 
     def __init__(
         self,
-        standing: Standing,
+        role_state: RoleState,
         roster: Roster,
         log_state: LogState,
         timeouts: Timeouts,
         config: RaftConfig,
         leader_rules: LeaderRules,
     ) -> None:
-        self._standing = standing
+        self._role_state = role_state
         self._roster = roster
         self._log_state = log_state
         self._timeouts = timeouts
@@ -52,12 +52,12 @@ class CandidateRules:
 
     def time_out(self, now_ms: int) -> None:
         """Move on from a role whose deadline has passed."""
-        role = self._standing.role
+        role = self._role_state.role
         if self._log.flushed_offset < self._log.end_offset and self.excuse_leader(now_ms):
             return
         match role:
             case Resigned():
-                become_unattached(self._standing, self._timeouts, role.epoch + 1, now_ms)
+                become_unattached(self._role_state, self._timeouts, role.epoch + 1, now_ms)
             case Prospective():
                 self._lose_pre_vote(role, now_ms)
             case Leader():
@@ -65,12 +65,12 @@ class CandidateRules:
             case Unattached() | Candidate() | Follower() if self.may_stand:
                 self.stand_for_pre_vote(now_ms)
             case Unattached():
-                self._standing.become(
+                self._role_state.become(
                     role._replace(deadline_ms=self._timeouts.election_deadline(now_ms))
                 )
             case Follower() | Candidate():
                 become_unattached(
-                    self._standing, self._timeouts, role.epoch, now_ms, self._standing.leader_id
+                    self._role_state, self._timeouts, role.epoch, now_ms, self._role_state.leader_id
                 )
 
     def excuse_leader(self, now_ms: int) -> bool:
@@ -78,21 +78,21 @@ class CandidateRules:
 
         Without pre-votes, one slow disk would depose every leader. Returns True if it restarted.
         """
-        role = self._standing.role
+        role = self._role_state.role
         if self._config.has_pre_vote or not isinstance(role, Follower) or not role.has_fetched:
             return False
-        self._standing.become(role._replace(deadline_ms=self._timeouts.fetch_deadline(now_ms)))
+        self._role_state.become(role._replace(deadline_ms=self._timeouts.fetch_deadline(now_ms)))
         return True
 
     def stand_for_pre_vote(self, now_ms: int) -> None:
         """Begin a pre-vote. In a release without pre-votes, it is won without asking."""
-        role = self._standing.role
+        role = self._role_state.role
         assert isinstance(role, Unattached | Follower | Candidate)
         granted = self._own_vote() if self._config.has_pre_vote else self._roster.voters.ids
-        self._standing.become(
+        self._role_state.become(
             Prospective(
                 epoch=role.epoch,
-                leader_id=self._standing.leader_id,
+                leader_id=self._role_state.leader_id,
                 endpoints=role.endpoints if isinstance(role, Follower) else (),
                 voted=role.voted,
                 granted=granted,
@@ -103,9 +103,9 @@ class CandidateRules:
 
     def count_votes(self, now_ms: int) -> None:
         """Move on if the pre-vote or the election is decided."""
-        role = self._standing.role
+        role = self._role_state.role
         if isinstance(role, Prospective) and is_won(role.granted, len(self._roster.voters)):
-            self._standing.become(
+            self._role_state.become(
                 Candidate(
                     epoch=role.epoch + 1,
                     voted=self._roster.local,
@@ -113,7 +113,7 @@ class CandidateRules:
                     deadline_ms=self._timeouts.election_deadline(now_ms),
                 )
             )
-            role = self._standing.role
+            role = self._role_state.role
         if isinstance(role, Candidate) and is_won(role.granted, len(self._roster.voters)):
             self._leader_rules.lead(role, now_ms)
         elif isinstance(role, Prospective) and is_lost(role.rejected, len(self._roster.voters)):
@@ -122,7 +122,7 @@ class CandidateRules:
             # The vote is split, and no outstanding response can decide it. Without a pre-vote this
             # log may also be too short, so a voter with a longer one gets to stand first.
             head_start_ms = 0 if self._config.has_pre_vote else self._timeouts.split_ms
-            stand_soon(self._standing, self._timeouts, role, now_ms + head_start_ms)
+            stand_soon(self._role_state, self._timeouts, role, now_ms + head_start_ms)
 
     def _own_vote(self) -> frozenset[int]:
         """Return this node's vote for itself, which is empty unless it is a voter."""
@@ -134,10 +134,10 @@ class CandidateRules:
     def _lose_pre_vote(self, role: Prospective, now_ms: int) -> None:
         if role.leader_id is not None and self._roster.address(role.endpoints) is not None:
             become_follower(
-                self._standing, self._timeouts, role.epoch, role.leader_id, role.endpoints, now_ms
+                self._role_state, self._timeouts, role.epoch, role.leader_id, role.endpoints, now_ms
             )
             return
-        self._standing.become(
+        self._role_state.become(
             Unattached(
                 epoch=role.epoch,
                 leader_id=role.leader_id,

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from .log import LogPosition, SnapshotId
     from .log_state import LogState
     from .messages import FetchReply, FetchSnapshotReply, Request
-    from .role_state import Standing
+    from .role_state import RoleState
     from .timeouts import RaftConfig, Timeouts
     from .voter_view import Roster
     from .voters import QuorumRecords
@@ -32,14 +32,14 @@ class FollowerRules:
 
     def __init__(
         self,
-        standing: Standing,
+        role_state: RoleState,
         roster: Roster,
         log_state: LogState,
         timeouts: Timeouts,
         config: RaftConfig,
         outbox: Outbox,
     ) -> None:
-        self._standing = standing
+        self._role_state = role_state
         self._roster = roster
         self._log_state = log_state
         self._timeouts = timeouts
@@ -49,7 +49,7 @@ class FollowerRules:
 
     def wanted(self, role: Follower, under_way: Container[type[Request]]) -> Iterator[Request]:
         """Yield the requests to send to the leader, except types that are already in flight."""
-        snapshot = self._standing.follower.snapshot
+        snapshot = self._role_state.follower.snapshot
         if snapshot is None:
             if Fetch not in under_way and self._is_durable:
                 yield self.fetch(self._log.end)
@@ -80,14 +80,14 @@ class FollowerRules:
             return (
                 is_useful
                 and bool(self._roster.endpoints)
-                and not self._standing.follower.is_described
+                and not self._role_state.follower.is_described
             )
         return self._roster.is_listed_otherwise
 
     def fetch(self, log_end: LogPosition) -> Fetch:
         watermark = self._log_state.high_watermark
         return Fetch(
-            epoch=self._standing.epoch,
+            epoch=self._role_state.epoch,
             replica=self._roster.local,
             offset=log_end.offset,
             last_epoch=log_end.epoch,
@@ -98,13 +98,13 @@ class FollowerRules:
 
     def on_described(self) -> None:
         """Note that the leader has acknowledged this voter's UpdateVoter."""
-        self._standing.follower.is_described = True
+        self._role_state.follower.is_described = True
 
     def on_records(self, asked: Fetch, reply: FetchReply, now_ms: int) -> None:
         if asked.log_end != self._log.end:
             return
         if reply.snapshot is not None:
-            self._standing.follower.snapshot = PartialSnapshot(reply.snapshot)
+            self._role_state.follower.snapshot = PartialSnapshot(reply.snapshot)
         elif reply.diverging is not None:
             # The remaining log may still diverge, so the high watermark does not apply to it yet.
             self._log_state.truncate(self._log.truncation_point(reply.diverging))
@@ -119,12 +119,14 @@ class FollowerRules:
             self._log_state.set_high_watermark(min(reply.high_watermark, self._log.end_offset))
 
     def on_chunk(self, reply: FetchSnapshotReply, now_ms: int) -> None:
-        snapshot = self._standing.follower.snapshot
+        snapshot = self._role_state.follower.snapshot
         if snapshot is None or (snapshot.id, snapshot.position) != (reply.snapshot, reply.position):
             return
         position = reply.position + len(reply.data)
         is_last = position >= reply.size
-        self._standing.follower.snapshot = PartialSnapshot(snapshot.id, position, is_whole=is_last)
+        self._role_state.follower.snapshot = PartialSnapshot(
+            snapshot.id, position, is_whole=is_last
+        )
         self._outbox.effects.store = SnapshotChunk(
             snapshot.id, reply.position, reply.data, is_last=is_last
         )
@@ -133,14 +135,14 @@ class FollowerRules:
     def on_refusal(self, asked: Request) -> None:
         """Abandon a refused snapshot fetch: the leader may have a newer snapshot to name."""
         if isinstance(asked, FetchSnapshot):
-            self._standing.follower.snapshot = None
+            self._role_state.follower.snapshot = None
 
     def on_snapshot_stored(self, snapshot: SnapshotId, quorum: QuorumRecords | None) -> None:
         """Continue behind a fetched snapshot. If `quorum` is None, the snapshot was lost."""
-        self._standing.follower.snapshot = None
+        self._role_state.follower.snapshot = None
         if quorum is None or self._log.includes(snapshot):
             return
-        assert self._standing.leader_state is None, "a leader has all that is committed"
+        assert self._role_state.leader_state is None, "a leader has all that is committed"
         self._log_state.start_over_at(snapshot, quorum)
 
     def on_resignation(self, now_ms: int) -> None:
@@ -148,8 +150,8 @@ class FollowerRules:
 
         A successor order from the leader takes precedence.
         """
-        if not self._standing.follower.is_left:
-            self._standing.follower.is_left = True
+        if not self._role_state.follower.is_left:
+            self._role_state.follower.is_left = True
             self.doubt(now_ms, turns=1)
 
     def forgives_silence(self) -> bool:
@@ -157,8 +159,8 @@ class FollowerRules:
 
         Without pre-votes, one broken connection would otherwise depose a healthy leader.
         """
-        is_first = not self._standing.follower.has_lost_request
-        self._standing.follower.has_lost_request = True
+        is_first = not self._role_state.follower.has_lost_request
+        self._role_state.follower.has_lost_request = True
         return is_first and not self._config.has_pre_vote
 
     def doubt(self, now_ms: int, turns: int = 0) -> None:
@@ -167,21 +169,21 @@ class FollowerRules:
         The voters take turns, to avoid split votes. `turns` is the number of turns before the first
         voter's.
         """
-        role = self._standing.role
+        role = self._role_state.role
         assert isinstance(role, Follower)
         turns += len(
             [i for i in self._roster.voters.ids - {role.leader_id} if i < self._roster.local.id]
         )
         deadline_ms = now_ms + self._timeouts.turns_ms(turns)
-        self._standing.become(
+        self._role_state.become(
             role._replace(deadline_ms=min(role.deadline_ms, deadline_ms), has_fetched=False)
         )
 
     def _hear(self, now_ms: int) -> None:
-        if self._standing.follower.is_left:
+        if self._role_state.follower.is_left:
             return  # the leader responded before it resigned
-        self._standing.follower.has_lost_request = False
-        role = self._standing.role
+        self._role_state.follower.has_lost_request = False
+        role = self._role_state.role
         assert isinstance(role, Follower)
         deadline_ms = self._timeouts.fetch_deadline(now_ms)
-        self._standing.become(role._replace(deadline_ms=deadline_ms, has_fetched=True))
+        self._role_state.become(role._replace(deadline_ms=deadline_ms, has_fetched=True))

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from .leader_state import LeaderState
     from .log import EpochLog
     from .messages import Fetch, FetchSnapshot, Known, UpdateVoter
-    from .role_state import Standing
+    from .role_state import RoleState
     from .timeouts import Timeouts
     from .voter_view import Roster
     from .voters import ReplicaKey
@@ -31,13 +31,13 @@ class LeaderHandlers:
 
     def __init__(
         self,
-        standing: Standing,
+        role_state: RoleState,
         roster: Roster,
         log: EpochLog,
         timeouts: Timeouts,
         leader_rules: LeaderRules,
     ) -> None:
-        self._standing = standing
+        self._role_state = role_state
         self._roster = roster
         self._log = log
         self._timeouts = timeouts
@@ -50,9 +50,9 @@ class LeaderHandlers:
             refusal = Refusal.INVALID_REQUEST
         if refusal is Refusal.UNKNOWN_LEADER_EPOCH and fetch.replica.id >= 0:
             self._overtake(fetch.epoch, now_ms)
-        if refusal is not Refusal.NONE or self._standing.leader_state is None:
+        if refusal is not Refusal.NONE or self._role_state.leader_state is None:
             return FetchReply(self._known, refusal)
-        return self._serve(self._standing.leader_state, sender, fetch, now_ms)
+        return self._serve(self._role_state.leader_state, sender, fetch, now_ms)
 
     def _serve(
         self, leader_state: LeaderState, sender: object, fetch: Fetch, now_ms: int
@@ -86,15 +86,15 @@ class LeaderHandlers:
         A removed voter may have raised its epoch among others that were removed. No vote request
         tells the present voters of that, and it could never follow a leader of a lower epoch.
         """
-        if self._standing.leader_state is not None and self._roster.kraft_version > 0:
-            become_unattached(self._standing, self._timeouts, epoch, now_ms)
-            assert isinstance(self._standing.role, Unattached)
-            stand_soon(self._standing, self._timeouts, self._standing.role, now_ms)
+        if self._role_state.leader_state is not None and self._roster.kraft_version > 0:
+            become_unattached(self._role_state, self._timeouts, epoch, now_ms)
+            assert isinstance(self._role_state.role, Unattached)
+            stand_soon(self._role_state, self._timeouts, self._role_state.role, now_ms)
 
     def on_fetch_snapshot(self, fetch: FetchSnapshot, now_ms: int) -> FetchSnapshotReply:
         refusal = self._refusal(fetch.epoch, fetch.replica)
-        if refusal is Refusal.NONE and self._standing.leader_state is not None:
-            self._standing.leader_state.tracker.note_alive(fetch.replica, now_ms)
+        if refusal is Refusal.NONE and self._role_state.leader_state is not None:
+            self._role_state.leader_state.tracker.note_alive(fetch.replica, now_ms)
         return FetchSnapshotReply(
             self._known, fetch.snapshot, refusal, fetch.position, max_bytes=fetch.max_bytes
         )
@@ -105,10 +105,10 @@ class LeaderHandlers:
         refusal = self._refusal(update.epoch, voter.key)
         if refusal is Refusal.NONE and not self._roster.voters.contains(voter.key):
             refusal = Refusal.VOTER_NOT_FOUND
-        if refusal is not Refusal.NONE or self._standing.leader_state is None:
+        if refusal is not Refusal.NONE or self._role_state.leader_state is None:
             return UpdateVoterReply(self._known, refusal)
         if self._roster.kraft_version == 0:
-            self._standing.leader_state.describe(voter)
+            self._role_state.leader_state.describe(voter)
         elif self._roster.voters.get(voter.key.id) != voter:
             if not self._leader_rules.may_change_voters:
                 return UpdateVoterReply(self._known, Refusal.REQUEST_TIMED_OUT)
@@ -118,14 +118,14 @@ class LeaderHandlers:
 
     @property
     def _known(self) -> Known:
-        return known_by(self._standing.role, self._roster.described)
+        return known_by(self._role_state.role, self._roster.described)
 
     def _refusal(self, epoch: int, sender: ReplicaKey) -> Refusal:
-        if epoch < self._standing.epoch:
+        if epoch < self._role_state.epoch:
             return Refusal.FENCED_LEADER_EPOCH
-        if epoch > self._standing.epoch:
+        if epoch > self._role_state.epoch:
             return Refusal.UNKNOWN_LEADER_EPOCH
-        if self._standing.leader_state is None:
+        if self._role_state.leader_state is None:
             return Refusal.NOT_LEADER_OR_FOLLOWER
         if sender.id == self._roster.local.id:
             return Refusal.INVALID_REQUEST

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
     from .effects import Outbox
     from .log_state import LogState
-    from .role_state import Standing
+    from .role_state import RoleState
     from .timeouts import RaftConfig, Timeouts
     from .voter_view import Roster
     from .voters import Membership
@@ -32,14 +32,14 @@ class LeaderRules:
 
     def __init__(
         self,
-        standing: Standing,
+        role_state: RoleState,
         roster: Roster,
         log_state: LogState,
         timeouts: Timeouts,
         config: RaftConfig,
         outbox: Outbox,
     ) -> None:
-        self._standing = standing
+        self._role_state = role_state
         self._roster = roster
         self._log_state = log_state
         self._timeouts = timeouts
@@ -63,21 +63,21 @@ class LeaderRules:
 
     @property
     def _has_committed_voters(self) -> bool:
-        leader_state = self._standing.leader_state
+        leader_state = self._role_state.leader_state
         watermark = None if leader_state is None else leader_state.fresh_watermark
         return watermark is not None and self._roster.history.latest_offset < watermark
 
     @property
     def _leader_state(self) -> LeaderState:
-        leader_state = self._standing.leader_state
-        assert leader_state is not None, f"{self._standing.role} does not lead"
+        leader_state = self._role_state.leader_state
+        assert leader_state is not None, f"{self._role_state.role} does not lead"
         return leader_state
 
     def lead(self, won: Candidate, now_ms: int) -> None:
         """Become the leader, and append the epoch's first batch."""
         roster, start = self._roster, self._log.end_offset
         role = Leader(epoch=won.epoch, start_offset=start, granting=won.granted)
-        self._standing.become(role)
+        self._role_state.become(role)
         timeout = int(self._config.fetch_timeout_ms * CHECK_QUORUM_TIMEOUT_FACTOR)
         # Other nodes may lack the voter set that this directory was formatted with, and only this
         # node can announce its new endpoints.
@@ -87,7 +87,7 @@ class LeaderRules:
             latest = roster.history.latest
             membership = latest.with_voter(roster.described) if is_moved else latest
             self._log_state.note_membership(membership)
-        self._standing.leader_state = LeaderState(
+        self._role_state.leader_state = LeaderState(
             role, roster.local, roster.voters, now_ms, timeout
         )
         self._leader_state.describe(roster.described)
@@ -105,9 +105,9 @@ class LeaderRules:
     def resign(self, now_ms: int) -> None:
         """Give up leadership so that another voter can take over."""
         successors = tuple(self._leader_state.tracker.successors())
-        self._standing.become(
+        self._role_state.become(
             Resigned(
-                epoch=self._standing.epoch,
+                epoch=self._role_state.epoch,
                 successors=successors,
                 unacknowledged=frozenset(each.id for each in successors),
                 deadline_ms=self._timeouts.election_deadline(now_ms),
@@ -121,7 +121,7 @@ class LeaderRules:
             self.resign(now_ms)
 
     def append(self, values: Sequence[bytes]) -> None:
-        role = self._standing.role
+        role = self._role_state.role
         assert isinstance(role, Leader), f"{role} cannot append"
         self._append(NewBatch(base_offset=self._log.end_offset, epoch=role.epoch, values=values))
 
@@ -131,7 +131,9 @@ class LeaderRules:
         assert membership.voters.ids == self._roster.voters.ids or self.may_change_voters
         self._log_state.note_membership(membership)
         leader_state.tracker.change_voters(membership.voters, now_ms)
-        self._append(quorum_batch(membership, base_offset=base_offset, epoch=self._standing.epoch))
+        self._append(
+            quorum_batch(membership, base_offset=base_offset, epoch=self._role_state.epoch)
+        )
 
     def on_flushed(self) -> None:
         """Count the leader's own flushed records towards the majority."""

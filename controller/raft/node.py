@@ -33,7 +33,7 @@ from .effects import (
 )
 from .leader_rules import LeaderRules
 from .log_state import LogState
-from .role_state import Standing
+from .role_state import RoleState
 from .roles import Leader
 from .timeouts import Timeouts
 from .transitions import first_role
@@ -84,10 +84,10 @@ class RaftNode:
         self._outbox = outbox = Outbox()
         self._timeouts = timeouts = Timeouts(config, rng)
         self._log_state = log_state = LogState(log, history, timeouts, outbox)
-        self._standing = standing = Standing(local.id, stored, timeouts, outbox)
-        self._leader_rules = LeaderRules(standing, roster, log_state, timeouts, config, outbox)
+        self._role_state = role_state = RoleState(local.id, stored, timeouts, outbox)
+        self._leader_rules = LeaderRules(role_state, roster, log_state, timeouts, config, outbox)
         self._candidate_rules = CandidateRules(
-            standing, roster, log_state, timeouts, config, self._leader_rules
+            role_state, roster, log_state, timeouts, config, self._leader_rules
         )
         self._peers: Peers | None = None
         if self.has_others:
@@ -98,7 +98,7 @@ class RaftNode:
             from .peers import Peers
 
             self._peers = Peers(
-                standing=self._standing,
+                role_state=self._role_state,
                 roster=self.roster,
                 log_state=self._log_state,
                 timeouts=self._timeouts,
@@ -114,24 +114,24 @@ class RaftNode:
 
     @property
     def role(self) -> Role:
-        return self._standing.role
+        return self._role_state.role
 
     @property
     def epoch(self) -> int:
-        return self._standing.role.epoch
+        return self._role_state.role.epoch
 
     @property
     def is_leader(self) -> bool:
-        return isinstance(self._standing.role, Leader)
+        return isinstance(self._role_state.role, Leader)
 
     @property
     def leader_id(self) -> int | None:
-        return self._standing.leader_id
+        return self._role_state.leader_id
 
     @property
     def leader_state(self) -> LeaderState | None:
         """The state of this node's leadership; None unless it leads."""
-        return self._standing.leader_state
+        return self._role_state.leader_state
 
     @property
     def tracker(self) -> Tracker | None:
@@ -182,10 +182,12 @@ class RaftNode:
 
         A single voter is leader when this returns.
         """
-        standing, log, timeouts = self._standing, self.log, self._timeouts
+        role_state, log, timeouts = self._role_state, self.log, self._timeouts
         timeouts.note_start(now_ms)
-        standing.begin_as(
-            first_role(standing.stored, log.last_epoch, self.roster, timeouts, self.config, now_ms)
+        role_state.begin_as(
+            first_role(
+                role_state.stored, log.last_epoch, self.roster, timeouts, self.config, now_ms
+            )
         )
         # Records that a process crash left in the page cache are not durable yet.
         self._outbox.effects.flush = log.flushed_offset < log.end_offset

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from .leader_state import LeaderState
     from .log import EpochLog
     from .messages import Request
-    from .role_state import Standing
+    from .role_state import RoleState
     from .timeouts import RaftConfig
     from .voter_view import Roster
     from .voters import Endpoint
@@ -36,7 +36,7 @@ class OutboundRequests:
 
     def __init__(
         self,
-        standing: Standing,
+        role_state: RoleState,
         roster: Roster,
         log: EpochLog,
         requests: Requests,
@@ -45,7 +45,7 @@ class OutboundRequests:
         outbox: Outbox,
         follower_rules: FollowerRules,
     ) -> None:
-        self._standing = standing
+        self._role_state = role_state
         self._roster = roster
         self._log = log
         self._requests = requests
@@ -57,15 +57,15 @@ class OutboundRequests:
     @property
     def deadline_ms(self) -> int:
         """The time at which a leader next has to announce itself to a voter."""
-        leader_state = self._standing.leader_state
+        leader_state = self._role_state.leader_state
         dues = () if leader_state is None else self._begin_epoch_dues(leader_state)
         return min((due_ms for _, due_ms in dues), default=NEVER)
 
     def ask_what_is_due(self, now_ms: int) -> None:
         """Send the requests that the current role needs and that are not yet in flight."""
-        if self._standing.leader_state is not None:
-            self._tell_of_leadership(self._standing.leader_state, now_ms)
-        match self._standing.role:
+        if self._role_state.leader_state is not None:
+            self._tell_of_leadership(self._role_state.leader_state, now_ms)
+        match self._role_state.role:
             case Prospective() | Candidate() as role:
                 self._ask_for_votes(role, now_ms)
                 if not self._config.has_pre_vote and self._roster.kraft_version > 0:
@@ -151,7 +151,7 @@ class OutboundRequests:
             voter = self._roster.voters.get(node_id)
             assert voter is not None
             message = BeginQuorumEpoch(
-                self._standing.epoch, self._roster.local.id, voter.key, self._roster.endpoints
+                self._role_state.epoch, self._roster.local.id, voter.key, self._roster.endpoints
             )
             patience_ms = self._config.fetch_timeout_ms // 2
             self._ask(node_id, self._roster.address_of(node_id), message, now_ms, patience_ms)

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from .leader_rules import LeaderRules
     from .log_state import LogState
     from .messages import Reply, Request
-    from .role_state import Standing
+    from .role_state import RoleState
     from .timeouts import RaftConfig, Timeouts
     from .voter_view import Roster
 
@@ -35,7 +35,7 @@ class Peers:
     def __init__(
         self,
         *,
-        standing: Standing,
+        role_state: RoleState,
         roster: Roster,
         log_state: LogState,
         timeouts: Timeouts,
@@ -46,26 +46,26 @@ class Peers:
         candidate_rules: CandidateRules,
     ) -> None:
         log = log_state.log
-        requests = standing.requests = Requests(rng.randrange(TOKEN_MAX))
-        follower_rules = FollowerRules(standing, roster, log_state, timeouts, config, outbox)
+        requests = role_state.requests = Requests(rng.randrange(TOKEN_MAX))
+        follower_rules = FollowerRules(role_state, roster, log_state, timeouts, config, outbox)
         self.follower_rules = follower_rules
         self.responses = ResponseHandlers(
-            standing, roster, requests, timeouts, config, candidate_rules, follower_rules
+            role_state, roster, requests, timeouts, config, candidate_rules, follower_rules
         )
         self._outbound = OutboundRequests(
-            standing, roster, log, requests, config, rng, outbox, follower_rules
+            role_state, roster, log, requests, config, rng, outbox, follower_rules
         )
-        self._vote_handlers = VoteHandlers(standing, roster, log, timeouts, config)
-        self._leader_handlers = LeaderHandlers(standing, roster, log, timeouts, leader_rules)
+        self._vote_handlers = VoteHandlers(role_state, roster, log, timeouts, config)
+        self._leader_handlers = LeaderHandlers(role_state, roster, log, timeouts, leader_rules)
         self._leader_rules = leader_rules
-        self._standing = standing
+        self._role_state = role_state
         self._requests = requests
         self._outbox = outbox
 
     @property
     def deadline_ms(self) -> int:
         deadline = min(self._requests.deadline_ms, self._outbound.deadline_ms)
-        leader_state = self._standing.leader_state
+        leader_state = self._role_state.leader_state
         if leader_state is not None and leader_state.purgatory is not None:
             deadline = min(deadline, leader_state.purgatory.deadline_ms)
         return deadline
@@ -90,7 +90,7 @@ class Peers:
     def finish_step(self, now_ms: int) -> None:
         """End the requests and waiting fetches whose time is up, and send what is due."""
         self._requests.forget_overdue(now_ms)
-        leader_state = self._standing.leader_state
+        leader_state = self._role_state.leader_state
         if leader_state is not None and leader_state.purgatory is not None:
             self._outbox.effects.answer += leader_state.purgatory.expire(
                 leader_state.fresh_watermark, now_ms

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from .follower_rules import FollowerRules
     from .inflight_requests import Requests
     from .messages import Reply, Request
-    from .role_state import Standing
+    from .role_state import RoleState
     from .timeouts import RaftConfig, Timeouts
     from .voter_view import Roster
 
@@ -38,7 +38,7 @@ class ResponseHandlers:
 
     def __init__(
         self,
-        standing: Standing,
+        role_state: RoleState,
         roster: Roster,
         requests: Requests,
         timeouts: Timeouts,
@@ -46,7 +46,7 @@ class ResponseHandlers:
         candidate_rules: CandidateRules,
         follower_rules: FollowerRules,
     ) -> None:
-        self._standing = standing
+        self._role_state = role_state
         self._roster = roster
         self._requests = requests
         self._timeouts = timeouts
@@ -59,18 +59,18 @@ class ResponseHandlers:
         if request is None:
             return
         node_id, asked = request
-        role = self._standing.role
-        learn(self._standing, self._roster, self._timeouts, reply.known, now_ms)
-        if self._standing.role is not role:
+        role = self._role_state.role
+        learn(self._role_state, self._roster, self._timeouts, reply.known, now_ms)
+        if self._role_state.role is not role:
             return
-        is_useless = reply.known.epoch < self._standing.epoch or reply.refusal is not Refusal.NONE
+        is_useless = reply.known.epoch < self._role_state.epoch or reply.refusal is not Refusal.NONE
         if isinstance(reply, VoteReply):
             self._on_vote_reply(node_id, reply, now_ms)
-        elif isinstance(reply, BeginQuorumEpochReply) and self._standing.leader_state is not None:
-            self._standing.leader_state.tracker.acknowledge(node_id, now_ms)
+        elif isinstance(reply, BeginQuorumEpochReply) and self._role_state.leader_state is not None:
+            self._role_state.leader_state.tracker.acknowledge(node_id, now_ms)
         elif isinstance(reply, EndQuorumEpochReply) and isinstance(role, Resigned):
             rest = role.unacknowledged - {node_id}
-            self._standing.become(role._replace(unacknowledged=rest))
+            self._role_state.become(role._replace(unacknowledged=rest))
         elif is_useless or node_id == ANYBODY:
             self._follower_rules.on_refusal(asked)
             self._back_off(node_id, asked, now_ms)
@@ -90,7 +90,7 @@ class ResponseHandlers:
             return
         node_id, asked = request
         self._back_off(node_id, asked, now_ms, is_gone=True)
-        role = self._standing.role
+        role = self._role_state.role
         if isinstance(role, Follower) and role.has_fetched and not isinstance(asked, UpdateVoter):
             if self._follower_rules.forgives_silence():
                 self._back_off(node_id, asked, now_ms)
@@ -98,12 +98,12 @@ class ResponseHandlers:
                 # Voters that still hear from the leader will reject the pre-vote.
                 self._follower_rules.doubt(now_ms)
         if isinstance(role, Candidate) and isinstance(asked, Vote) and asked.epoch == role.epoch:
-            self._standing.become(role._replace(silent=role.silent | {node_id}))
+            self._role_state.become(role._replace(silent=role.silent | {node_id}))
             self._candidate_rules.count_votes(now_ms)
 
     def rest(self, now_ms: int) -> None:
         """Pause fetching for a while, because the disk is full."""
-        role = self._standing.role
+        role = self._role_state.role
         if isinstance(role, Follower):
             until_ms = now_ms + self._config.election_timeout_ms
             self._requests.back_off(Fetch, role.leader_id, until_ms)
@@ -119,12 +119,12 @@ class ResponseHandlers:
         self._requests.back_off(type(asked), node_id, now_ms + pause_ms)
 
     def _on_vote_reply(self, node_id: int, reply: VoteReply, now_ms: int) -> None:
-        role = self._standing.role
+        role = self._role_state.role
         if not isinstance(role, Prospective | Candidate):
             return
         if reply.granted:
             role = role._replace(granted=role.granted | {node_id})
         else:
             role = role._replace(rejected=role.rejected | {node_id})
-        self._standing.become(role)
+        self._role_state.become(role)
         self._candidate_rules.count_votes(now_ms)

@@ -46,7 +46,7 @@ class FollowerState:
         self.is_left = False  # the leader has said that it leads no more
 
 
-class Standing:
+class RoleState:
     """The role. `leader_state`, `follower` and `requests` start anew with each role or epoch."""
 
     def __init__(

@@ -1,6 +1,6 @@
 """The roles of a quorum node, and the table of allowed transitions between them.
 
-A role is an immutable value. `Standing.become` performs every transition: it checks the table, and
+A role is an immutable value. `RoleState.become` performs every transition: it checks the table, and
 stores the state that must survive a crash.
 
 Source: org.apache.kafka.raft.QuorumState and ElectionState of 4.x, with pre-vote (KIP-996).

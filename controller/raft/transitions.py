@@ -11,7 +11,7 @@ from .roles import Candidate, Follower, Leader, Prospective, Resigned, Unattache
 
 if TYPE_CHECKING:
     from .messages import Known
-    from .role_state import Standing
+    from .role_state import RoleState
     from .roles import ElectionState, Role
     from .timeouts import RaftConfig, Timeouts
     from .voter_view import Roster
@@ -62,62 +62,64 @@ def first_role(
 
 
 def learn(
-    standing: Standing, roster: Roster, timeouts: Timeouts, known: Known, now_ms: int
+    role_state: RoleState, roster: Roster, timeouts: Timeouts, known: Known, now_ms: int
 ) -> None:
     """Update the role from the epoch and leader that another node reported."""
-    role = standing.role
+    role = role_state.role
     # A report that this node is the leader refers to an incarnation with another disk.
     leader_id = None if known.leader_id == roster.local.id else known.leader_id
     endpoints = known.endpoints or roster.endpoints_of(leader_id)
     if known.epoch < role.epoch or (known.epoch == role.epoch and leader_id is None):
         return
     if known.epoch == role.epoch:
-        assert standing.leader_id in (None, leader_id), f"{leader_id} leads, says {role}"
-        if standing.leader_id is not None and not isinstance(role, Unattached):
+        assert role_state.leader_id in (None, leader_id), f"{leader_id} leads, says {role}"
+        if role_state.leader_id is not None and not isinstance(role, Unattached):
             return
     if leader_id is not None and roster.address(endpoints) is not None:
-        become_follower(standing, timeouts, known.epoch, leader_id, endpoints, now_ms)
+        become_follower(role_state, timeouts, known.epoch, leader_id, endpoints, now_ms)
     elif known.epoch > role.epoch:
-        become_unattached(standing, timeouts, known.epoch, now_ms, leader_id)
+        become_unattached(role_state, timeouts, known.epoch, now_ms, leader_id)
 
 
 def become_unattached(
-    standing: Standing, timeouts: Timeouts, epoch: int, now_ms: int, leader_id: int | None = None
+    role_state: RoleState, timeouts: Timeouts, epoch: int, now_ms: int, leader_id: int | None = None
 ) -> None:
     """Look for the leader of `epoch`. An election timeout that is running keeps running."""
-    role = standing.role
+    role = role_state.role
     deadline = role.deadline_ms
     if not isinstance(role, Unattached | Prospective | Candidate):
         deadline = timeouts.election_deadline(now_ms)
     voted = _vote_in(epoch, role)
-    standing.become(Unattached(epoch=epoch, leader_id=leader_id, voted=voted, deadline_ms=deadline))
+    role_state.become(
+        Unattached(epoch=epoch, leader_id=leader_id, voted=voted, deadline_ms=deadline)
+    )
 
 
 def become_follower(
-    standing: Standing,
+    role_state: RoleState,
     timeouts: Timeouts,
     epoch: int,
     leader_id: int,
     endpoints: Endpoints,
     now_ms: int,
 ) -> None:
-    standing.become(
+    role_state.become(
         Follower(
             epoch=epoch,
             leader_id=leader_id,
             endpoints=endpoints,
-            voted=_vote_in(epoch, standing.role),
+            voted=_vote_in(epoch, role_state.role),
             deadline_ms=timeouts.fetch_deadline(now_ms) + timeouts.backoff_ms(),
         )
     )
 
 
 def stand_soon(
-    standing: Standing, timeouts: Timeouts, role: Candidate | Unattached, now_ms: int
+    role_state: RoleState, timeouts: Timeouts, role: Candidate | Unattached, now_ms: int
 ) -> None:
     """Move the election timeout up to a short random pause, unless it ends sooner."""
     deadline_ms = min(role.deadline_ms, now_ms + timeouts.short_pause_ms())
-    standing.become(role._replace(deadline_ms=deadline_ms))
+    role_state.become(role._replace(deadline_ms=deadline_ms))
 
 
 def _vote_in(epoch: int, role: Role) -> ReplicaKey | None:

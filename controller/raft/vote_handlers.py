@@ -21,7 +21,7 @@ from .transitions import become_unattached, learn, stand_soon
 if TYPE_CHECKING:
     from .log import EpochLog
     from .messages import BeginQuorumEpoch, EndQuorumEpoch, Vote
-    from .role_state import Standing
+    from .role_state import RoleState
     from .timeouts import RaftConfig, Timeouts
     from .voter_view import Roster
     from .voters import ReplicaKey
@@ -32,13 +32,13 @@ class VoteHandlers:
 
     def __init__(
         self,
-        standing: Standing,
+        role_state: RoleState,
         roster: Roster,
         log: EpochLog,
         timeouts: Timeouts,
         config: RaftConfig,
     ) -> None:
-        self._standing = standing
+        self._role_state = role_state
         self._roster = roster
         self._log = log
         self._timeouts = timeouts
@@ -51,12 +51,12 @@ class VoteHandlers:
             refusal = Refusal.INVALID_REQUEST
         granted = False
         if refusal is Refusal.NONE:
-            if vote.epoch > self._standing.epoch:
-                become_unattached(self._standing, self._timeouts, vote.epoch, now_ms)
+            if vote.epoch > self._role_state.epoch:
+                become_unattached(self._role_state, self._timeouts, vote.epoch, now_ms)
             self._hear_candidate(vote.candidate.id)
             if self._is_meant_for_us(vote.voter):
                 granted = not self._abstains(vote.log_end.offset, now_ms) and can_grant_vote(
-                    self._standing.role,
+                    self._role_state.role,
                     vote.candidate,
                     log_is_up_to_date=vote.log_end >= self._log.end,
                     pre_vote=vote.pre_vote,
@@ -65,8 +65,8 @@ class VoteHandlers:
                 refusal = Refusal.INVALID_VOTER_KEY
         if granted and not vote.pre_vote:
             # The candidate's log is at least as up to date as ours, so our candidacy can wait.
-            assert isinstance(self._standing.role, Unattached | Prospective)
-            self._standing.become(
+            assert isinstance(self._role_state.role, Unattached | Prospective)
+            self._role_state.become(
                 Unattached(
                     epoch=vote.epoch,
                     voted=vote.candidate,
@@ -81,7 +81,7 @@ class VoteHandlers:
         refusal = self._refusal(begin.epoch)
         if refusal is Refusal.NONE:
             known = Known(begin.epoch, begin.leader_id, begin.endpoints)
-            learn(self._standing, self._roster, self._timeouts, known, now_ms)
+            learn(self._role_state, self._roster, self._timeouts, known, now_ms)
             if not self._is_meant_for_us(begin.voter):
                 refusal = Refusal.INVALID_VOTER_KEY
         return BeginQuorumEpochReply(self._known, refusal)
@@ -90,20 +90,20 @@ class VoteHandlers:
         refusal = self._refusal(end.epoch)
         if refusal is Refusal.NONE:
             known = Known(end.epoch, end.leader_id, end.endpoints)
-            learn(self._standing, self._roster, self._timeouts, known, now_ms)
-            role = self._standing.role
+            learn(self._role_state, self._roster, self._timeouts, known, now_ms)
+            role = self._role_state.role
             if isinstance(role, Follower) and role.leader_id == end.leader_id:
-                self._standing.follower.is_left = True
+                self._role_state.follower.is_left = True
                 deadline_ms = now_ms + self._succession_delay_ms(end.successors)
-                self._standing.become(role._replace(deadline_ms=deadline_ms, has_fetched=False))
+                self._role_state.become(role._replace(deadline_ms=deadline_ms, has_fetched=False))
         return EndQuorumEpochReply(self._known, refusal)
 
     @property
     def _known(self) -> Known:
-        return known_by(self._standing.role, self._roster.described)
+        return known_by(self._role_state.role, self._roster.described)
 
     def _refusal(self, epoch: int) -> Refusal:
-        return Refusal.FENCED_LEADER_EPOCH if epoch < self._standing.epoch else Refusal.NONE
+        return Refusal.FENCED_LEADER_EPOCH if epoch < self._role_state.epoch else Refusal.NONE
 
     def _is_meant_for_us(self, voter: ReplicaKey) -> bool:
         return voter.id == self._roster.local.id and (
@@ -116,9 +116,9 @@ class VoteHandlers:
         It may have rejected us while it still trusted the leader, which it no longer does. If its
         log is shorter than ours, the election would otherwise stall for a long time.
         """
-        role = self._standing.role
+        role = self._role_state.role
         if isinstance(role, Prospective) and node_id in role.rejected:
-            self._standing.become(role._replace(rejected=role.rejected - {node_id}))
+            self._role_state.become(role._replace(rejected=role.rejected - {node_id}))
 
     def _abstains(self, candidate_end_offset: int, now_ms: int) -> bool:
         """Return whether this node withholds its vote because its disk may have been replaced.
@@ -135,14 +135,14 @@ class VoteHandlers:
 
     def _outrun_candidate(self, now_ms: int) -> None:
         """Stand soon, if no pre-vote kept a voter with a shorter log from ending the epoch."""
-        role = self._standing.role
+        role = self._role_state.role
         if (
             not self._config.has_pre_vote
             and isinstance(role, Unattached)
             and role.voted is None
             and role.leader_id is None
         ):
-            stand_soon(self._standing, self._timeouts, role, now_ms)
+            stand_soon(self._role_state, self._timeouts, role, now_ms)
 
     def _succession_delay_ms(self, successors: tuple[ReplicaKey, ...]) -> int:
         """Return the delay before this node starts an election after the leader resigns."""

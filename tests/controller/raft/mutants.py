@@ -14,7 +14,7 @@ from kbroker.controller.raft.follower_rules import FollowerRules
 from kbroker.controller.raft.inflight_requests import Requests
 from kbroker.controller.raft.leader_rules import LeaderRules
 from kbroker.controller.raft.leader_state import LeaderState
-from kbroker.controller.raft.role_state import Standing
+from kbroker.controller.raft.role_state import RoleState
 from kbroker.controller.raft.roles import Unattached
 from kbroker.controller.raft.voters import Membership, MembershipHistory
 
@@ -36,7 +36,7 @@ def takes_watermark_while_diverging(
         self._log_state.set_high_watermark(min(reply.high_watermark, self._log.end_offset))
 
 
-def stores_no_vote(self: Standing) -> None:
+def stores_no_vote(self: RoleState) -> None:
     persist(self)
     if isinstance(self.role, Unattached) and self.role.voted is not None:
         self._outbox.effects.persist = None
@@ -66,7 +66,7 @@ def takes_any_answer(self: Requests, token: int) -> tuple[int, Request] | None:
 
 
 on_records = FollowerRules.on_records
-persist = Standing._persist
+persist = RoleState._persist
 
 
 class Mutant(NamedTuple):
@@ -100,7 +100,7 @@ MUTANTS: Final = (
         "_is_durable",
         property(lambda self: True),
     ),
-    Mutant("a vote is told before it is stored", Standing, "_persist", stores_no_vote),
+    Mutant("a vote is told before it is stored", RoleState, "_persist", stores_no_vote),
     Mutant(
         "records of older epochs are committed by count alone",
         LeaderState,
@@ -124,7 +124,9 @@ MUTANTS: Final = (
         LeaderRules,
         "may_change_voters",
         property(
-            lambda self: self._standing.leader_state is not None and self._roster.kraft_version > 0
+            lambda self: (
+                self._role_state.leader_state is not None and self._roster.kraft_version > 0
+            )
         ),
     ),
     Mutant("an answer counts whatever it answers", Requests, "end", takes_any_answer),
