@@ -186,7 +186,7 @@ class Controller:
     def quorum_addresses(self) -> list[Endpoint]:
         """The addresses at which this node looks for the active controller."""
         node = self._driver.node
-        voters = (node.roster.address_of(each.key.id) for each in node.voters)
+        voters = (node.voter_view.address_of(each.key.id) for each in node.voters)
         return list(dict.fromkeys(filter(None, (*voters, *node.config.bootstrap_servers))))
 
     @property
@@ -199,7 +199,7 @@ class Controller:
         """Where the active controller listens, if it is another node and this one knows."""
         node = self._driver.node
         role = node.role
-        return node.roster.address(role.endpoints) if isinstance(role, Follower) else None
+        return node.voter_view.address(role.endpoints) if isinstance(role, Follower) else None
 
     @property
     def epoch(self) -> int:

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from .log_state import LogState
     from .role_state import RoleState
     from .timeouts import RaftConfig, Timeouts
-    from .voter_view import Roster
+    from .voter_view import VoterView
 
 
 class CandidateRules:
@@ -25,14 +25,14 @@ class CandidateRules:
     def __init__(
         self,
         role_state: RoleState,
-        roster: Roster,
+        voter_view: VoterView,
         log_state: LogState,
         timeouts: Timeouts,
         config: RaftConfig,
         leader_rules: LeaderRules,
     ) -> None:
         self._role_state = role_state
-        self._roster = roster
+        self._voter_view = voter_view
         self._log_state = log_state
         self._timeouts = timeouts
         self._config = config
@@ -46,9 +46,9 @@ class CandidateRules:
         This includes a voter whose removal may still be uncommitted, because the others may need
         its log.
         """
-        watermark, roster = self._log_state.high_watermark, self._roster
+        watermark, voter_view = self._log_state.high_watermark, self._voter_view
         committed = self._log.start_offset if watermark is None else watermark
-        return roster.is_voter or roster.history.named_since(committed, roster.local)
+        return voter_view.is_voter or voter_view.history.named_since(committed, voter_view.local)
 
     def time_out(self, now_ms: int) -> None:
         """Move on from a role whose deadline has passed."""
@@ -88,7 +88,7 @@ class CandidateRules:
         """Begin a pre-vote. In a release without pre-votes, it is won without asking."""
         role = self._role_state.role
         assert isinstance(role, Unattached | Follower | Candidate)
-        granted = self._own_vote() if self._config.has_pre_vote else self._roster.voters.ids
+        granted = self._own_vote() if self._config.has_pre_vote else self._voter_view.voters.ids
         self._role_state.become(
             Prospective(
                 epoch=role.epoch,
@@ -104,19 +104,19 @@ class CandidateRules:
     def count_votes(self, now_ms: int) -> None:
         """Move on if the pre-vote or the election is decided."""
         role = self._role_state.role
-        if isinstance(role, Prospective) and is_won(role.granted, len(self._roster.voters)):
+        if isinstance(role, Prospective) and is_won(role.granted, len(self._voter_view.voters)):
             self._role_state.become(
                 Candidate(
                     epoch=role.epoch + 1,
-                    voted=self._roster.local,
+                    voted=self._voter_view.local,
                     granted=self._own_vote(),
                     deadline_ms=self._timeouts.election_deadline(now_ms),
                 )
             )
             role = self._role_state.role
-        if isinstance(role, Candidate) and is_won(role.granted, len(self._roster.voters)):
+        if isinstance(role, Candidate) and is_won(role.granted, len(self._voter_view.voters)):
             self._leader_rules.lead(role, now_ms)
-        elif isinstance(role, Prospective) and is_lost(role.rejected, len(self._roster.voters)):
+        elif isinstance(role, Prospective) and is_lost(role.rejected, len(self._voter_view.voters)):
             self._lose_pre_vote(role, now_ms)
         elif isinstance(role, Candidate) and role.rejected and self._has_heard_of_all(role):
             # The vote is split, and no outstanding response can decide it. Without a pre-vote this
@@ -126,13 +126,13 @@ class CandidateRules:
 
     def _own_vote(self) -> frozenset[int]:
         """Return this node's vote for itself, which is empty unless it is a voter."""
-        return frozenset({self._roster.local.id} if self._roster.is_voter else ())
+        return frozenset({self._voter_view.local.id} if self._voter_view.is_voter else ())
 
     def _has_heard_of_all(self, role: Candidate) -> bool:
-        return len(role.granted | role.rejected | role.silent) == len(self._roster.voters)
+        return len(role.granted | role.rejected | role.silent) == len(self._voter_view.voters)
 
     def _lose_pre_vote(self, role: Prospective, now_ms: int) -> None:
-        if role.leader_id is not None and self._roster.address(role.endpoints) is not None:
+        if role.leader_id is not None and self._voter_view.address(role.endpoints) is not None:
             become_follower(
                 self._role_state, self._timeouts, role.epoch, role.leader_id, role.endpoints, now_ms
             )

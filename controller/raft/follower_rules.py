@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from .messages import FetchReply, FetchSnapshotReply, Request
     from .role_state import RoleState
     from .timeouts import RaftConfig, Timeouts
-    from .voter_view import Roster
+    from .voter_view import VoterView
     from .voters import QuorumRecords
 
 
@@ -33,14 +33,14 @@ class FollowerRules:
     def __init__(
         self,
         role_state: RoleState,
-        roster: Roster,
+        voter_view: VoterView,
         log_state: LogState,
         timeouts: Timeouts,
         config: RaftConfig,
         outbox: Outbox,
     ) -> None:
         self._role_state = role_state
-        self._roster = roster
+        self._voter_view = voter_view
         self._log_state = log_state
         self._timeouts = timeouts
         self._config = config
@@ -56,17 +56,17 @@ class FollowerRules:
         elif FetchSnapshot not in under_way and not snapshot.is_whole:
             yield FetchSnapshot(
                 epoch=role.epoch,
-                replica=self._roster.local,
+                replica=self._voter_view.local,
                 snapshot=snapshot.id,
                 position=snapshot.position,
                 max_bytes=self._config.fetch_snapshot_max_bytes,
             )
         if role.has_fetched and UpdateVoter not in under_way and self._has_news_of_itself:
-            yield UpdateVoter(role.epoch, self._roster.described)
+            yield UpdateVoter(role.epoch, self._voter_view.described)
 
     @property
     def _is_durable(self) -> bool:
-        must_be = self._roster.is_voter or self._config.can_become_voter
+        must_be = self._voter_view.is_voter or self._config.can_become_voter
         return not must_be or self._log.flushed_offset == self._log.end_offset
 
     @property
@@ -75,20 +75,20 @@ class FollowerRules:
 
         A static quorum does not store them in the log, so each leader must be told.
         """
-        if self._roster.kraft_version == 0:
-            is_useful = self._config.upgrades_kraft_version and self._roster.is_voter
+        if self._voter_view.kraft_version == 0:
+            is_useful = self._config.upgrades_kraft_version and self._voter_view.is_voter
             return (
                 is_useful
-                and bool(self._roster.endpoints)
+                and bool(self._voter_view.endpoints)
                 and not self._role_state.follower.is_described
             )
-        return self._roster.is_listed_otherwise
+        return self._voter_view.is_listed_otherwise
 
     def fetch(self, log_end: LogPosition) -> Fetch:
         watermark = self._log_state.high_watermark
         return Fetch(
             epoch=self._role_state.epoch,
-            replica=self._roster.local,
+            replica=self._voter_view.local,
             offset=log_end.offset,
             last_epoch=log_end.epoch,
             high_watermark=-1 if watermark is None else watermark,
@@ -172,7 +172,11 @@ class FollowerRules:
         role = self._role_state.role
         assert isinstance(role, Follower)
         turns += len(
-            [i for i in self._roster.voters.ids - {role.leader_id} if i < self._roster.local.id]
+            [
+                i
+                for i in self._voter_view.voters.ids - {role.leader_id}
+                if i < self._voter_view.local.id
+            ]
         )
         deadline_ms = now_ms + self._timeouts.turns_ms(turns)
         self._role_state.become(

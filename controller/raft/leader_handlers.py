@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from .messages import Fetch, FetchSnapshot, Known, UpdateVoter
     from .role_state import RoleState
     from .timeouts import Timeouts
-    from .voter_view import Roster
+    from .voter_view import VoterView
     from .voters import ReplicaKey
 
 
@@ -32,13 +32,13 @@ class LeaderHandlers:
     def __init__(
         self,
         role_state: RoleState,
-        roster: Roster,
+        voter_view: VoterView,
         log: EpochLog,
         timeouts: Timeouts,
         leader_rules: LeaderRules,
     ) -> None:
         self._role_state = role_state
-        self._roster = roster
+        self._voter_view = voter_view
         self._log = log
         self._timeouts = timeouts
         self._leader_rules = leader_rules
@@ -59,7 +59,7 @@ class LeaderHandlers:
     ) -> FetchReply | None:
         if leader_state.purgatory is None:
             leader_state.purgatory = FetchPurgatory(
-                leader_state.role, self._roster.described, self._log
+                leader_state.role, self._voter_view.described, self._log
             )
         log, tracker, purgatory = self._log, leader_state.tracker, leader_state.purgatory
         if log.lies_before(fetch.offset, fetch.last_epoch):
@@ -86,7 +86,7 @@ class LeaderHandlers:
         A removed voter may have raised its epoch among others that were removed. No vote request
         tells the present voters of that, and it could never follow a leader of a lower epoch.
         """
-        if self._role_state.leader_state is not None and self._roster.kraft_version > 0:
+        if self._role_state.leader_state is not None and self._voter_view.kraft_version > 0:
             become_unattached(self._role_state, self._timeouts, epoch, now_ms)
             assert isinstance(self._role_state.role, Unattached)
             stand_soon(self._role_state, self._timeouts, self._role_state.role, now_ms)
@@ -103,22 +103,22 @@ class LeaderHandlers:
         """Handle UpdateVoter. At kraft.version 0, keep the details in memory for an upgrade."""
         voter = update.voter
         refusal = self._refusal(update.epoch, voter.key)
-        if refusal is Refusal.NONE and not self._roster.voters.contains(voter.key):
+        if refusal is Refusal.NONE and not self._voter_view.voters.contains(voter.key):
             refusal = Refusal.VOTER_NOT_FOUND
         if refusal is not Refusal.NONE or self._role_state.leader_state is None:
             return UpdateVoterReply(self._known, refusal)
-        if self._roster.kraft_version == 0:
+        if self._voter_view.kraft_version == 0:
             self._role_state.leader_state.describe(voter)
-        elif self._roster.voters.get(voter.key.id) != voter:
+        elif self._voter_view.voters.get(voter.key.id) != voter:
             if not self._leader_rules.may_change_voters:
                 return UpdateVoterReply(self._known, Refusal.REQUEST_TIMED_OUT)
-            membership = self._roster.history.latest.with_voter(voter)
+            membership = self._voter_view.history.latest.with_voter(voter)
             self._leader_rules.change_membership(membership, now_ms)
         return UpdateVoterReply(self._known)
 
     @property
     def _known(self) -> Known:
-        return known_by(self._role_state.role, self._roster.described)
+        return known_by(self._role_state.role, self._voter_view.described)
 
     def _refusal(self, epoch: int, sender: ReplicaKey) -> Refusal:
         if epoch < self._role_state.epoch:
@@ -127,6 +127,6 @@ class LeaderHandlers:
             return Refusal.UNKNOWN_LEADER_EPOCH
         if self._role_state.leader_state is None:
             return Refusal.NOT_LEADER_OR_FOLLOWER
-        if sender.id == self._roster.local.id:
+        if sender.id == self._voter_view.local.id:
             return Refusal.INVALID_REQUEST
         return Refusal.NONE

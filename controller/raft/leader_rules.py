@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from .log_state import LogState
     from .role_state import RoleState
     from .timeouts import RaftConfig, Timeouts
-    from .voter_view import Roster
+    from .voter_view import VoterView
     from .voters import Membership
 
 # The leader tolerates some travel time beyond the followers' fetch timeout
@@ -33,14 +33,14 @@ class LeaderRules:
     def __init__(
         self,
         role_state: RoleState,
-        roster: Roster,
+        voter_view: VoterView,
         log_state: LogState,
         timeouts: Timeouts,
         config: RaftConfig,
         outbox: Outbox,
     ) -> None:
         self._role_state = role_state
-        self._roster = roster
+        self._voter_view = voter_view
         self._log_state = log_state
         self._timeouts = timeouts
         self._config = config
@@ -54,18 +54,18 @@ class LeaderRules:
         The leader must have committed a record of its epoch, and the current voter set. Any two
         successive majorities then share a voter.
         """
-        return self._has_committed_voters and self._roster.kraft_version > 0
+        return self._has_committed_voters and self._voter_view.kraft_version > 0
 
     @property
     def is_relieved(self) -> bool:
         """True if this node is still leader although its removal as a voter is committed."""
-        return self._has_committed_voters and not self._roster.is_voter
+        return self._has_committed_voters and not self._voter_view.is_voter
 
     @property
     def _has_committed_voters(self) -> bool:
         leader_state = self._role_state.leader_state
         watermark = None if leader_state is None else leader_state.fresh_watermark
-        return watermark is not None and self._roster.history.latest_offset < watermark
+        return watermark is not None and self._voter_view.history.latest_offset < watermark
 
     @property
     def _leader_state(self) -> LeaderState:
@@ -75,30 +75,32 @@ class LeaderRules:
 
     def lead(self, won: Candidate, now_ms: int) -> None:
         """Become the leader, and append the epoch's first batch."""
-        roster, start = self._roster, self._log.end_offset
+        voter_view, start = self._voter_view, self._log.end_offset
         role = Leader(epoch=won.epoch, start_offset=start, granting=won.granted)
         self._role_state.become(role)
         timeout = int(self._config.fetch_timeout_ms * CHECK_QUORUM_TIMEOUT_FACTOR)
         # Other nodes may lack the voter set that this directory was formatted with, and only this
         # node can announce its new endpoints.
-        is_moved = roster.is_listed_otherwise
-        names_voters = roster.kraft_version > 0 and (roster.history.latest_offset < 0 or is_moved)
+        is_moved = voter_view.is_listed_otherwise
+        names_voters = voter_view.kraft_version > 0 and (
+            voter_view.history.latest_offset < 0 or is_moved
+        )
         if names_voters:
-            latest = roster.history.latest
-            membership = latest.with_voter(roster.described) if is_moved else latest
+            latest = voter_view.history.latest
+            membership = latest.with_voter(voter_view.described) if is_moved else latest
             self._log_state.note_membership(membership)
         self._role_state.leader_state = LeaderState(
-            role, roster.local, roster.voters, now_ms, timeout
+            role, voter_view.local, voter_view.voters, now_ms, timeout
         )
-        self._leader_state.describe(roster.described)
+        self._leader_state.describe(voter_view.described)
         self._append(
             leader_change_batch(
                 base_offset=start,
                 epoch=won.epoch,
-                leader=roster.local,
-                voters=roster.voters,
+                leader=voter_view.local,
+                voters=voter_view.voters,
                 granting=won.granted,
-                membership=roster.history.latest if names_voters else None,
+                membership=voter_view.history.latest if names_voters else None,
             )
         )
 
@@ -128,7 +130,7 @@ class LeaderRules:
     def change_membership(self, membership: Membership, now_ms: int) -> None:
         """Append a membership change. It takes effect as soon as it is in the log."""
         leader_state, base_offset = self._leader_state, self._log.end_offset
-        assert membership.voters.ids == self._roster.voters.ids or self.may_change_voters
+        assert membership.voters.ids == self._voter_view.voters.ids or self.may_change_voters
         self._log_state.note_membership(membership)
         leader_state.tracker.change_voters(membership.voters, now_ms)
         self._append(

@@ -37,7 +37,7 @@ from .role_state import RoleState
 from .roles import Leader
 from .timeouts import Timeouts
 from .transitions import first_role
-from .voter_view import Roster
+from .voter_view import VoterView
 
 if TYPE_CHECKING:
     from random import Random
@@ -79,15 +79,17 @@ class RaftNode:
         self.history = history
         self.log = log
         self.config = config
-        self.roster = roster = Roster(local, endpoints, history, config.listener)
+        self.voter_view = voter_view = VoterView(local, endpoints, history, config.listener)
         self._rng = rng
         self._outbox = outbox = Outbox()
         self._timeouts = timeouts = Timeouts(config, rng)
         self._log_state = log_state = LogState(log, history, timeouts, outbox)
         self._role_state = role_state = RoleState(local.id, stored, timeouts, outbox)
-        self._leader_rules = LeaderRules(role_state, roster, log_state, timeouts, config, outbox)
+        self._leader_rules = LeaderRules(
+            role_state, voter_view, log_state, timeouts, config, outbox
+        )
         self._candidate_rules = CandidateRules(
-            role_state, roster, log_state, timeouts, config, self._leader_rules
+            role_state, voter_view, log_state, timeouts, config, self._leader_rules
         )
         self._peers: Peers | None = None
         if self.has_others:
@@ -99,7 +101,7 @@ class RaftNode:
 
             self._peers = Peers(
                 role_state=self._role_state,
-                roster=self.roster,
+                voter_view=self.voter_view,
                 log_state=self._log_state,
                 timeouts=self._timeouts,
                 config=self.config,
@@ -144,20 +146,20 @@ class RaftNode:
 
     @property
     def voters(self) -> VoterSet:
-        return self.roster.voters
+        return self.voter_view.voters
 
     @property
     def kraft_version(self) -> int:
-        return self.roster.kraft_version
+        return self.voter_view.kraft_version
 
     @property
     def is_voter(self) -> bool:
-        return self.roster.is_voter
+        return self.voter_view.is_voter
 
     @property
     def has_others(self) -> bool:
         """True unless this node is the only voter."""
-        return self.roster.has_others
+        return self.voter_view.has_others
 
     @property
     def may_change_voters(self) -> bool:
@@ -186,7 +188,7 @@ class RaftNode:
         timeouts.note_start(now_ms)
         role_state.begin_as(
             first_role(
-                role_state.stored, log.last_epoch, self.roster, timeouts, self.config, now_ms
+                role_state.stored, log.last_epoch, self.voter_view, timeouts, self.config, now_ms
             )
         )
         # Records that a process crash left in the page cache are not durable yet.

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from .messages import Request
     from .role_state import RoleState
     from .timeouts import RaftConfig
-    from .voter_view import Roster
+    from .voter_view import VoterView
     from .voters import Endpoint
 
 
@@ -37,7 +37,7 @@ class OutboundRequests:
     def __init__(
         self,
         role_state: RoleState,
-        roster: Roster,
+        voter_view: VoterView,
         log: EpochLog,
         requests: Requests,
         config: RaftConfig,
@@ -46,7 +46,7 @@ class OutboundRequests:
         follower_rules: FollowerRules,
     ) -> None:
         self._role_state = role_state
-        self._roster = roster
+        self._voter_view = voter_view
         self._log = log
         self._requests = requests
         self._config = config
@@ -68,7 +68,7 @@ class OutboundRequests:
         match self._role_state.role:
             case Prospective() | Candidate() as role:
                 self._ask_for_votes(role, now_ms)
-                if not self._config.has_pre_vote and self._roster.kraft_version > 0:
+                if not self._config.has_pre_vote and self._voter_view.kraft_version > 0:
                     # Its voters may all be outdated, and no lost pre-vote ends its candidacy.
                     self._look_for_leader(now_ms)
             case Follower() as role:
@@ -95,23 +95,23 @@ class OutboundRequests:
         self._outbox.effects.ask.append(Ask(token, to, message))
 
     def _ask_for_votes(self, role: Prospective | Candidate, now_ms: int) -> None:
-        if is_lost(role.rejected, len(self._roster.voters)):
+        if is_lost(role.rejected, len(self._voter_view.voters)):
             return
         answered = role.granted | role.rejected
-        for voter in self._roster.voters:
+        for voter in self._voter_view.voters:
             if voter.key.id in answered or not self._requests.may_ask(Vote, voter.key.id):
                 continue
             vote = Vote(
                 epoch=role.epoch,
-                candidate=self._roster.local,
+                candidate=self._voter_view.local,
                 voter=voter.key,
                 log_end=self._log.end,
                 pre_vote=isinstance(role, Prospective),
             )
-            self._ask(voter.key.id, self._roster.address_of(voter.key.id), vote, now_ms)
+            self._ask(voter.key.id, self._voter_view.address_of(voter.key.id), vote, now_ms)
 
     def _ask_for_records(self, role: Follower, now_ms: int) -> None:
-        leader = self._roster.address(role.endpoints)
+        leader = self._voter_view.address(role.endpoints)
         under_way = self._requests.under_way(role.leader_id)
         for message in self._follower_rules.wanted(role, under_way):
             self._ask(role.leader_id, leader, message, now_ms)
@@ -120,13 +120,13 @@ class OutboundRequests:
         """Send a fetch to a random node, since every response names the leader."""
         if not self._requests.may_ask(Fetch, ANYBODY):
             return
-        roster = self._roster
+        voter_view = self._voter_view
         voters = [
-            roster.address_of(each.key.id)
-            for each in roster.voters
-            if each.key.id != roster.local.id
+            voter_view.address_of(each.key.id)
+            for each in voter_view.voters
+            if each.key.id != voter_view.local.id
         ]
-        me = roster.address(roster.endpoints)
+        me = voter_view.address(voter_view.endpoints)
         found = [
             each for each in (*voters, *self._config.bootstrap_servers) if each not in (None, me)
         ]
@@ -141,25 +141,28 @@ class OutboundRequests:
         """
         for node_id, told_ms in leader_state.tracker.told().items():
             may_ask = self._requests.may_ask(BeginQuorumEpoch, node_id)
-            if may_ask and self._roster.address_of(node_id):
+            if may_ask and self._voter_view.address_of(node_id):
                 yield node_id, told_ms + self._config.fetch_timeout_ms // 2
 
     def _tell_of_leadership(self, leader_state: LeaderState, now_ms: int) -> None:
         for node_id in [
             i for i, due_ms in self._begin_epoch_dues(leader_state) if now_ms >= due_ms
         ]:
-            voter = self._roster.voters.get(node_id)
+            voter = self._voter_view.voters.get(node_id)
             assert voter is not None
             message = BeginQuorumEpoch(
-                self._role_state.epoch, self._roster.local.id, voter.key, self._roster.endpoints
+                self._role_state.epoch,
+                self._voter_view.local.id,
+                voter.key,
+                self._voter_view.endpoints,
             )
             patience_ms = self._config.fetch_timeout_ms // 2
-            self._ask(node_id, self._roster.address_of(node_id), message, now_ms, patience_ms)
+            self._ask(node_id, self._voter_view.address_of(node_id), message, now_ms, patience_ms)
 
     def _tell_of_resignation(self, role: Resigned, now_ms: int) -> None:
         message = EndQuorumEpoch(
-            role.epoch, self._roster.local.id, role.successors, self._roster.endpoints
+            role.epoch, self._voter_view.local.id, role.successors, self._voter_view.endpoints
         )
         for node_id in sorted(role.unacknowledged):
             if self._requests.may_ask(EndQuorumEpoch, node_id):
-                self._ask(node_id, self._roster.address_of(node_id), message, now_ms)
+                self._ask(node_id, self._voter_view.address_of(node_id), message, now_ms)

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from .messages import Reply, Request
     from .role_state import RoleState
     from .timeouts import RaftConfig, Timeouts
-    from .voter_view import Roster
+    from .voter_view import VoterView
 
 
 class Peers:
@@ -36,7 +36,7 @@ class Peers:
         self,
         *,
         role_state: RoleState,
-        roster: Roster,
+        voter_view: VoterView,
         log_state: LogState,
         timeouts: Timeouts,
         config: RaftConfig,
@@ -47,16 +47,16 @@ class Peers:
     ) -> None:
         log = log_state.log
         requests = role_state.requests = Requests(rng.randrange(TOKEN_MAX))
-        follower_rules = FollowerRules(role_state, roster, log_state, timeouts, config, outbox)
+        follower_rules = FollowerRules(role_state, voter_view, log_state, timeouts, config, outbox)
         self.follower_rules = follower_rules
         self.responses = ResponseHandlers(
-            role_state, roster, requests, timeouts, config, candidate_rules, follower_rules
+            role_state, voter_view, requests, timeouts, config, candidate_rules, follower_rules
         )
         self._outbound = OutboundRequests(
-            role_state, roster, log, requests, config, rng, outbox, follower_rules
+            role_state, voter_view, log, requests, config, rng, outbox, follower_rules
         )
-        self._vote_handlers = VoteHandlers(role_state, roster, log, timeouts, config)
-        self._leader_handlers = LeaderHandlers(role_state, roster, log, timeouts, leader_rules)
+        self._vote_handlers = VoteHandlers(role_state, voter_view, log, timeouts, config)
+        self._leader_handlers = LeaderHandlers(role_state, voter_view, log, timeouts, leader_rules)
         self._leader_rules = leader_rules
         self._role_state = role_state
         self._requests = requests

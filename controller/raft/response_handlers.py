@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from .messages import Reply, Request
     from .role_state import RoleState
     from .timeouts import RaftConfig, Timeouts
-    from .voter_view import Roster
+    from .voter_view import VoterView
 
 
 class ResponseHandlers:
@@ -39,7 +39,7 @@ class ResponseHandlers:
     def __init__(
         self,
         role_state: RoleState,
-        roster: Roster,
+        voter_view: VoterView,
         requests: Requests,
         timeouts: Timeouts,
         config: RaftConfig,
@@ -47,7 +47,7 @@ class ResponseHandlers:
         follower_rules: FollowerRules,
     ) -> None:
         self._role_state = role_state
-        self._roster = roster
+        self._voter_view = voter_view
         self._requests = requests
         self._timeouts = timeouts
         self._config = config
@@ -60,7 +60,7 @@ class ResponseHandlers:
             return
         node_id, asked = request
         role = self._role_state.role
-        learn(self._role_state, self._roster, self._timeouts, reply.known, now_ms)
+        learn(self._role_state, self._voter_view, self._timeouts, reply.known, now_ms)
         if self._role_state.role is not role:
             return
         is_useless = reply.known.epoch < self._role_state.epoch or reply.refusal is not Refusal.NONE

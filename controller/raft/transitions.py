@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from .role_state import RoleState
     from .roles import ElectionState, Role
     from .timeouts import RaftConfig, Timeouts
-    from .voter_view import Roster
+    from .voter_view import VoterView
     from .voters import Endpoints, ReplicaKey
 
 # For how many turns a starting voter looks for a leader, if its candidacy would depose one.
@@ -24,7 +24,7 @@ LOOKING_TURNS = 5
 def first_role(
     stored: ElectionState,
     last_epoch: int,
-    roster: Roster,
+    voter_view: VoterView,
     timeouts: Timeouts,
     config: RaftConfig,
     now_ms: int,
@@ -35,17 +35,17 @@ def first_role(
     and if there is a leader, its followers reject the pre-vote. Without pre-votes, they first take
     some time to look for that leader.
     """
-    before = sum(1 for each in roster.voters.ids if each < roster.local.id)
+    before = sum(1 for each in voter_view.voters.ids if each < voter_view.local.id)
     before += 0 if config.has_pre_vote else LOOKING_TURNS
     turn_ms = now_ms + timeouts.turns_ms(before)
-    endpoints = roster.endpoints_of(stored.leader_id)
+    endpoints = voter_view.endpoints_of(stored.leader_id)
     if stored.epoch < last_epoch:
         return Unattached(epoch=last_epoch, deadline_ms=turn_ms)
-    if stored.leader_id == roster.local.id:
+    if stored.leader_id == voter_view.local.id:
         # Unflushed records of our old epoch may be lost, so no record may ever be written in it
         # again.
         return Unattached(epoch=stored.epoch + 1, deadline_ms=turn_ms)
-    if stored.leader_id is not None and roster.address(endpoints) is not None:
+    if stored.leader_id is not None and voter_view.address(endpoints) is not None:
         return Follower(
             epoch=stored.epoch,
             leader_id=stored.leader_id,
@@ -62,20 +62,20 @@ def first_role(
 
 
 def learn(
-    role_state: RoleState, roster: Roster, timeouts: Timeouts, known: Known, now_ms: int
+    role_state: RoleState, voter_view: VoterView, timeouts: Timeouts, known: Known, now_ms: int
 ) -> None:
     """Update the role from the epoch and leader that another node reported."""
     role = role_state.role
     # A report that this node is the leader refers to an incarnation with another disk.
-    leader_id = None if known.leader_id == roster.local.id else known.leader_id
-    endpoints = known.endpoints or roster.endpoints_of(leader_id)
+    leader_id = None if known.leader_id == voter_view.local.id else known.leader_id
+    endpoints = known.endpoints or voter_view.endpoints_of(leader_id)
     if known.epoch < role.epoch or (known.epoch == role.epoch and leader_id is None):
         return
     if known.epoch == role.epoch:
         assert role_state.leader_id in (None, leader_id), f"{leader_id} leads, says {role}"
         if role_state.leader_id is not None and not isinstance(role, Unattached):
             return
-    if leader_id is not None and roster.address(endpoints) is not None:
+    if leader_id is not None and voter_view.address(endpoints) is not None:
         become_follower(role_state, timeouts, known.epoch, leader_id, endpoints, now_ms)
     elif known.epoch > role.epoch:
         become_unattached(role_state, timeouts, known.epoch, now_ms, leader_id)

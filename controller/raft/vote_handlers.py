@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from .messages import BeginQuorumEpoch, EndQuorumEpoch, Vote
     from .role_state import RoleState
     from .timeouts import RaftConfig, Timeouts
-    from .voter_view import Roster
+    from .voter_view import VoterView
     from .voters import ReplicaKey
 
 
@@ -33,13 +33,13 @@ class VoteHandlers:
     def __init__(
         self,
         role_state: RoleState,
-        roster: Roster,
+        voter_view: VoterView,
         log: EpochLog,
         timeouts: Timeouts,
         config: RaftConfig,
     ) -> None:
         self._role_state = role_state
-        self._roster = roster
+        self._voter_view = voter_view
         self._log = log
         self._timeouts = timeouts
         self._config = config
@@ -81,7 +81,7 @@ class VoteHandlers:
         refusal = self._refusal(begin.epoch)
         if refusal is Refusal.NONE:
             known = Known(begin.epoch, begin.leader_id, begin.endpoints)
-            learn(self._role_state, self._roster, self._timeouts, known, now_ms)
+            learn(self._role_state, self._voter_view, self._timeouts, known, now_ms)
             if not self._is_meant_for_us(begin.voter):
                 refusal = Refusal.INVALID_VOTER_KEY
         return BeginQuorumEpochReply(self._known, refusal)
@@ -90,7 +90,7 @@ class VoteHandlers:
         refusal = self._refusal(end.epoch)
         if refusal is Refusal.NONE:
             known = Known(end.epoch, end.leader_id, end.endpoints)
-            learn(self._role_state, self._roster, self._timeouts, known, now_ms)
+            learn(self._role_state, self._voter_view, self._timeouts, known, now_ms)
             role = self._role_state.role
             if isinstance(role, Follower) and role.leader_id == end.leader_id:
                 self._role_state.follower.is_left = True
@@ -100,14 +100,14 @@ class VoteHandlers:
 
     @property
     def _known(self) -> Known:
-        return known_by(self._role_state.role, self._roster.described)
+        return known_by(self._role_state.role, self._voter_view.described)
 
     def _refusal(self, epoch: int) -> Refusal:
         return Refusal.FENCED_LEADER_EPOCH if epoch < self._role_state.epoch else Refusal.NONE
 
     def _is_meant_for_us(self, voter: ReplicaKey) -> bool:
-        return voter.id == self._roster.local.id and (
-            voter.directory_id is None or voter.directory_id == self._roster.local.directory_id
+        return voter.id == self._voter_view.local.id and (
+            voter.directory_id is None or voter.directory_id == self._voter_view.local.directory_id
         )
 
     def _hear_candidate(self, node_id: int) -> None:
@@ -127,8 +127,8 @@ class VoteHandlers:
         that lacks committed records, so the other voters first get time to decide without it.
         """
         return (
-            self._roster.kraft_version == 0
-            and len(self._roster.voters) > 2
+            self._voter_view.kraft_version == 0
+            and len(self._voter_view.voters) > 2
             and self._log.end_offset == 0 < candidate_end_offset
             and now_ms < self._timeouts.abstains_until_ms
         )
@@ -146,7 +146,7 @@ class VoteHandlers:
 
     def _succession_delay_ms(self, successors: tuple[ReplicaKey, ...]) -> int:
         """Return the delay before this node starts an election after the leader resigns."""
-        if not self._roster.is_voter:
+        if not self._voter_view.is_voter:
             return self._config.fetch_timeout_ms
         place = next(
             (i for i, each in enumerate(successors) if self._is_meant_for_us(each)),

@@ -1,6 +1,6 @@
 """The voters as this node sees them: whether it is one, and where it reaches the others.
 
-A roster only reads. The membership changes with the log (`LogState`).
+A voter view only reads. The membership changes with the log (`LogState`).
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from .voters import Endpoint, Endpoints, MembershipHistory, ReplicaKey, VoterSet
 
 
-class Roster:
+class VoterView:
     """This node's identity, and its place in the latest voter set.
 
     `endpoints` are its advertised listeners, and `listener` names the one that the quorum uses.

@@ -125,7 +125,7 @@ MUTANTS: Final = (
         "may_change_voters",
         property(
             lambda self: (
-                self._role_state.leader_state is not None and self._roster.kraft_version > 0
+                self._role_state.leader_state is not None and self._voter_view.kraft_version > 0
             )
         ),
     ),
@@ -134,7 +134,7 @@ MUTANTS: Final = (
         "only a voter stands for election, though its removal may be known to it alone",
         CandidateRules,
         "may_stand",
-        property(lambda self: self._roster.is_voter),
+        property(lambda self: self._voter_view.is_voter),
     ),
 )
 
