@@ -70,8 +70,8 @@ ERROR_CODE_VERSION = 13
 # Creation errors that are passed on to the client. After any other, the client may retry.
 TOLD_OF_A_TOPIC = (ErrorCode.INVALID_TOPIC_EXCEPTION, ErrorCode.UNKNOWN_SERVER_ERROR)
 
-# Limits the wait for missing topics, also on a single node, whose errands may take longer. Clients
-# use the same connection for topics that exist.
+# Limits the wait for missing topics, also on a single node, whose controller requests may take
+# longer. Clients use the same connection for topics that exist.
 CREATION_S_MAX = 1.0
 COPY_COST = ENTRY_COST // 8  # of one partition
 
@@ -203,7 +203,7 @@ async def auto_create(
     create = partial(forward_or_refuse, request, ctx, create_topics.refuse, what, version=None)
     # Only the wait can fail, since a failed creation is a response.
     with trio.move_on_after(CREATION_S_MAX), suppress(RequestError):
-        return (await ctx.services.errands.result(what, create)).topics
+        return (await ctx.services.controller_requests.result(what, create)).topics
     return create_topics.refuse(
         request, request.MAX_VERSION, ErrorCode.REQUEST_TIMED_OUT, None
     ).topics

@@ -234,7 +234,7 @@ def _request_path(
         shares=coordination.shares,
         fetch_sessions=FetchSessionCache(config.max_incremental_fetch_session_cache_slots, rng),
         producer_ids=coordination.producer_ids,
-        errands=coordination.errands,
+        controller_requests=coordination.controller_requests,
         clock=clock,
         rng=rng,
         api_versions=api_versions.rows(

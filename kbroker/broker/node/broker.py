@@ -299,7 +299,7 @@ class Broker:
         self, node: Node, parts: Parts, state: trio.Nursery, logs: trio.Nursery
     ) -> AsyncIterator[None]:
         controller, registration, groups = parts.controller, parts.registration, parts.groups
-        parts.services.errands.start(state.start_soon)
+        parts.services.controller_requests.start(state.start_soon)
         await state.start(parts.peers.run)
         await state.start(groups.run)
         await state.start(parts.services.shares.run)

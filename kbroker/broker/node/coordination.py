@@ -5,10 +5,10 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
+from kbroker.broker.controller_requests import PATIENCE_ALONE_S, PATIENCE_S, ControllerRequests
 from kbroker.broker.coordinators.runtime.lazy import LazyCoordinator
 from kbroker.broker.coordinators.transaction.gate import TransactionGate
 from kbroker.broker.coordinators.transaction.marker_writer import MarkerWriter
-from kbroker.broker.errands import PATIENCE_ALONE_S, PATIENCE_S, Errands
 from kbroker.broker.partitions.producer_ids import ProducerIdPool
 from kbroker.broker.share_delivery.host import ShareHost
 from kbroker.config.roles import meets_others
@@ -39,7 +39,7 @@ class Coordination(NamedTuple):
     marker_writer: MarkerWriter
     producer_ids: ProducerIdPool
     shares: ShareHost
-    errands: Errands
+    controller_requests: ControllerRequests
 
 
 def create_coordination(
@@ -55,8 +55,10 @@ def create_coordination(
 ) -> Coordination:
     """Create the parts. A coordinator itself is imported and created at its first use."""
     config = configs.broker
-    errands = Errands(PATIENCE_S if meets_others(config) else PATIENCE_ALONE_S)
-    ensure_topic = InternalTopics(channel, config, errands).ensure
+    controller_requests = ControllerRequests(
+        PATIENCE_S if meets_others(config) else PATIENCE_ALONE_S
+    )
+    ensure_topic = InternalTopics(channel, config, controller_requests).ensure
 
     def create_groups() -> GroupCoordinator:
         from kbroker.broker.coordinators.group.choice import coordinator_class
@@ -71,7 +73,7 @@ def create_coordination(
         )
 
     groups = LazyCoordinator(create_groups)
-    producer_ids = ProducerIdPool(channel, errands, config.node_id, broker_epoch)
+    producer_ids = ProducerIdPool(channel, controller_requests, config.node_id, broker_epoch)
     marker_writer = MarkerWriter(table, groups, clock, config)
 
     def create_transactions() -> TransactionCoordinator:
@@ -102,5 +104,11 @@ def create_coordination(
         ensure_topic=ensure_topic,
     )
     return Coordination(
-        groups, transactions, transaction_gate, marker_writer, producer_ids, shares, errands
+        groups,
+        transactions,
+        transaction_gate,
+        marker_writer,
+        producer_ids,
+        shares,
+        controller_requests,
     )

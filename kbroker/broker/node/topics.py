@@ -19,7 +19,7 @@ from kbroker.wire.messages.create_topics import (
 )
 
 if TYPE_CHECKING:
-    from kbroker.broker.errands import Errands
+    from kbroker.broker.controller_requests import ControllerRequests
     from kbroker.config import BrokerConfig
     from kbroker.config.topic_spec import TopicSpec
     from kbroker.controller.channel import ControllerChannel
@@ -36,16 +36,21 @@ class InternalTopics:
     """Creates the coordinators' topics at their first use."""
 
     def __init__(
-        self, controller: ControllerChannel, config: BrokerConfig, errands: Errands
+        self,
+        controller: ControllerChannel,
+        config: BrokerConfig,
+        controller_requests: ControllerRequests,
     ) -> None:
         self._controller = controller
         self._config = config
-        self._errands = errands
+        self._controller_requests = controller_requests
         self._complaints = Complaints(trio.current_time)
 
     async def ensure(self, name: str) -> None:
-        """Create the topic unless it exists. Raises RequestError as `Errands.result` does."""
-        await self._errands.result(f"the creation of {name}", partial(self._create, name))
+        """Create the topic unless it exists. Raises the errors of `ControllerRequests.result`."""
+        await self._controller_requests.result(
+            f"the creation of {name}", partial(self._create, name)
+        )
 
     async def _create(self, name: str) -> None:
         try:

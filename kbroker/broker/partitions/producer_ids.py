@@ -15,7 +15,7 @@ from kbroker.wire.messages.allocate_producer_ids import (
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from kbroker.broker.errands import Errands
+    from kbroker.broker.controller_requests import ControllerRequests
     from kbroker.controller.channel import ControllerChannel
 
 ALLOCATION: Final = "the allocation of producer ids"
@@ -32,12 +32,12 @@ class ProducerIdPool:
     def __init__(
         self,
         controller: ControllerChannel,
-        errands: Errands,
+        controller_requests: ControllerRequests,
         node_id: int,
         broker_epoch: Callable[[], int],
     ) -> None:
         self._controller = controller
-        self._errands = errands
+        self._controller_requests = controller_requests
         self._node_id = node_id
         self._broker_epoch = broker_epoch
         self.base = 0  # added to each id; a test raises it when it takes the metadata back
@@ -51,7 +51,7 @@ class ProducerIdPool:
                 self._block, self._spare, self._used = self._spare, range(0), 0
                 break
             try:
-                await self._errands.result(ALLOCATION, self._allocate)
+                await self._controller_requests.result(ALLOCATION, self._allocate)
             except RequestError as error:
                 # There may be no controller, or this broker's epoch has just changed. Producers
                 # would not retry those errors.
@@ -59,7 +59,7 @@ class ProducerIdPool:
         producer_id = self._block[self._used]
         self._used += 1
         if not self._spare and self._used > (1 - LEFT_AT_PREFETCH) * len(self._block):
-            self._errands.begin(ALLOCATION, self._allocate)
+            self._controller_requests.begin(ALLOCATION, self._allocate)
         return self.base + producer_id
 
     async def _allocate(self) -> None:

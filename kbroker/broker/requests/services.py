@@ -18,12 +18,12 @@ if TYPE_CHECKING:
     import random
     from collections.abc import Awaitable, Callable, Mapping
 
+    from kbroker.broker.controller_requests import ControllerRequests
     from kbroker.broker.coordinators.group.coordinator import GroupCoordinator
     from kbroker.broker.coordinators.runtime.lazy import LazyCoordinator
     from kbroker.broker.coordinators.transaction.coordinator import TransactionCoordinator
     from kbroker.broker.coordinators.transaction.gate import TransactionGate
     from kbroker.broker.coordinators.transaction.marker_writer import MarkerWriter
-    from kbroker.broker.errands import Errands
     from kbroker.broker.log_dirs.moves import Moves
     from kbroker.broker.log_dirs.store import LogStore
     from kbroker.broker.partitions.fetch_sessions import FetchSessionCache
@@ -97,7 +97,7 @@ class Services(NodeServices):
     shares: ShareHost
     fetch_sessions: FetchSessionCache
     producer_ids: ProducerIdPool
-    errands: Errands
+    controller_requests: ControllerRequests
     clock: Clock
     rng: random.Random
     leader_throttle: Throttle

@@ -7,12 +7,12 @@ from typing import TYPE_CHECKING, Any
 
 import trio
 
+from kbroker.broker.controller_requests import PATIENCE_S, ControllerRequests
 from kbroker.broker.coordinators.group.coordinator import GroupCoordinator
 from kbroker.broker.coordinators.runtime.lazy import LazyCoordinator
 from kbroker.broker.coordinators.transaction.coordinator import TransactionCoordinator
 from kbroker.broker.coordinators.transaction.gate import TransactionGate
 from kbroker.broker.coordinators.transaction.marker_writer import MarkerWriter
-from kbroker.broker.errands import PATIENCE_S, Errands
 from kbroker.broker.log_dirs.assignments import Assignments
 from kbroker.broker.log_dirs.moves import Moves
 from kbroker.broker.log_dirs.store import LogStore
@@ -131,11 +131,11 @@ def new_groups(config: BrokerConfig, image: MetadataImage, clock: Clock) -> Grou
     )
 
 
-def new_errands() -> Errands:
-    """Create errands that need no nursery, and so no running broker."""
-    errands = Errands(PATIENCE_S)
-    errands.start(trio.lowlevel.spawn_system_task)
-    return errands
+def new_controller_requests() -> ControllerRequests:
+    """Create controller requests that need no nursery, and so no running broker."""
+    controller_requests = ControllerRequests(PATIENCE_S)
+    controller_requests.start(trio.lowlevel.spawn_system_task)
+    return controller_requests
 
 
 def new_services(
@@ -156,8 +156,8 @@ def new_services(
     assignments = Assignments(controller, NODE_ID, lambda: 1)
     table = PartitionTable(image)
     groups = new_groups(config, image, clock)
-    errands = new_errands()
-    producer_ids = ProducerIdPool(controller, errands, NODE_ID, lambda: 1)
+    controller_requests = new_controller_requests()
+    producer_ids = ProducerIdPool(controller, controller_requests, NODE_ID, lambda: 1)
     lazy_groups = LazyCoordinator(lambda: groups)
     writer = MarkerWriter(table, lazy_groups, clock, config)
     transactions = TransactionCoordinator(
@@ -200,7 +200,7 @@ def new_services(
             config.max_incremental_fetch_session_cache_slots, random.Random(1)
         ),
         producer_ids=producer_ids,
-        errands=errands,
+        controller_requests=controller_requests,
         clock=clock,
         rng=random.Random(1),
         api_versions=(),

@@ -3,12 +3,12 @@
 import pytest
 import trio
 
-from kbroker.broker.errands import PATIENCE_S
+from kbroker.broker.controller_requests import PATIENCE_S
 from kbroker.broker.node.topics import InternalTopics
 from kbroker.config import BrokerConfig
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.create_topics import CreatableTopicResult, CreateTopicsResponse
-from tests.kbroker.broker.broker_parts import new_errands
+from tests.kbroker.broker.broker_parts import new_controller_requests
 
 TOPIC = "__consumer_offsets"
 
@@ -39,7 +39,7 @@ async def test_a_failure_is_logged_once_even_if_no_request_waits_for_it(
     autojump_clock, caplog, takes_s, code
 ):
     channel = Channel(takes_s, code)
-    topics = InternalTopics(channel, BrokerConfig(), new_errands())
+    topics = InternalTopics(channel, BrokerConfig(), new_controller_requests())
     for _ in range(3):
         with pytest.raises(RequestError):
             await topics.ensure(TOPIC)
@@ -53,7 +53,9 @@ async def test_a_failure_is_logged_once_even_if_no_request_waits_for_it(
 async def test_a_creation_that_succeeds_after_its_request_has_given_up_is_not_logged(
     autojump_clock, caplog
 ):
-    topics = InternalTopics(Channel(2 * PATIENCE_S, ErrorCode.NONE), BrokerConfig(), new_errands())
+    topics = InternalTopics(
+        Channel(2 * PATIENCE_S, ErrorCode.NONE), BrokerConfig(), new_controller_requests()
+    )
     with pytest.raises(RequestError):
         await topics.ensure(TOPIC)
     await trio.sleep(2 * PATIENCE_S)

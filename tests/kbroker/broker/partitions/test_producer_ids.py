@@ -14,7 +14,7 @@ from kbroker.wire.messages.allocate_producer_ids import (
     AllocateProducerIdsRequest,
     AllocateProducerIdsResponse,
 )
-from tests.kbroker.broker.broker_parts import new_errands
+from tests.kbroker.broker.broker_parts import new_controller_requests
 
 if TYPE_CHECKING:
     from kbroker.wire.message import Request
@@ -41,7 +41,7 @@ async def test_the_next_block_is_fetched_before_one_runs_out(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
     channel = Channel(10, 50)
-    pool = ProducerIdPool(channel, new_errands(), 4, lambda: 9)
+    pool = ProducerIdPool(channel, new_controller_requests(), 4, lambda: 9)
     assert [await pool.next_id() for _ in range(2)] == [10, 11]
     await trio.sleep(1)
     assert channel.asked == [(4, 9)]
@@ -57,7 +57,7 @@ async def test_concurrent_producer_id_requests_share_a_block(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
     channel = Channel(0, 50)
-    pool = ProducerIdPool(channel, new_errands(), 4, lambda: 1)
+    pool = ProducerIdPool(channel, new_controller_requests(), 4, lambda: 1)
     given: list[int] = []
 
     async def take() -> None:
@@ -74,7 +74,9 @@ async def test_a_refused_producer_id_block_is_returned_as_coordinator_load_in_pr
     autojump_clock: trio.testing.MockClock,
 ) -> None:
     """Producers would give up on the controller's own error code."""
-    pool = ProducerIdPool(Channel(code=ErrorCode.STALE_BROKER_EPOCH), new_errands(), 4, lambda: 1)
+    pool = ProducerIdPool(
+        Channel(code=ErrorCode.STALE_BROKER_EPOCH), new_controller_requests(), 4, lambda: 1
+    )
     with pytest.raises(RequestError) as refused:
         await pool.next_id()
     assert refused.value.code == ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
@@ -90,5 +92,5 @@ async def test_a_controller_timeout_is_returned_to_producers_as_coordinator_load
             raise RequestError(ErrorCode.REQUEST_TIMED_OUT)
 
     with pytest.raises(RequestError) as refused:
-        await ProducerIdPool(Nobody(), new_errands(), 4, lambda: 1).next_id()
+        await ProducerIdPool(Nobody(), new_controller_requests(), 4, lambda: 1).next_id()
     assert refused.value.code == ErrorCode.COORDINATOR_LOAD_IN_PROGRESS

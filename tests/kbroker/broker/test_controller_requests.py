@@ -3,7 +3,7 @@
 import pytest
 import trio
 
-from kbroker.broker.errands import OVERDUE_MAX, Errands
+from kbroker.broker.controller_requests import OVERDUE_MAX, ControllerRequests
 from kbroker.wire.errors import ErrorCode, RequestError
 
 
@@ -21,18 +21,18 @@ class Controller:
 
 
 @pytest.fixture
-def errands(nursery):
-    errands = Errands(1.0)
-    errands.start(nursery.start_soon)
-    return errands
+def controller_requests(nursery):
+    controller_requests = ControllerRequests(1.0)
+    controller_requests.start(nursery.start_soon)
+    return controller_requests
 
 
-async def outcomes(errands, controller, names):
+async def outcomes(controller_requests, controller, names):
     found = []
 
     async def ask(name):
         try:
-            found.append(await errands.result(name, controller.work))
+            found.append(await controller_requests.result(name, controller.work))
         except RequestError as error:
             found.append(error.code)
 
@@ -51,28 +51,34 @@ async def outcomes(errands, controller, names):
     ],
 )
 async def test_requests_at_one_time_share_an_outcome_and_a_later_one_asks_again(
-    errands, autojump_clock, error, outcome
+    controller_requests, autojump_clock, error, outcome
 ):
     controller = Controller(0.5, error)
-    assert await outcomes(errands, controller, "aaa") == [outcome] * 3
-    assert await outcomes(errands, controller, "a") == [outcome]
+    assert await outcomes(controller_requests, controller, "aaa") == [outcome] * 3
+    assert await outcomes(controller_requests, controller, "a") == [outcome]
     assert controller.begun == 2
 
 
-async def test_while_an_errand_is_overdue_it_goes_on_and_no_request_waits(errands, autojump_clock):
+async def test_an_overdue_controller_request_goes_on_and_no_client_waits(
+    controller_requests, autojump_clock
+):
     controller = Controller(30)
     for name in "aab":
-        assert await outcomes(errands, controller, name) == [ErrorCode.REQUEST_TIMED_OUT]
+        assert await outcomes(controller_requests, controller, name) == [
+            ErrorCode.REQUEST_TIMED_OUT
+        ]
         assert trio.current_time() == 1
     await trio.sleep(31)
     assert (controller.begun, controller.ended) == (2, 2)
-    assert await outcomes(errands, Controller(0.9), "a") == ["done"]
+    assert await outcomes(controller_requests, Controller(0.9), "a") == ["done"]
 
 
-async def test_only_overdue_errands_are_limited_in_number(errands, autojump_clock):
+async def test_only_overdue_controller_requests_are_limited_in_number(
+    controller_requests, autojump_clock
+):
     names = list(map(str, range(2 * OVERDUE_MAX)))
-    assert set(await outcomes(errands, Controller(0.5), names)) == {"done"}
+    assert set(await outcomes(controller_requests, Controller(0.5), names)) == {"done"}
     silent = Controller(30)
     for name in names:
-        assert await outcomes(errands, silent, [name]) == [ErrorCode.REQUEST_TIMED_OUT]
+        assert await outcomes(controller_requests, silent, [name]) == [ErrorCode.REQUEST_TIMED_OUT]
     assert silent.begun == OVERDUE_MAX
