@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
-from kbroker.broker.complaints import Complaints
+from kbroker.broker.log_once import LogOnce
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.assign_replicas_to_dirs import (
     AssignReplicasToDirsRequest,
@@ -46,7 +46,7 @@ class Assignments:
         self._wanted: dict[Replica, bytes] = {}
         self._accepted: dict[Replica, trio.Event] = {}
         self._changed = trio.Event()
-        self._complaints = Complaints(trio.current_time)
+        self._log_once = LogOnce(trio.current_time)
 
     def assign(self, topic_id: bytes, index: int, directory_id: bytes) -> trio.Event:
         """Queue an assignment and return an event for its completion.
@@ -88,7 +88,7 @@ class Assignments:
                 # This metadata.version has no directories. Do not wait for an upgrade.
                 self._settle(assignments)
                 return True
-            if self._complaints.is_news(str(error)):
+            if self._log_once.is_news(str(error)):
                 log.warning(
                     "cannot report the directories of replicas to the controller yet: %s", error
                 )

@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 from typing import TYPE_CHECKING
 
-from kbroker.broker.complaints import Complaints
+from kbroker.broker.log_once import LogOnce
 from kbroker.common import descriptors
 from kbroker.storage.errors import DiskFull, OutOfDescriptors
 
@@ -22,17 +22,17 @@ class ErrorLog:
     """Logs each storage problem once when it begins, and not again while it lasts."""
 
     def __init__(self, clock: Clock, log_dirs: Collection[str]) -> None:
-        self._complaints = Complaints(lambda: clock.wall_ms() / 1000)
+        self._log_once = LogOnce(lambda: clock.wall_ms() / 1000)
         self._log_dirs = sorted(log_dirs, key=len, reverse=True)
 
     def is_news(self, what: Hashable) -> bool:
-        """Return True if the caller should log this problem. See `Complaints`."""
-        return self._complaints.is_news(what)
+        """Return True if the caller should log this problem. See `LogOnce`."""
+        return self._log_once.is_news(what)
 
     def tell(self, what: str, error: StorageError) -> None:
         """Log the error with the prefix `what`, unless it is a repeat."""
         if isinstance(error, OutOfDescriptors):
-            if self._complaints.is_news(OutOfDescriptors):
+            if self._log_once.is_news(OutOfDescriptors):
                 log.error(
                     "%s: %s. All %d file descriptors of this process are in use. Raise the limit "
                     "(ulimit -n, or LimitNOFILE= of systemd), or use fewer connections and "
@@ -41,12 +41,12 @@ class ErrorLog:
                 )
         elif isinstance(error, DiskFull):
             directory = self._log_dir_of(error.log_dir)
-            if self._complaints.is_news((DiskFull, directory)):
+            if self._log_once.is_news((DiskFull, directory)):
                 log.error(
                     "%s: %s. %s is full. Nothing is written there until space is freed.",
                     *(what, error, directory),
                 )
-        elif self._complaints.is_news((what, str(error))):
+        elif self._log_once.is_news((what, str(error))):
             log.error("%s: %s", what, error)
 
     def _log_dir_of(self, path: str) -> str:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from kbroker.broker.complaints import Complaints
+from kbroker.broker.log_once import LogOnce
 from kbroker.client.security import secured
 from kbroker.config import BrokerConfig, ConfigError
 from kbroker.config.fixed import STORE_KEYS
@@ -61,7 +61,7 @@ class NodeAuthentication:
         """
         self._config = config
         self._protocols = secure_listeners(config)
-        self._complaints = Complaints(trio.current_time)
+        self._log_once = LogOnce(trio.current_time)
         self.listeners: dict[str, ListenerSecurity] = {}
         self._clients: dict[str, ClientSecurity] = {}  # by the listener that they connect to
         own, mechanism_keys = listener_names(config), {}
@@ -168,5 +168,5 @@ class NodeAuthentication:
             self._clients[name].tls = client
 
     def _complain(self, error: AuthenticationFailed) -> None:
-        if self._complaints.is_news(str(error)):
+        if self._log_once.is_news(str(error)):
             log.error("%s", error)

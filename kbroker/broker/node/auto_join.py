@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
-from kbroker.broker.complaints import Complaints
+from kbroker.broker.log_once import LogOnce
 from kbroker.wire.errors import RequestError
 from kbroker.wire.messages.add_raft_voter import AddRaftVoterRequest, Listener
 from kbroker.wire.messages.remove_raft_voter import RemoveRaftVoterRequest
@@ -28,7 +28,7 @@ TIMEOUT_MS: Final = 5_000
 
 async def join_quorum(controller: Controller, channel: ControllerChannel, cluster_id: str) -> None:
     """Ask to become a voter whenever this controller is not one, until cancelled."""
-    complaints = Complaints(trio.current_time)
+    log_once = LogOnce(trio.current_time)
     while True:
         await trio.sleep(RETRY_S)
         if controller.is_voter or controller.leader_id is None or not controller.kraft_version:
@@ -37,7 +37,7 @@ async def join_quorum(controller: Controller, channel: ControllerChannel, cluste
             problem = await _join(controller, channel, cluster_id)
         except RequestError as error:
             problem = str(error)
-        if problem is not None and complaints.is_news(problem):
+        if problem is not None and log_once.is_news(problem):
             log.info("this controller cannot vote yet: %s", problem)
 
 

@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING, Final, TypeVar
 
 import trio
 
-from kbroker.broker.complaints import Complaints
 from kbroker.broker.controller_apis import controller_apis_of
 from kbroker.broker.handlers import api_versions
+from kbroker.broker.log_once import LogOnce
 from kbroker.broker.requests.services import ControllerServices
 from kbroker.broker.server.dispatch import Dispatcher
 from kbroker.broker.server.limits import ConnectionLimits
@@ -92,7 +92,7 @@ class ControllerRegistrar:
         self._controller = controller
         self._channel = channel
         self._moved = trio.Event()
-        self._complaints = Complaints(trio.current_time)
+        self._log_once = LogOnce(trio.current_time)
         controller.add_listener(self._on_metadata)
 
     def _on_metadata(self, *_: object) -> None:
@@ -116,7 +116,7 @@ class ControllerRegistrar:
             except RequestError as error:
                 problem = str(error)
             if problem is not None:
-                if self._complaints.is_news(problem):
+                if self._log_once.is_news(problem):
                     log.warning("this controller is not registered yet: %s", problem)
                 await trio.sleep(RETRY_S)
                 self._moved.set()

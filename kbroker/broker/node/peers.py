@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import trio
 
-from kbroker.broker.complaints import Complaints
+from kbroker.broker.log_once import LogOnce
 from kbroker.client.connection import (
     NODE_CLIENT_ID,
     REQUEST_TIMEOUT_S,
@@ -96,7 +96,7 @@ class Peers:
         self._idle: dict[Lane, Connection] = {}
         self._asking: dict[Lane, trio.CancelScope] = {}
         self._superseded: dict[Lane, trio.CancelScope] = {}
-        self._complaints = Complaints(trio.current_time)
+        self._log_once = LogOnce(trio.current_time)
 
     async def run(
         self,
@@ -217,7 +217,7 @@ class Peers:
             except (ClientError, RequestError) as error:
                 if isinstance(error, Refused):
                     self._refused(ask.to)
-                if self._complaints.is_news((ask.to, str(error))):
+                if self._log_once.is_news((ask.to, str(error))):
                     self._complain(ask, error)
         for exchanges in (self._asking, self._superseded):
             if exchanges.get(lane) is scope:

@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from kbroker.broker.complaints import Complaints
 from kbroker.broker.log_dirs.assignments import send_assignments
+from kbroker.broker.log_once import LogOnce
 from kbroker.config.listeners import protocol_code, reachable
 from kbroker.config.roles import meets_others
 from kbroker.controller.features import (
@@ -109,7 +109,7 @@ class Registration:
         self._untold: set[bytes] = set()
         self._urgent = trio.Event()
         self._beating = trio.CancelScope()
-        self._complaints = Complaints(trio.current_time)
+        self._log_once = LogOnce(trio.current_time)
         self._registration: BrokerRegistrationRequest | None = None
         self._says_too_little = False
         self._has_left = False
@@ -155,7 +155,7 @@ class Registration:
             except RequestError as error:
                 if error.code not in MAY_PASS or trio.current_time() >= deadline_s:
                     raise
-                if self._complaints.is_news(str(error)):
+                if self._log_once.is_news(str(error)):
                     log.info("this broker cannot register yet: %s", error)
                 pause_s = REGISTRATION_RETRY_S
             await trio.sleep(pause_s)
@@ -228,7 +228,7 @@ class Registration:
                         await self._register(self._registration)
                         self._says_too_little = False
                 except RequestError as error:
-                    if self._complaints.is_news(str(error)):
+                    if self._log_once.is_news(str(error)):
                         log.warning("a heartbeat to the controller failed: %s", error)
                     answer = None
                 self._check_untold()
@@ -293,7 +293,7 @@ class Registration:
                     return
                 self._last_response_s = trio.current_time()
             except RequestError as error:
-                if self._complaints.is_news(str(error)):
+                if self._log_once.is_news(str(error)):
                     log.warning("the request for a controlled shutdown failed: %s", error)
                 if error.code not in MAY_PASS:
                     return

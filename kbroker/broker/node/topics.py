@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from kbroker.broker.complaints import Complaints
 from kbroker.broker.coordinators.runtime.internal_topics import internal_topic
+from kbroker.broker.log_once import LogOnce
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.create_topics import (
     CreatableTopic,
@@ -44,7 +44,7 @@ class InternalTopics:
         self._controller = controller
         self._config = config
         self._controller_requests = controller_requests
-        self._complaints = Complaints(trio.current_time)
+        self._log_once = LogOnce(trio.current_time)
 
     async def ensure(self, name: str) -> None:
         """Create the topic unless it exists. Raises the errors of `ControllerRequests.result`."""
@@ -57,7 +57,7 @@ class InternalTopics:
             await create_topic(self._controller, internal_topic(name, self._config))
         except RequestError as error:
             # Logged here, because the request that began this may have stopped waiting.
-            if self._complaints.is_news((name, str(error))):
+            if self._log_once.is_news((name, str(error))):
                 log.warning("%s cannot be created: %s", name, error)
             raise
 

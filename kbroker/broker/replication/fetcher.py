@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
-from kbroker.broker.complaints import Complaints
+from kbroker.broker.log_once import LogOnce
 from kbroker.broker.partitions.following import append_fetched, wait_flushed
 from kbroker.broker.partitions.turns import TimedTurn
 from kbroker.client.connection import NODE_CLIENT_ID, Connection, node_versions
@@ -95,7 +95,7 @@ class Fetcher:
         self._connection: Connection | None = None
         self._session_id = NO_SESSION
         self._session_epoch = EPOCH_INITIAL
-        self._complaints = Complaints(trio.current_time)
+        self._log_once = LogOnce(trio.current_time)
 
     def __len__(self) -> int:
         return len(self._following)
@@ -157,7 +157,7 @@ class Fetcher:
                 try:
                     await self._fetch()
                 except ClientError as error:
-                    if self._complaints.is_news(str(error)):
+                    if self._log_once.is_news(str(error)):
                         log.info("cannot fetch from broker %d: %s", self.leader_id, error)
                     await self._disconnect()
                     await trio.sleep(self._retry_s)
@@ -385,7 +385,7 @@ class Fetcher:
             why = str(error)
         except (StorageError, ClientError) as error:
             why = str(error)
-            if self._complaints.is_news((key, why)):
+            if self._log_once.is_news((key, why)):
                 log.error("%s cannot follow broker %d: %s", partition, self.leader_id, why)
         if self._following.get(key) is following:
             log.debug("%s waits to fetch from broker %d: %s", partition, self.leader_id, why)

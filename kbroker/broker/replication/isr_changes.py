@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
-from kbroker.broker.complaints import Complaints
+from kbroker.broker.log_once import LogOnce
 from kbroker.broker.partitions.isr_upkeep import check_followers, isr_decided, isr_refused
 from kbroker.broker.partitions.turns import Turn
 from kbroker.wire.errors import ErrorCode, RequestError
@@ -73,7 +73,7 @@ class IsrChanges:
         self._is_wanted = trio.Event()
         self._refused: dict[Partition, None] = {}
         self._have_brokers_changed = trio.Event()
-        self._complaints = Complaints(trio.current_time)
+        self._log_once = LogOnce(trio.current_time)
 
     # The IsrKeeper interface
 
@@ -140,7 +140,7 @@ class IsrChanges:
             if response.error_code:
                 raise RequestError(ErrorCode(response.error_code))
         except RequestError as error:
-            if self._complaints.is_news(str(error)):
+            if self._log_once.is_news(str(error)):
                 log.warning("cannot send ISR changes to the controller yet: %s", error)
             self._drop_old(changes)
             return False

@@ -19,8 +19,8 @@ from typing import TYPE_CHECKING, Any, Protocol, cast
 
 import trio
 
-from kbroker.broker.complaints import Complaints
 from kbroker.broker.errors import refusal
+from kbroker.broker.log_once import LogOnce
 from kbroker.broker.partitions.turns import ResponseTurns
 from kbroker.broker.requests.delayed import Delayed, awaitable
 from kbroker.broker.requests.services import CloseConnection, RequestContext
@@ -211,7 +211,7 @@ class Dispatcher:
         self._apis: dict[int, Api] = {api.key: api for api in apis}
         self._intercepts: dict[int, Intercept] = {}
         self._large: dict[int, LargeResponses] = {}
-        self._complaints = Complaints(trio.current_time)
+        self._log_once = LogOnce(trio.current_time)
         self._metadata = MetadataCache(self._services)
         self.create_meter: Callable[[Api, int], Meter] | None = None  # set before any request
         self.memory = RequestMemory(queued_request_bytes_max)  # the connections draw on it too
@@ -446,7 +446,7 @@ class Dispatcher:
         if not api.min_version <= version <= api.max_version:
             if key == ApiKey.API_VERSIONS:
                 return None
-            if 0 <= version < api.min_version and self._complaints.is_news(key):
+            if 0 <= version < api.min_version and self._log_once.is_news(key):
                 # Many clients only reconnect, so that their commits or writes fail in silence.
                 log.warning(
                     "a client sends %s in version %d, which Kafka has removed, so these requests "

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from kbroker.broker.complaints import Complaints
+from kbroker.broker.log_once import LogOnce
 from kbroker.broker.requests.rates import SampledRate
 from kbroker.common.text import count_text
 from kbroker.config.broker import BrokerConfig
@@ -68,7 +68,7 @@ class ConnectionLimits:
         self._listeners: dict[str, _ListenerLimits] = {}
         self._rate = self._new_rate()
         self._may_have_room = trio.Event()
-        self._complaints = Complaints(trio.current_time)
+        self._log_once = LogOnce(trio.current_time)
         self._read()
 
     def add_listener(self, name: str) -> None:
@@ -101,7 +101,7 @@ class ConnectionLimits:
         """Count a connection from `host`. Return False if it exceeds max.connections.per.ip."""
         count = self._by_host.get(host, 0)
         if count >= self.overrides.get(host, self._config.max_connections_per_ip):
-            if self._complaints.is_news(host):
+            if self._log_once.is_news(host):
                 log.info("refusing connections from %s, which already has %d", host, count)
             return False
         self._by_host[host] = count + 1
@@ -140,7 +140,7 @@ class ConnectionLimits:
         closed = candidates[: max(excess, 0)]
         for connection in closed:
             connection.close()
-        if closed and self._complaints.is_news("max.connections"):
+        if closed and self._log_once.is_news("max.connections"):
             log.info(
                 "closing %s above max.connections, the longest idle first",
                 count_text(len(closed), "connection"),

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from kbroker.broker.complaints import Complaints
+from kbroker.broker.log_once import LogOnce
 from kbroker.common.network.connection_info import ConnectionInfo
 
 from .buffers import BufferPool
@@ -152,13 +152,13 @@ class Server:
         self, settings: ListenerSettings, listener: Listener, shared: Shared, nursery: trio.Nursery
     ) -> None:
         limits = self._limits
-        complaints = Complaints(trio.current_time)
+        log_once = LogOnce(trio.current_time)
         in_a_row = 0
         while True:
             try:
                 transport = await listener.accept()
             except OSError as error:
-                if complaints.is_news(error.errno):
+                if log_once.is_news(error.errno):
                     log.warning(
                         "cannot accept connections to %s now: %s%s",
                         *(settings.name, error.strerror, HINTS.get(error.errno or 0, "")),

@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar, cast
 
 import trio
 
-from kbroker.broker.complaints import Complaints
 from kbroker.broker.coordinators.group.modern.change import Change
 from kbroker.broker.coordinators.group.share.group import ShareGroup
 from kbroker.broker.coordinators.group.share.state_topics import StateTopicsEditor
@@ -19,6 +18,7 @@ from kbroker.broker.coordinators.group.types import SHARE
 from kbroker.broker.coordinators.runtime.result import Result
 from kbroker.broker.coordinators.share.apis import DELETE, INITIALIZE
 from kbroker.broker.errors import refusal
+from kbroker.broker.log_once import LogOnce
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages import delete_share_group_state as delete
 from kbroker.wire.messages import initialize_share_group_state as initialize
@@ -56,7 +56,7 @@ class GroupState:
         self._host = host
         self._persister = persister
         self._busy: dict[str, trio.Event] = {}
-        self._complaints = Complaints(trio.current_time)
+        self._log_once = LogOnce(trio.current_time)
 
     def initialize_soon(self, group_id: str) -> None:
         """Initialize subscribed partitions in the background. A later heartbeat retries."""
@@ -76,7 +76,7 @@ class GroupState:
                 errors = list(failed.values())
         except Exception as error:
             errors = [refusal(error, f"the initialization of share group {group_id!r}").code]
-        if errors and self._complaints.is_news(errors[0]):
+        if errors and self._log_once.is_news(errors[0]):
             log.warning("share group %s cannot be initialized yet: %s", group_id, errors[0].name)
 
     async def reset(

@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING, Any, Final, Generic
 
 import trio
 
-from kbroker.broker.complaints import Complaints
 from kbroker.broker.errors import code_of
+from kbroker.broker.log_once import LogOnce
 from kbroker.storage.errors import DiskError, StorageError
 from kbroker.wire.errors import EncodeError, ErrorCode, RequestError
 
@@ -83,7 +83,7 @@ class CoordinatorRuntime(Generic[ShardT]):
         self._nursery: trio.Nursery | None = None
         self._unfinished = 0  # results whose rest is still being applied
         self.advanced_ms = 0  # how far a test has advanced the wall clock
-        self._complaints = Complaints(trio.current_time)
+        self._log_once = LogOnce(trio.current_time)
 
     def now(self) -> Now:
         # Rounded: a deadline in whole milliseconds must be over when Trio says so.
@@ -318,7 +318,7 @@ class CoordinatorRuntime(Generic[ShardT]):
             wait = partition.replica.append_local(batch, wall_ms, verification)
         except (RequestError, StorageError, EncodeError) as error:
             # The partition has logged a DiskError already.
-            if not isinstance(error, DiskError) and self._complaints.is_news(
+            if not isinstance(error, DiskError) and self._log_once.is_news(
                 (partition.index, str(error))
             ):
                 topic.log.warning("%s: records cannot be written: %s", partition, error)

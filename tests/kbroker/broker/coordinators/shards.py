@@ -374,7 +374,7 @@ class MemoryPartition:
         self.disk = SimDisk(random.Random(1))
         self.file = self.disk.open(LOG_PATH, create=True)
         self.stored: list[bytes] = []
-        self.complaints: list[StorageError] = []
+        self.log_once: list[StorageError] = []
         self.reads = 0
         self.log_start_offset = 0
         self.log_end_offset = 0
@@ -418,7 +418,7 @@ class MemoryPartition:
         return None
 
     def note_unreadable(self, error: StorageError) -> None:
-        self.complaints.append(error)
+        self.log_once.append(error)
 
     def check_min_isr(self) -> None:
         """Do nothing, because there are no other replicas."""

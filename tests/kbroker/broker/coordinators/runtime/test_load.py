@@ -617,7 +617,7 @@ async def test_a_log_that_cannot_be_read_has_no_coordinator_until_the_next_elect
     assert [r.getMessage() for r in caplog.records if r.levelno == logging.ERROR] == [
         "__consumer_offsets-0 cannot be loaded: /log: Input/output error"
     ]
-    assert len(partition.complaints) == 1
+    assert len(partition.log_once) == 1
     assert await rig.coordinator.find(GROUP) == FOUND
     assert committed(rig.coordinator) == GONE
     beat = HeartbeatRequest(group_id=GROUP, member_id="m", generation_id=1)
@@ -731,7 +731,7 @@ async def test_a_load_is_retried_after_running_out_of_file_descriptors(
     began = trio.current_time()
     await wait_all_tasks_blocked()
     assert committed(rig.coordinator) == LOADING
-    assert len(partition.complaints) == 1
+    assert len(partition.log_once) == 1
     await rig.coordinator.wait_loaded()
     assert trio.current_time() - began == pytest.approx(RETRY_S, abs=0.01)
     assert committed(rig.coordinator) == 9

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 import pytest
 import trio
 
-from kbroker.broker.complaints import CALM_S, KEPT_MAX, Complaints
+from kbroker.broker.log_once import CALM_S, KEPT_MAX, LogOnce
 from kbroker.broker.node.errors import BrokerStopped
 from kbroker.config.topic_spec import TopicSpec
 from kbroker.storage.record.builder import NewRecord, build_batch
@@ -28,25 +28,25 @@ NOW_MS = 1_700_000_000_000
 
 def test_a_lasting_problem_is_reported_once_and_again_only_after_a_quiet_period() -> None:
     now_s = 5.0
-    complaints = Complaints(lambda: now_s)
-    assert complaints.is_news("a")
-    assert complaints.is_news("b")
+    log_once = LogOnce(lambda: now_s)
+    assert log_once.is_news("a")
+    assert log_once.is_news("b")
     for _ in range(10):  # the problem outlasts the quiet period
         now_s += CALM_S / 2
-        assert not complaints.is_news("a")
-    assert complaints.is_news("b")
+        assert not log_once.is_news("a")
+    assert log_once.is_news("b")
     now_s += CALM_S
-    assert complaints.is_news("a")
+    assert log_once.is_news("a")
 
 
 def test_only_a_bounded_number_of_recent_problems_is_remembered() -> None:
-    complaints = Complaints(lambda: 0.0)
-    assert complaints.is_news("first")
-    assert all(complaints.is_news(n) for n in range(KEPT_MAX - 1))
-    assert not complaints.is_news("first")
-    assert complaints.is_news("one more")
-    assert not complaints.is_news("first")
-    assert complaints.is_news(0)
+    log_once = LogOnce(lambda: 0.0)
+    assert log_once.is_news("first")
+    assert all(log_once.is_news(n) for n in range(KEPT_MAX - 1))
+    assert not log_once.is_news("first")
+    assert log_once.is_news("one more")
+    assert not log_once.is_news("first")
+    assert log_once.is_news(0)
 
 
 async def failures(client: Client) -> set[ErrorCode]:

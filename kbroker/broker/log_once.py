@@ -15,7 +15,7 @@ CALM_S: Final = 60.0
 KEPT_MAX: Final = 1000
 
 
-class Complaints:
+class LogOnce:
     """Remembers which problems were logged. `now_s` is any monotonic clock."""
 
     def __init__(self, now_s: Callable[[], float]) -> None:
