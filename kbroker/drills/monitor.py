@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 
 class Monitor:
-    """The hub's `Attendant` in every drill. By itself, it hits no request."""
+    """The hub's `RequestInterceptor` in every drill. By itself, it hits no request."""
 
     def __init__(self, hub: Hub) -> None:
         self.timeline = Timeline()

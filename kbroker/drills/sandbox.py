@@ -105,7 +105,7 @@ async def open_sandbox(
         async with AsyncExitStack() as stack:
             port = None if options.nodes is None else stack.enter_context(closing(HubPort()))
             hub = await stack.enter_async_context(open_hub(port, has_metrics=options.has_metrics))
-            monitor = hub.attendant = make_monitor(hub)
+            monitor = hub.interceptor = make_monitor(hub)
             if port is None:
                 settings = settings_of((), keys, None)
                 agent = await stack.enter_async_context(single_broker(hub, settings, seed))

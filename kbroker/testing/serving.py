@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
     from kbroker.broker.node.settings import BrokerSettings
     from kbroker.harness.control.hub import Hub
-    from kbroker.harness.control.interfaces import Attendant
+    from kbroker.harness.control.interfaces import RequestInterceptor
 
     from .kafka import NodePlace
 
@@ -65,7 +65,7 @@ async def start_registry(hub: Hub) -> str:
     return server.url
 
 
-def _drilling(hub: Hub, name: str) -> Attendant:
+def _drilling(hub: Hub, name: str) -> RequestInterceptor:
     """Return the drill that the key kbroker.drill names. Other brokers import none of it."""
     from kbroker.drills.suite.drilling import named_drilling
 

@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     from kbroker.broker.node.settings import BrokerSettings
     from kbroker.harness.control.agent.agent import Agent
     from kbroker.harness.control.hub import Hub
-    from kbroker.harness.control.interfaces import Attendant
+    from kbroker.harness.control.interfaces import RequestInterceptor
     from kbroker.local.cluster.layout import Ports
     from kbroker.local.cluster.running import Task
     from kbroker.services.web.console.schemas import Request
@@ -274,7 +274,7 @@ async def _serving(services: Services, hub: Hub) -> AsyncIterator[None]:
             nursery.cancel_scope.cancel()
 
 
-def _drilling(hub: Hub, name: str) -> Attendant:
+def _drilling(hub: Hub, name: str) -> RequestInterceptor:
     """Return the drill that the key kbroker.drill names. Other brokers import none of it."""
     from kbroker.drills.suite.drilling import named_drilling
 

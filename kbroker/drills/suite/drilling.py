@@ -55,7 +55,7 @@ class DrillAccount(TypedDict):
 
 
 def named_drilling(hub: Hub, name: str) -> Drilling:
-    """Return the attendant for a value of the key kbroker.drill. Raises InvalidArgument."""
+    """Return the interceptor for a value of the key kbroker.drill. Raises InvalidArgument."""
     return Drilling(hub, find_drill(name))
 
 

@@ -146,8 +146,8 @@ class Checking:
         for packed in sorted(events, key=lambda each: each[1][0]):
             event = unpack(packed, self._commands(packed[1][-1]))
             checker.feed(event)
-            if self._hub.attendant is not None:
-                self._hub.attendant.feed(event)
+            if self._hub.interceptor is not None:
+                self._hub.interceptor.feed(event)
         if has_gap:
             checker.note_gap()
         checker.pass_time(until_s)

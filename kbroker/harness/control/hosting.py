@@ -33,7 +33,7 @@ if TYPE_CHECKING:
 
     from kbroker.broker.node.settings import BrokerSettings
 
-    from .interfaces import Attendant
+    from .interfaces import RequestInterceptor
     from .link import Call
     from .messages import Fields
     from .seed import Seed
@@ -85,12 +85,12 @@ class HubPort:
 @asynccontextmanager
 async def open_hub(
     port: HubPort | None,
-    make_attendant: Callable[[Hub, str], Attendant] | None = None,
+    make_interceptor: Callable[[Hub, str], RequestInterceptor] | None = None,
     **hooks: bool,
 ) -> AsyncIterator[Hub]:
     """Run a hub during the block, and serve `port` if there is one. `hooks` are `Hub`'s."""
     hub = Hub(**hooks)
-    hub.make_attendant = make_attendant
+    hub.make_interceptor = make_interceptor
     async with plain_nursery() as hub.nursery:
         if port is not None:
             hub.nursery.start_soon(port.serve, hub)
@@ -167,7 +167,7 @@ async def _serve_call(hub: Hub, caller: Call, name: str, arguments: Fields) -> A
         case "start_service":
             return {"url": await hub.services[arguments["service"]](hub)}
         case "clients_finished":
-            return None if hub.attendant is None else await hub.attendant.end()
+            return None if hub.interceptor is None else await hub.interceptor.end()
         case "freeze":
             return await _freeze(hub, arguments["node"])
         case "ended":  # the hub may not have noticed yet that the node's connection is closed
@@ -182,17 +182,17 @@ async def _serve_call(hub: Hub, caller: Call, name: str, arguments: Fields) -> A
 
 
 async def _attach_parts(hub: Hub) -> None:
-    """Start the checker and the attendant, if the keys of the first node ask for them."""
+    """Start the checker and the interceptor, if the keys of the first node ask for them."""
     if hub.modes.check:
         from .checking import Checking
 
         checking = hub.checking = Checking(hub)
         hub.nursery.start_soon(checking.run)
     if hub.modes.drill is not None:
-        if hub.attendant is None:
-            assert hub.make_attendant is not None, "open_hub was given none"
-            hub.attendant = hub.make_attendant(hub, hub.modes.drill)
-        await hub.attendant.begin()
+        if hub.interceptor is None:
+            assert hub.make_interceptor is not None, "open_hub was given none"
+            hub.interceptor = hub.make_interceptor(hub, hub.modes.drill)
+        await hub.interceptor.begin()
 
 
 async def _plant_file(hub: Hub, topics: list[str], seed: str | None) -> None:

@@ -33,7 +33,7 @@ if TYPE_CHECKING:
 
     from .calls import AgentStatus, Files
     from .chaos.director import Director
-    from .interfaces import Attendant, Checks, Registry
+    from .interfaces import Checks, Registry, RequestInterceptor
     from .link import Call
     from .messages import Fields
     from .rules import CountedRule
@@ -88,9 +88,9 @@ class Hub:
         self.checking: Checks | None = None
         self.rules = Rules()
         self.chaos: Director | None = None
-        self.attendant: Attendant | None = None
-        # Creates the attendant that the nodes' keys name, unless one was set before they joined.
-        self.make_attendant: Callable[[Hub, str], Attendant] | None = None
+        self.interceptor: RequestInterceptor | None = None
+        # Creates the interceptor that the nodes' keys name, unless one was set before they joined.
+        self.make_interceptor: Callable[[Hub, str], RequestInterceptor] | None = None
         self.strict_refusals: Counter[str] = Counter()  # by API and error
         self.clock = Clock()
         self.snapshots: dict[str, Snapshot] = {}
@@ -141,11 +141,11 @@ class Hub:
         return self._state_for(node)
 
     async def _provoke(self, described: tuple[Any, ...]) -> CountedRule | None:
-        """Ask the attendant, and then chaos, whether to hit a request that an agent describes."""
+        """Ask the interceptor, and then chaos, whether to hit a request that an agent describes."""
         is_whole = len(self.nodes) > 1 and not self.cut_off()
         rule = None
-        if self.attendant is not None:
-            rule = await self.attendant.provoke(described, is_whole=is_whole)
+        if self.interceptor is not None:
+            rule = await self.interceptor.provoke(described, is_whole=is_whole)
         if rule is None and self.chaos is not None:
             rule = self.chaos.provoke(described, is_whole=is_whole)
         return rule

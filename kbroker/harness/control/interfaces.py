@@ -34,7 +34,7 @@ class Checks(Protocol):
         """Forget what clients did to data that is gone."""
 
 
-class Attendant(Protocol):
+class RequestInterceptor(Protocol):
     """Follows what clients do, and may hit their requests. The key kbroker.drill names one."""
 
     async def begin(self) -> None:

@@ -82,7 +82,7 @@ class Director:
     def provoke(self, described: tuple[Any, ...], *, is_whole: bool) -> CountedRule | None:
         """Decide on the facts that an agent has sent. `is_whole`: the hub reaches all nodes."""
         facts = Facts(*described)
-        if facts.api not in REPERTOIRES:  # only the hub's attendant wants to see it
+        if facts.api not in REPERTOIRES:  # only the hub's interceptor wants to see it
             return None
         return self.decide(facts if is_whole else facts._replace(has_other_nodes=False))
 

@@ -27,7 +27,7 @@ class Facts(NamedTuple):
     offered: Offsets | None = None  # by a commit, or by the acknowledgements of a share group
     # The group's committed offsets. None unless the sender could be evicted.
     committed: Offsets | None = None
-    # The rest is for triggers and the hub's attendant.
+    # The rest is for triggers and the hub's interceptor.
     node: int = -1
     connection: str = ""
     version: int = 0

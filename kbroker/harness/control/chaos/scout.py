@@ -48,7 +48,7 @@ class Scout:
     def __init__(
         self, call_hub: Call, has_member: Callable[[ConnectionInfo], bool], *, is_thorough: bool
     ) -> None:
-        """With `is_thorough`, describe more requests and more of each, for an attendant."""
+        """With `is_thorough`, describe more requests and more of each, for an interceptor."""
         self._is_thorough = is_thorough
         self._call_hub = call_hub
         self._has_member = has_member

@@ -93,8 +93,8 @@ async def _replace(hub: Hub, snapshot: Snapshot) -> None:
     if hub.checking is not None:
         await hub.checking.conclude()
     async with halted(hub, Calls.kill):
-        if hub.attendant is not None:
-            await hub.attendant.before_reset()
+        if hub.interceptor is not None:
+            await hub.interceptor.before_reset()
         if hub.checking is not None:
             await hub.checking.start_afresh()
         hub.rules.clear()
@@ -106,8 +106,8 @@ async def _replace(hub: Hub, snapshot: Snapshot) -> None:
         for node in hub.select(None):
             node.is_paused, node.release = False, snapshot.releases.get(node.id)
             await node.ask(Calls.write_files, files=snapshot.files[node.id])
-        if hub.attendant is not None:
-            await hub.attendant.after_reset()
+        if hub.interceptor is not None:
+            await hub.interceptor.after_reset()
         await hub.publish()
 
 

@@ -58,9 +58,9 @@ async def under_way(drill=CALM, **trigger):
         drill = replace(drill, name="trial", triggers=(Trigger(apis=("Produce",), **trigger),))
     async with open_hub(None) as hub:
         hub.checking = Checking(hub)
-        hub.attendant = Drilling(hub, drill)
-        await hub.attendant.begin()
-        yield hub, hub.attendant
+        hub.interceptor = Drilling(hub, drill)
+        await hub.interceptor.begin()
+        yield hub, hub.interceptor
 
 
 async def provoke(hub, facts=PRODUCE):

@@ -1,4 +1,4 @@
-"""Watches the requests of share groups (KIP-932) for the hub's attendant. No rule judges them.
+"""Watches the requests of share groups (KIP-932) for the hub's interceptor. No rule judges them.
 
 Start offsets come from the leader's own state. DescribeShareGroupOffsets reports the stored ones,
 which lag behind by one write.
