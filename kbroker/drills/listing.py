@@ -33,10 +33,10 @@ RULES: Final[dict[Harm, tuple[str, ...]]] = {
 
 
 @dataclass(frozen=True, slots=True, kw_only=True, eq=False)
-class Sighting:
+class Occurrence:
     """One error in one run of a test suite, or in one round of a service."""
 
-    key: Hashable  # equal for the sightings of one bug; each service has its own bugs
+    key: Hashable  # equal for the occurrences of one bug; each service has its own bugs
     finding: DrillFinding | None  # None if the run has failed without a finding
     run: DrillResult  # the same object for all errors of that run or round
     drills: Sequence[str]
@@ -51,7 +51,7 @@ def harm_of(finding: DrillFinding | None) -> Harm:
 
 def bugs_in(drills: Iterable[DrillResult]) -> list[DrillBug]:
     """Return the bugs in drills that ran only once each: a test suite's drills, or the calm run."""
-    return [bug_from(each) for each in grouped(list(sightings_in(drills)))]
+    return [bug_from(each) for each in grouped(list(occurrences_in(drills)))]
 
 
 def setup_problem(report: DrillReport) -> DrillBug | None:
@@ -60,7 +60,7 @@ def setup_problem(report: DrillReport) -> DrillBug | None:
     They have the form of a bug so that reports can print them alike, but they do not count as one.
     """
     found = [
-        Sighting(key=None, finding=each, run=drill, drills=[drill.name], cells=[])
+        Occurrence(key=None, finding=each, run=drill, drills=[drill.name], cells=[])
         for drill in report.drills
         for each in drill.findings
         if each.is_of_setup
@@ -68,7 +68,7 @@ def setup_problem(report: DrillReport) -> DrillBug | None:
     return bug_from(found) if found else None
 
 
-def sightings_in(drills: Iterable[DrillResult]) -> Iterator[Sighting]:
+def occurrences_in(drills: Iterable[DrillResult]) -> Iterator[Occurrence]:
     """Yield each error of the failed drills, except for errors of the set-up."""
     for drill in (each for each in drills if each.result == "failed"):
         cells = [each.name for each in drill.cells if each.result == "failed"]
@@ -79,19 +79,19 @@ def sightings_in(drills: Iterable[DrillResult]) -> Iterator[Sighting]:
             # Tests can fail or hang for any reason, so without a cause each drill has its own bug.
             is_named = each and each.cause and each.rule != COMMAND_FAILED
             key = (each and mistake_of(each), None if is_named else drill.name)
-            yield Sighting(key=key, finding=each, run=drill, drills=[drill.name], cells=cells)
+            yield Occurrence(key=key, finding=each, run=drill, drills=[drill.name], cells=cells)
 
 
-def grouped(sightings: Sequence[Sighting]) -> list[list[Sighting]]:
-    """Group sightings by bug, with the worst bug first.
+def grouped(occurrences: Sequence[Occurrence]) -> list[list[Occurrence]]:
+    """Group occurrences by bug, with the worst bug first.
 
-    The first sighting of each group is the one that reports show as the bug's example.
+    The first occurrence of each group is the one that reports show as the bug's example.
     """
-    runs: dict[int, list[Sighting]] = {}
-    for each in sorted(sightings, key=_rank):
+    runs: dict[int, list[Occurrence]] = {}
+    for each in sorted(occurrences, key=_rank):
         runs.setdefault(id(each.run), []).append(each)
-    groups: dict[tuple[Hashable, str], list[Sighting]] = {}
-    for each in sorted(sightings, key=lambda e: (not e.run.failures, bool(e.run.same_as))):
+    groups: dict[tuple[Hashable, str], list[Occurrence]] = {}
+    for each in sorted(occurrences, key=lambda e: (not e.run.failures, bool(e.run.same_as))):
         main = next((e for e in runs[id(each.run)] if _is_symptom(each, e)), each)
         service = main.finding.service if main.finding else ""
         groups.setdefault((main.key, service), []).append(each)
@@ -100,8 +100,8 @@ def grouped(sightings: Sequence[Sighting]) -> list[list[Sighting]]:
     return sorted(groups.values(), key=lambda group: _rank(group[0]))
 
 
-def bug_from(group: Sequence[Sighting]) -> DrillBug:
-    """Make one bug from a group of sightings. The caller adds `to_accept` and `to_keep`."""
+def bug_from(group: Sequence[Occurrence]) -> DrillBug:
+    """Make one bug from a group of occurrences. The caller adds `to_accept` and `to_keep`."""
     first = group[0]
     findings = [each.finding for each in group if each.run is first.run and each.finding]
     return DrillBug(
@@ -113,17 +113,17 @@ def bug_from(group: Sequence[Sighting]) -> DrillBug:
     )
 
 
-def _rank(sighting: Sighting) -> tuple[bool, int, bool]:
+def _rank(occurrence: Occurrence) -> tuple[bool, int, bool]:
     """Return a sort key: errors of the calm run first, and then the worst harm.
 
     No other result means much until the calm run passes.
     """
-    finding = sighting.finding
+    finding = occurrence.finding
     is_of_results = finding is not None and finding.rule in OWN_RULES
-    return CALM not in sighting.drills, get_args(Harm).index(harm_of(finding)), not is_of_results
+    return CALM not in occurrence.drills, get_args(Harm).index(harm_of(finding)), not is_of_results
 
 
-def _is_symptom(one: Sighting, other: Sighting) -> bool:
+def _is_symptom(one: Occurrence, other: Occurrence) -> bool:
     """Return True if the error `one` only follows from `other`, an error of the same run."""
     if one.finding is None or other.finding is None or other.finding.rule == COMMAND_FAILED:
         return False

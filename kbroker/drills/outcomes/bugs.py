@@ -17,13 +17,13 @@ from kbroker.drills.accepting.tables import accept_text, counts_in, keep_text
 from kbroker.drills.listing import bug_from, grouped
 from kbroker.drills.wording import reason_of
 
-from .sightings import sightings_of
+from .occurrences import occurrences_of
 from .tolerated import tolerated_harms
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from kbroker.drills.listing import Sighting
+    from kbroker.drills.listing import Occurrence
     from kbroker.drills.options import Options
     from kbroker.drills.results import Accepted, DrillBug, DrillReport, DrillResult
     from kbroker.drills.verdicts import FinalVerdicts
@@ -34,21 +34,21 @@ def with_bugs(report: DrillReport, options: Options, verdicts: FinalVerdicts) ->
     named = {str(cell): each for cell, each in verdicts.items()}
     rounds = {str(cell): verdicts.on_rounds(cell) for cell in verdicts}
     always = {*options.kept, *(cell for each in report.essential for cell in each.cells)}
-    sightings = sightings_of(report, options, rounds)
+    occurrences = occurrences_of(report, options, rounds)
 
-    def simplest_first(group: list[Sighting]) -> list[Sighting]:
+    def simplest_first(group: list[Occurrence]) -> list[Occurrence]:
         """Make the round that a bug's entry names its example, so that both tell of one cell."""
 
-        def rank(each: Sighting) -> tuple[bool, bool, int]:
-            verdict = sightings[each]
+        def rank(each: Occurrence) -> tuple[bool, bool, int]:
+            verdict = occurrences[each]
             count = len(verdict.played.cell.troubles) if verdict and verdict.failures else 0
             return each.key != group[0].key, not count, count
 
         return sorted(group, key=rank)
 
-    groups = [simplest_first(each) for each in grouped(list(sightings))]
+    groups = [simplest_first(each) for each in grouped(list(occurrences))]
     errors = [
-        [confirmed_error(v, e.finding) for e in group if (v := sightings[e]) and e.finding]
+        [confirmed_error(v, e.finding) for e in group if (v := occurrences[e]) and e.finding]
         for group in groups
     ]
     entries = [entries_to_accept(options.accepted, each) for each in errors]

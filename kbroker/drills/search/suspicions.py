@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
 CONFIRMATIONS_MAX: Final = 8  # in the search; further suspicions stay warnings
 REDUCTION_S: Final = 60.0  # to find the first failure's smallest sizes, even beyond the budget
-SIGHTINGS_MAX: Final = 2  # once troubles have shown known bugs so often, their cells come last
+OCCURRENCES_MAX: Final = 2  # once troubles have shown known bugs so often, their cells come last
 
 
 class Ruling(NamedTuple):
@@ -45,7 +45,7 @@ class Suspicions:
         self._suspects: set[Cell] = set()  # that have failed, and have not been cleared
         self._bugs: dict[BugKey, Cell] = {}  # with the cell in which each was confirmed
         self._harms: set[str] = set()  # the rules of the confirmed bugs, such as "lost"
-        self._sightings: Counter[object] = Counter()
+        self._occurrences: Counter[object] = Counter()
         self._confirmations = 0
         # A false alarm has outlasted the budget, and no other may lengthen the run.
         self._is_overdue = False
@@ -68,7 +68,7 @@ class Suspicions:
             return self._is_blocked_by_bad_record
         if any(each != cell and cell.includes(each) for each in self._suspects):
             return True
-        if self._sightings[_troubles_of(cell)] >= SIGHTINGS_MAX:
+        if self._occurrences[_troubles_of(cell)] >= OCCURRENCES_MAX:
             return True
         return any(each.is_accepted for each in self._verdicts_on_parts(cell))
 
@@ -96,7 +96,7 @@ class Suspicions:
 
     def note_known(self, cell: Cell) -> None:
         """Count a round whose errors all belong to bugs that are already confirmed."""
-        self._sightings[_troubles_of(cell)] += 1
+        self._occurrences[_troubles_of(cell)] += 1
 
     def time_to_confirm_s(self, suspect: Verdict, needed_s: float, left_s: float) -> float:
         """Return the seconds that the budget leaves to the reruns of a failed round, or 0.

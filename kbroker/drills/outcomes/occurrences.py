@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from kbroker.drills.bug_keys import bug_of
 from kbroker.drills.judge.grade.levels import failing_warnings
-from kbroker.drills.listing import Sighting, sightings_in
+from kbroker.drills.listing import Occurrence, occurrences_in
 
 from .drills import round_result
 
@@ -20,9 +20,9 @@ if TYPE_CHECKING:
     from kbroker.drills.verdicts import Verdict
 
 
-def sightings_of(
+def occurrences_of(
     report: DrillReport, options: Options, rounds: Mapping[str, Sequence[Verdict]]
-) -> dict[Sighting, Verdict | None]:
+) -> dict[Occurrence, Verdict | None]:
     """Map each error of the failed drills to the verdict on its round, or None without one.
 
     `rounds` has the verdicts on all rounds of each cell, by the cell's name.
@@ -50,7 +50,7 @@ def sightings_of(
         alike = (bug_of(e.played, f) for e in others for f in e.errors if f.rule == finding.rule)
         return next(alike, key)
 
-    found: dict[Sighting, Verdict | None] = {}
+    found: dict[Occurrence, Verdict | None] = {}
     for cell, verdict in verdicts:
         findings = [*verdict.errors, *failing_warnings(options, verdict.findings, calm.findings)]
         if not findings:
@@ -61,13 +61,13 @@ def sightings_of(
         stories = {(each.rule, each.message): each.story for each in run.findings}
         for each in findings:
             story = stories.get((each.rule, each.message), each.story)
-            sighting = Sighting(
+            occurrence = Occurrence(
                 key=key_of(verdict, each),
                 finding=replace(each, story=story),
                 run=run,
                 drills=[drill.name for drill in drills],
                 cells=[verdict.name],
             )
-            found[sighting] = verdict
+            found[occurrence] = verdict
     listed = {name for each in found for name in each.drills}
-    return found | dict.fromkeys(sightings_in(e for e in failed if e.name not in listed))
+    return found | dict.fromkeys(occurrences_in(e for e in failed if e.name not in listed))
