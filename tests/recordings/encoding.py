@@ -18,7 +18,7 @@ MODULES = (
     *("drills.results", "drills.options", "drills.options.services"),
     *("drills.seed.ids", "drills.seed.inputs", "drills.judge.inputs", "drills.judge.topology"),
     *("drills.judge.compare.ledger", "drills.judge.compare.outputs"),
-    *(f"drills.events.{each}" for each in ("log", "played", "summary", "survivors", "trail")),
+    *(f"drills.events.{each}" for each in ("log", "played", "summary", "survivors", "trace")),
     *(f"drills.troubles.{each}" for each in ("cells", "events", "moments", "profile")),
 )
 _COLLECTIONS = {"tuple": tuple, "set": set, "frozenset": frozenset}

@@ -9,5 +9,5 @@
 
 `calm/` judges the calm run itself, which becomes the reference for all later rounds.
 
-The section "Drills" of docs/architecture.md defines the terms, such as round, page and trail.
+The section "Drills" of docs/architecture.md defines the terms, such as round, page and trace.
 """

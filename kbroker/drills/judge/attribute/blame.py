@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING, Final
 from .habits import habits_of
 from .handovers import Handovers
 from .part import Part
-from .system_tracing import SystemTrails
-from .tracing import Trails
+from .system_tracing import SystemTraces
+from .tracing import Traces
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Sequence
@@ -34,17 +34,17 @@ TRACED_MAX: Final = 100  # how many records of a round are followed through call
 class Blame:
     """Assigns the differences of each round to the services that caused them.
 
-    One instance serves all rounds of a start, and caches the trails of their input records.
+    One instance serves all rounds of a start, and caches the traces of their input records.
     """
 
     def __init__(self, options: Options, reference: Reference, start: Start) -> None:
         self._options, self._reference, self._ledger = options, reference, start.ledger
         self._topology, self._baseline = reference.topology, reference.baseline
         self.handovers = Handovers(reference, start)
-        self._trails = {
-            name: SystemTrails(self.handovers, start, name)
+        self._traces = {
+            name: SystemTraces(self.handovers, start, name)
             if self._topology.is_system
-            else Trails(reference.baseline, start, name)
+            else Traces(reference.baseline, start, name)
             for name in self._topology.services
         }
 
@@ -55,7 +55,7 @@ class Blame:
             service=played.hit,
             habits=habits_of(self._reference.profile),
             differences=differences,
-            trails=self._trails[played.target],
+            traces=self._traces[played.target],
         )
 
     def parts(self, played: Played, whole: Differences) -> list[Part]:
@@ -79,7 +79,7 @@ class Blame:
             service=played.of(service),
             habits=habits_of(self._reference.profile.of(service)),
             differences=own,
-            trails=self._trails[service],
+            traces=self._traces[service],
             repeated_in=[each for each in dict.fromkeys(topics) if each in self._baseline.sources],
         )
 

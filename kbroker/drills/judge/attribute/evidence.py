@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from kbroker.drills.events.trail import Trail
+from kbroker.drills.events.trace import Trace
 from kbroker.drills.troubles.events import Acknowledged, Committed, ProcessChange, Skipped, Wrote
 
 if TYPE_CHECKING:
@@ -21,7 +21,7 @@ class Evidence:
     played: Played
     service: ServiceRound
     habits: Habits
-    trail: Trail = field(default_factory=Trail)
+    trace: Trace = field(default_factory=Trace)
     topic: str | None = None  # of the harmed results; None for lines of --results
     rereads_all: bool = False  # the service has processed its partitions from offset 0 again
     is_stored: bool = False  # its result in a topic is missing, but --results shows the record
@@ -35,9 +35,9 @@ class Evidence:
 
     @property
     def is_of_one_input(self) -> bool:
-        """True if the trail surely follows the harmed record, and only one group reads it."""
-        subject = self.trail.subject
-        return bool(subject.name) and subject.is_exact and not self.trail.is_shared
+        """True if the trace surely follows the harmed record, and only one group reads it."""
+        subject = self.trace.subject
+        return bool(subject.name) and subject.is_exact and not self.trace.is_shared
 
     @property
     def never_commits(self) -> bool:
@@ -50,21 +50,21 @@ class Evidence:
     @property
     def has_started_over(self) -> bool:
         """True if the service reread committed input from offset 0 after a failed OffsetFetch."""
-        trail, release = self.trail, self.trail.release
-        if not (self.has_failed_offset_fetch and trail.locations and release) or trail.is_shared:
+        trace, release = self.trace, self.trace.release
+        if not (self.has_failed_offset_fetch and trace.locations and release) or trace.is_shared:
             return False
         again_s = min(
-            (e.time_s for e in trail.deliveries if e.time_s > release.time_s), default=0.0
+            (e.time_s for e in trace.deliveries if e.time_s > release.time_s), default=0.0
         )
-        has_gone_back = trail.of(Committed, release.time_s, again_s)
-        is_from_start = self.service.summary.rewinds.get(trail.locations[-1].where) == 0
+        has_gone_back = trace.of(Committed, release.time_s, again_s)
+        is_from_start = self.service.summary.rewinds.get(trace.locations[-1].where) == 0
         return bool(again_s) and is_from_start and not has_gone_back
 
     @property
     def has_ignored_offsets(self) -> bool:
         """True if the service skipped past its committed offset after a failed OffsetFetch."""
-        skipped = {each.where for each in self.trail.of(Skipped)}
-        return self.has_failed_offset_fetch and not skipped.isdisjoint(self.trail.committed)
+        skipped = {each.where for each in self.trace.of(Skipped)}
+        return self.has_failed_offset_fetch and not skipped.isdisjoint(self.trace.committed)
 
     @property
     def stored(self) -> list[Wrote]:
@@ -74,7 +74,7 @@ class Evidence:
     @property
     def writes(self) -> list[Wrote]:
         """The service's attempts to write the harmed result, without deduplicated retries."""
-        return [e for e in self.trail.of(Wrote) if e.where[0] == self.topic and not e.is_duplicate]
+        return [e for e in self.trace.of(Wrote) if e.where[0] == self.topic and not e.is_duplicate]
 
     @property
     def is_idempotent(self) -> bool:
@@ -83,9 +83,9 @@ class Evidence:
 
     def has_noticed(self, write: Wrote) -> bool:
         """Return True if a write failed and the service then exited, so it saw the failure."""
-        return bool(write.failure and self.trail.changes(ProcessChange.EXIT, after_s=write.time_s))
+        return bool(write.failure and self.trace.changes(ProcessChange.EXIT, after_s=write.time_s))
 
     @property
     def is_acknowledged(self) -> bool:
         """True if the input was acknowledged through --feed, and not by an offset commit."""
-        return isinstance(self.trail.release, Acknowledged)
+        return isinstance(self.trace.release, Acknowledged)

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
     from .part import Part
 
-TRACED_MAX: Final = 100  # results of a round whose trails are followed
+TRACED_MAX: Final = 100  # results of a round whose traces are followed
 _FACTS: Final = {
     Excuse.REPEATS: Fact.MAY_REPEAT,
     Excuse.DISORDER: Fact.MAY_REORDER,
@@ -70,11 +70,11 @@ def _test_of(
     part: Part, excuse: Excuse, concerns: Concerns, outputs: Sequence[Output]
 ) -> Callable[[Output], bool]:
     """Return a predicate that is true for a result whose input the trouble may have hit."""
-    played, trails = part.played, part.trails
+    played, traces = part.played, part.traces
     if concerns is Concerns.UNREAD and excuse is Excuse.LOSS:
         dropped = {each for each in outputs[:TRACED_MAX] if _was_dropped(part, each)}
         return lambda output: output not in dropped
-    if concerns in (Concerns.ALL, Concerns.UNREAD) or trails is None:
+    if concerns in (Concerns.ALL, Concerns.UNREAD) or traces is None:
         return lambda _: True
     if concerns is Concerns.CALL and (hit := _of_hit_calls(part, outputs)):
         return hit.__contains__
@@ -82,7 +82,7 @@ def _test_of(
 
     def is_hit(output: Output) -> bool:
         # A result that names no record, such as a total of all, may depend on any.
-        records = trails.records_behind(output)
+        records = traces.records_behind(output)
         return not records or any(at in positions.get(copy, ()) for copy, at in records)
 
     return is_hit
@@ -96,12 +96,12 @@ def _was_dropped(part: Part, output: Output) -> bool:
     and the service must have gone on with its work.
     """
     evidence, played = part.evidence([output]), part.played
-    trail, got_s = evidence.trail, evidence.trail.delivered_s
-    if got_s is None or trail.release is None or not evidence.is_of_one_input:
+    trace, got_s = evidence.trace, evidence.trace.delivered_s
+    if got_s is None or trace.release is None or not evidence.is_of_one_input:
         return False
-    if part.habits.has_state or trail.is_in_share_group or trail.of(Skipped):
+    if part.habits.has_state or trace.is_in_share_group or trace.of(Skipped):
         return False
-    if any((trail.of(ProcessChanged, got_s), trail.of(Joined, got_s))):
+    if any((trace.of(ProcessChanged, got_s), trace.of(Joined, got_s))):
         return False
     return part.is_overtaken(output) or (played.end == "finished" and part.service.is_polling)
 
@@ -110,9 +110,9 @@ def _of_hit_calls(part: Part, outputs: Sequence[Output]) -> set[Output]:
     """Return the results whose input record's id appeared in a call that a trouble hit."""
     if outputs[TRACED_MAX:]:  # the call may be that of a large batch
         return set()
-    trails = ((each, part.evidence([each]).trail) for each in outputs)
+    traces = ((each, part.evidence([each]).trace) for each in outputs)
     return {
         output
-        for output, trail in trails
-        if any(each.trouble and trail.is_own(each) for each in trail.of(Called))
+        for output, trace in traces
+        if any(each.trouble and trace.is_own(each) for each in trace.of(Called))
     }

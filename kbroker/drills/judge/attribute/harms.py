@@ -118,10 +118,10 @@ def _is_unavoidable(part: Part) -> bool:
     is_disturbed = service.summary.has_failures or service.exit is not None
     if cell.excuses(Excuse.REPEATS) or is_disturbed or part.repeated_in:
         return True
-    repeats, trails = differences.repeated or differences.additional, part.trails
-    if trails and all(trails.is_left_over(part.played, each) for each in repeats[:TRACED_MAX]):
+    repeats, traces = differences.repeated or differences.additional, part.traces
+    if traces and all(traces.is_left_over(part.played, each) for each in repeats[:TRACED_MAX]):
         return True
-    return part.played.is_system and part.evidence(repeats).trail.upstream_repeat is not None
+    return part.played.is_system and part.evidence(repeats).trace.upstream_repeat is not None
 
 
 def _set_aside(part: Part) -> Iterator[Case]:

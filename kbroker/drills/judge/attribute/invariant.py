@@ -76,7 +76,7 @@ def _suspect_for_record(
     for each in sorted(extra, key=lambda each: not is_of_lines(each.source)):
         service = handovers.writer_of(played, each)
         evidence = evidence_of(service, [each], Differences(repeated=[each]))
-        has_come_again = evidence.trail.upstream_repeat or evidence.trail.until_redelivery()
+        has_come_again = evidence.trace.upstream_repeat or evidence.trace.until_redelivery()
         if has_come_again and _is_surplus(handovers, each) and not is_passed_on(each):
             return Suspect(service, "handled twice", evidence)
     unusual = [each for each in extra if not handovers.is_usual(each)]

@@ -86,17 +86,17 @@ def _is_passed(part: Part, output: Output) -> bool:
 
     Returns False if the input may still wait somewhere, such as in a state store or an outbox.
     """
-    played, habits, trail = part.played, part.habits, part.evidence([output]).trail
-    if not (trail.subject.is_exact and trail.locations) or trail.is_shared:
+    played, habits, trace = part.played, part.habits, part.evidence([output]).trace
+    if not (trace.subject.is_exact and trace.locations) or trace.is_shared:
         return False
     if habits.has_state:  # the input may wait in a store, as for the end of its window
         return False
     # It may wait in a topic to which it cannot be followed, such as one for repartitioning.
-    if any(topic != trail.locations[-1].where[0] for _, (topic, _), _ in part.service.behind):
+    if any(topic != trace.locations[-1].where[0] for _, (topic, _), _ in part.service.behind):
         return False
-    if any(not each.has_failed for each in trail.own_calls()) or trail.has_blind_calls:
+    if any(not each.has_failed for each in trace.own_calls()) or trace.has_blind_calls:
         return False  # it may wait in an outbox
-    if trail.release is not None and trail.release.time_s <= played.ended_s:
+    if trace.release is not None and trace.release.time_s <= played.ended_s:
         return True
     is_in_order = played.end == "finished" and not habits.is_parallel
     return is_in_order and not habits.commits_all and part.is_overtaken(output)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from kbroker.drills.events.trail import EVER, Trail
+from kbroker.drills.events.trace import EVER, Trace
 from kbroker.drills.judge.compare.differences import Differences
 from kbroker.drills.judge.compare.outputs import is_of_lines
 from kbroker.drills.judge.topology import Promise
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from kbroker.drills.events.played import Played, ServiceRound
     from kbroker.drills.judge.compare.outputs import Output
 
-    from .tracing import Trails
+    from .tracing import Traces
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -34,7 +34,7 @@ class Part:
     habits: Habits = field(default_factory=Habits)
     promise: Promise = field(default_factory=Promise)
     differences: Differences = field(default_factory=Differences)
-    trails: Trails | None = None  # the calm run has none, so its findings have no story
+    traces: Traces | None = None  # the calm run has none, so its findings have no story
     allowed_repeats: Sequence[Output] = ()  # repeats for which the service is not to blame
     repeated_in: Sequence[str] = ()  # the topics in which earlier services have repeated records
     # The missing results whose records were never seen to reach the service.
@@ -53,33 +53,33 @@ class Part:
 
     def is_overtaken(self, output: Output) -> bool:
         """Return True if a later record in the partition of this result's input has a result."""
-        return self.trails is not None and self.trails.is_overtaken(output)
+        return self.traces is not None and self.traces.is_overtaken(output)
 
     def evidence(self, outputs: Sequence[Output]) -> Evidence:
         """Trace harmed results back to one input record, and return the evidence on it.
 
         Only the results with the same source as the first result are considered.
         """
-        played, trails, trail = self.played, self.trails, Trail()
+        played, traces, trace = self.played, self.traces, Trace()
         alike = [each for each in outputs if each.source == outputs[0].source]
         is_missing = bool(alike) and alike[0] in self.differences.missing
-        if trails is not None and alike:
-            trail = trails.behind(played, alike, EVER if is_missing else trails.last_step_s(played))
+        if traces is not None and alike:
+            trace = traces.behind(played, alike, EVER if is_missing else traces.last_step_s(played))
         topic = next((each.source for each in alike if not is_of_lines(each.source)), None)
-        return self._evidence(trail, topic, is_of_surplus=bool(alike) and not is_missing)
+        return self._evidence(trace, topic, is_of_surplus=bool(alike) and not is_missing)
 
     def evidence_on_waiting(self) -> Evidence:
         """Return the evidence on the first uncommitted input record, even if it has a result."""
-        trails, behind = self.trails, self.service.behind
-        trail = trails.first_waiting(self.played, behind) if trails else Trail()
-        return self._evidence(trail, None, is_of_surplus=False)
+        traces, behind = self.traces, self.service.behind
+        trace = traces.first_waiting(self.played, behind) if traces else Trace()
+        return self._evidence(trace, None, is_of_surplus=False)
 
-    def _evidence(self, trail: Trail, topic: str | None, *, is_of_surplus: bool) -> Evidence:
+    def _evidence(self, trace: Trace, topic: str | None, *, is_of_surplus: bool) -> Evidence:
         return Evidence(
             played=self.played,
             service=self.service,
             habits=self.habits,
-            trail=trail,
+            trace=trace,
             topic=topic,
             rereads_all=self.rereads_all,
             is_of_surplus=is_of_surplus,

@@ -1,22 +1,22 @@
-"""Finds the trail of an input in one service of a system, and in the services before it."""
+"""Finds the trace of an input in one service of a system, and in the services before it."""
 
 from __future__ import annotations
 
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from kbroker.drills.events.trail import Location, Trail, steps_of
+from kbroker.drills.events.trace import Location, Trace, steps_of
 from kbroker.drills.troubles.events import ProcessChanged, Remarked, Skipped
 
 from .handovers import Record
-from .tracing import Trails
+from .tracing import Traces
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
     from kbroker.client.cluster import TopicPartition
     from kbroker.drills.events.played import Played
-    from kbroker.drills.events.trail import Subject
+    from kbroker.drills.events.trace import Subject
     from kbroker.drills.judge.compare.ledger import Page
     from kbroker.drills.judge.compare.outputs import Output
     from kbroker.drills.judge.inputs import Start
@@ -24,14 +24,14 @@ if TYPE_CHECKING:
     from .handovers import Handovers
 
 
-class SystemTrails(Trails):
-    """Builds trails for a service of a system, whose input may come from another service."""
+class SystemTraces(Traces):
+    """Builds traces for a service of a system, whose input may come from another service."""
 
     def __init__(self, handovers: Handovers, start: Start, service: str) -> None:
         super().__init__(handovers.baseline, start, service)
         self._handovers, self._service = handovers, service
 
-    def at(self, played: Played, where: TopicPartition, offset: int) -> Trail:
+    def at(self, played: Played, where: TopicPartition, offset: int) -> Trace:
         location = Location(where, offset, played.ended_s)
         for number, page in self._ledger.pages.items():
             if not any(each.source == where[0] for each in page.records):
@@ -40,7 +40,7 @@ class SystemTrails(Trails):
                 arrivals = self._handovers.arrivals(self._service, Record(number, position))
                 if any(self._is_same(each.location, location) for each in arrivals):
                     subject = self._subject(page, position, None)._replace(location=location)
-                    return self._trail(played, subject)
+                    return self._trace(played, subject)
         return super().at(played, where, offset)
 
     def _subjects(self, output: Output) -> Iterator[Subject]:
@@ -58,25 +58,25 @@ class SystemTrails(Trails):
         found = self._handovers.arrivals(self._service, Record(page.copy.number, position))
         return found[0].location if found else None
 
-    def _preference(self, trail: Trail) -> tuple[bool, ...]:
+    def _preference(self, trace: Trace) -> tuple[bool, ...]:
         # Among the parts of a join, prefer one that was skipped, or whose process has ended.
-        delivered_s = trail.delivered_s
-        is_cut_off = delivered_s is not None and bool(trail.of(ProcessChanged, delivered_s))
-        is_skipped = delivered_s is None and bool(trail.of(Skipped))
-        came_twice = trail.upstream_repeat is not None
-        return (came_twice, *super()._preference(trail), is_skipped, is_cut_off)
+        delivered_s = trace.delivered_s
+        is_cut_off = delivered_s is not None and bool(trace.of(ProcessChanged, delivered_s))
+        is_skipped = delivered_s is None and bool(trace.of(Skipped))
+        came_twice = trace.upstream_repeat is not None
+        return (came_twice, *super()._preference(trace), is_skipped, is_cut_off)
 
-    def _traced(self, played: Played, subject: Subject, until_s: float) -> Trail:
-        trail = super()._traced(played, subject, until_s)
+    def _traced(self, played: Played, subject: Subject, until_s: float) -> Trace:
+        trace = super()._traced(played, subject, until_s)
         handovers, service = self._handovers, self._service
-        if subject.record is None or not trail.subject.name:
-            return replace(trail, service=service)
+        if subject.record is None or not trace.subject.name:
+            return replace(trace, service=service)
         record, callees = Record(*subject.record), handovers.topology.services[service].callees
         failed = (
             n for n, to in callees.items() if handovers.was_answered(service, to, record) is False
         )
         return replace(
-            trail,
+            trace,
             service=service,
             upstream_repeat=handovers.upstream_repeat(service, record),
             unanswered_link=next(failed, None),
@@ -85,8 +85,8 @@ class SystemTrails(Trails):
 
     def _hops(
         self, played: Played, subject: Subject, record: Record, until_s: float
-    ) -> Sequence[Trail]:
-        """Return a record's trails in this service, those upstream, and the trouble's target."""
+    ) -> Sequence[Trace]:
+        """Return a record's traces in this service, those upstream, and the trouble's target."""
         handovers = self._handovers
         marks = frozenset({*subject.marks, *handovers.marks_of(record)})
         on_way = [self._service, *handovers.topology.upstream_of(self._service)]
@@ -101,7 +101,7 @@ class SystemTrails(Trails):
             # A trouble of the brokers is in one service's log, but it has hit all of them.
             remarks = [each for each in steps if isinstance(each, Remarked)]
             if remarks and not played.cell.service:
-                hops.append(Trail(steps=remarks))
+                hops.append(Trace(steps=remarks))
                 steps = [each for each in steps if not isinstance(each, Remarked)]
-            hops.append(Trail(service=name, subject=wide, steps=steps, locations=locations))
+            hops.append(Trace(service=name, subject=wide, steps=steps, locations=locations))
         return hops

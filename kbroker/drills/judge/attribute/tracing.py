@@ -1,4 +1,4 @@
-"""Traces a harmed result back to its input record, and builds the trail of that record."""
+"""Traces a harmed result back to its input record, and builds the trace of that record."""
 
 from __future__ import annotations
 
@@ -9,11 +9,11 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.common.text import cut
 from kbroker.drills.events.log import mark_of
-from kbroker.drills.events.trail import (
+from kbroker.drills.events.trace import (
     EVER,
     Location,
     Subject,
-    Trail,
+    Trace,
     is_shared,
     steps_of,
     truncations_in,
@@ -38,21 +38,21 @@ NAME_MAX: Final = 60
 _WORD: Final = re.compile(rb"[\w-]+")
 
 
-class Trails:
-    """Builds and caches the trails of one service's input records, from a snapshot of its log."""
+class Traces:
+    """Builds and caches the traces of one service's input records, from a snapshot of its log."""
 
     def __init__(self, baseline: Baseline, start: Start, service: str) -> None:
         self._baseline, self._start, self._ledger = baseline, start, start.ledger
         self._steps, self._forgotten_s = start.steps[service]
         self._round_count = max((each.number for each in start.rounds), default=0)
-        self._known: dict[tuple[int, Subject, float], Trail] = {}
+        self._known: dict[tuple[int, Subject, float], Trace] = {}
 
     @property
     def identify(self) -> Identifier:
         return self._baseline.expected.identify
 
-    def behind(self, played: Played, outputs: Sequence[Output], until_s: float = EVER) -> Trail:
-        """Return the trail of one input record from which these results were made.
+    def behind(self, played: Played, outputs: Sequence[Output], until_s: float = EVER) -> Trace:
+        """Return the trace of one input record from which these results were made.
 
         A result such as a total comes from all records with its key. Among several candidates, a
         record that met the trouble is preferred, and then a record that was delivered twice. Steps
@@ -62,21 +62,21 @@ class Trails:
         subjects = [*islice(found, CANDIDATES_MAX)] or [Subject()]
         if played.cell.aborts_input and not self._ledger.separates_copies:
             subjects = [each._replace(has_aborted_twin=True) for each in subjects]
-        trails = [self._trail(played, each, until_s) for each in subjects]
-        return max(trails, key=self._preference)
+        traces = [self._trace(played, each, until_s) for each in subjects]
+        return max(traces, key=self._preference)
 
-    def _preference(self, trail: Trail) -> tuple[bool, ...]:
-        return trail.is_beside_bad_record, trail.has_met_trouble, len(trail.deliveries) > 1
+    def _preference(self, trace: Trace) -> tuple[bool, ...]:
+        return trace.is_beside_bad_record, trace.has_met_trouble, len(trace.deliveries) > 1
 
     def first_waiting(
         self, played: Played, behind: Sequence[tuple[str, TopicPartition, int]]
-    ) -> Trail:
-        """Return the trail of the first uncommitted record in one of the lagging partitions.
+    ) -> Trace:
+        """Return the trace of the first uncommitted record in one of the lagging partitions.
 
         A partition with a bad record is preferred, since the others may only be waiting for it.
         """
-        trails = (self.at(played, *each[1:]) for each in behind[:CANDIDATES_MAX])
-        return max(trails, key=lambda each: each.is_beside_bad_record, default=Trail())
+        traces = (self.at(played, *each[1:]) for each in behind[:CANDIDATES_MAX])
+        return max(traces, key=lambda each: each.is_beside_bad_record, default=Trace())
 
     def records_behind(self, output: Output) -> list[tuple[int, int]]:
         """Return (copy, position) for each input record that a result may have come from."""
@@ -143,13 +143,13 @@ class Trails:
         """Return the time up to which steps count for a round: its end, unless it is the last."""
         return played.ended_s if played.number < self._round_count else EVER
 
-    def at(self, played: Played, where: TopicPartition, offset: int) -> Trail:
-        """Return the trail of the record at an offset."""
+    def at(self, played: Played, where: TopicPartition, offset: int) -> Trace:
+        """Return the trace of the record at an offset."""
         location = Location(where, offset, played.ended_s)
         for page in self._ledger.pages.values():
             for position in (at for at, e in page.locations.items() if self._is_same(e, location)):
-                return self._trail(played, self._subject(page, position, None))
-        return self._trail(played, Subject(f"Offset {offset} of {where[0]}-{where[1]}", location))
+                return self._trace(played, self._subject(page, position, None))
+        return self._trace(played, Subject(f"Offset {offset} of {where[0]}-{where[1]}", location))
 
     def _is_same(self, one: Location, other: Location) -> bool:
         return one == other and one.holds_at(other.seen_s, self._truncations)
@@ -205,18 +205,18 @@ class Trails:
             frozenset(marks),
         )
 
-    def _trail(self, played: Played, subject: Subject, until_s: float = EVER) -> Trail:
+    def _trace(self, played: Played, subject: Subject, until_s: float = EVER) -> Trace:
         if (key := (played.number, subject, until_s)) not in self._known:
             self._known[key] = self._traced(played, subject, until_s)
         return self._known[key]
 
-    def _traced(self, played: Played, subject: Subject, until_s: float) -> Trail:
-        if self._forgotten_s >= played.began_s:  # dropped steps would falsify the trail
-            return Trail()
+    def _traced(self, played: Played, subject: Subject, until_s: float) -> Trace:
+        if self._forgotten_s >= played.began_s:  # dropped steps would falsify the trace
+            return Trace()
         known = [each for each in self._steps if each.time_s <= until_s]
         steps, locations = steps_of(subject, known, played.began_s, played.ended_s)
         calls = [each for each in self._steps if isinstance(each, Called)]
-        return Trail(
+        return Trace(
             subject=subject,
             steps=steps,
             locations=locations,

@@ -13,7 +13,7 @@ from .outputs import LINES, is_of_lines
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
 
-    from kbroker.drills.events.trail import Location
+    from kbroker.drills.events.trace import Location
     from kbroker.drills.seed.ids import Ids
     from kbroker.drills.seed.inputs import Copy, Input
 

@@ -83,12 +83,12 @@ def results_failed(failures: Mapping[str, str]) -> DrillFinding:
 
 def _lost(part: Part, missing: Sequence[Output]) -> DrillFinding:
     evidence = part.evidence(missing)
-    story = story_fields(evidence, "was lost", [silence_text(evidence.trail)])
+    story = story_fields(evidence, "was lost", [silence_text(evidence.trace)])
     message = f"{_are(missing)} missing: {_some(missing)}"
-    if not story and evidence.trail.waited_s >= 1:
-        message += f"; {silence_text(evidence.trail)}"
-    if evidence.topic is not None and part.trails is not None:
-        evidence = replace(evidence, is_stored=part.trails.has_line(missing[0], part.service.name))
+    if not story and evidence.trace.waited_s >= 1:
+        message += f"; {silence_text(evidence.trace)}"
+    if evidence.topic is not None and part.traces is not None:
+        evidence = replace(evidence, is_stored=part.traces.has_line(missing[0], part.service.name))
     mistake = why_lost(evidence)
     if missing[0] in part.unseen:
         mistake = lost_on_the_way(part.service.name).in_place_of(mistake)
@@ -116,8 +116,8 @@ def _wrong(part: Part, wrong: Sequence[Output]) -> DrillFinding:
         more = f", and {len(wrong) - 1} more" if wrong[1:] else ""
         pair = f"{wrong[0]}, in place of {right}"
         # Long results are cut, and may also differ in fields that are not compared.
-        if len(pair) > SHOWN_MAX and part.trails is not None:
-            field = difference_text(wrong[0], right, part.trails.identify)
+        if len(pair) > SHOWN_MAX and part.traces is not None:
+            field = difference_text(wrong[0], right, part.traces.identify)
             pair = f"{field} in {pair}" if field else pair
         message = f"{_are(wrong)} wrong: {pair}{more}"
     mistake = why_wrong(evidence, is_too_high=is_too_high(wrong, missing))
@@ -154,7 +154,7 @@ def stuck(part: Part, missing: Sequence[Output]) -> DrillFinding:
     """Return the finding for a service without progress. `missing` results are overdue."""
     played, service, evidence = part.played, part.service, part.evidence(missing)
     remarks = [NO_RESULT] if missing else []  # the message says for how long
-    if not played.is_consumed and service.behind and not evidence.trail.locations:
+    if not played.is_consumed and service.behind and not evidence.trace.locations:
         evidence, remarks = part.evidence_on_waiting(), []
     lag, place = _lag_of(evidence)
     message = f"{_standstill_text(part).removesuffix('.')}.{lag}"
@@ -242,7 +242,7 @@ def _lag_of(evidence: Evidence) -> tuple[str, dict[str, Any]]:
 
     Both are empty if no partition lags. The partition of the story's record is preferred.
     """
-    behind, of_story = evidence.service.behind, {each.where for each in evidence.trail.locations}
+    behind, of_story = evidence.service.behind, {each.where for each in evidence.trace.locations}
     for group, (topic, partition), offset in sorted(behind, key=lambda e: e[1] not in of_story):
         place = {"group": group, "topic": topic, "partition": partition, "offsets": [offset]}
         return f" Group {group} stays at offset {offset} of {topic}-{partition}.", place
@@ -255,19 +255,19 @@ def story_fields(evidence: Evidence, what: str, remarks: Sequence[str]) -> dict[
     `what` completes the headline, as in "was lost", and `remarks` end the story. There are no
     fields if nothing was seen to happen to the record.
     """
-    trail, subject = evidence.trail, evidence.trail.subject
-    if not (trail.steps or any(each.steps for each in trail.hops)):
+    trace, subject = evidence.trace, evidence.trace.subject
+    if not (trace.steps or any(each.steps for each in trace.hops)):
         return {}
     headline = f"{subject.name or 'A record'} {what}."
     if subject.is_aborted:
         headline = "A record of an aborted transaction has a result."
     elif not subject.is_exact:
         headline = f"A record {what}. {subject.name} has its key, and may be the one."
-    if trail.upstream_repeat is not None and evidence.is_of_surplus:
-        headline += f" {upstream_repeat_text(trail)}"
+    if trace.upstream_repeat is not None and evidence.is_of_surplus:
+        headline += f" {upstream_repeat_text(trace)}"
     return {
         "headline": headline,
-        "story": story_of(trail, evidence.played.began_s, remarks, evidence.service.errors),
+        "story": story_of(trace, evidence.played.began_s, remarks, evidence.service.errors),
         "repeated_in": list(evidence.repeated_in),
     }
 

@@ -1,4 +1,4 @@
-"""Turns the trail of an input record into a story: the timed lines printed with a finding."""
+"""Turns the trace of an input record into a story: the timed lines printed with a finding."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
     from kbroker.client.cluster import TopicPartition
-    from kbroker.drills.events.trail import Location, Trail
+    from kbroker.drills.events.trace import Location, Trace
     from kbroker.drills.troubles.cells import Cell
     from kbroker.drills.troubles.events import Step
 
@@ -55,20 +55,20 @@ _ENDINGS: Final[dict[str, str]] = {
 
 
 def story_of(
-    trail: Trail,
+    trace: Trace,
     began_s: float,
     remarks: Sequence[str] = (),
     errors: Sequence[tuple[str, str]] = (),
 ) -> list[StoryLine]:
-    """Return a line for each step of a trail, followed by the `remarks`.
+    """Return a line for each step of a trace, followed by the `remarks`.
 
     Times count from `began_s`, or from the first step if that is earlier. `errors` are the pairs of
     API and error that Kafka returned in the round. A last line lists the errors that no other line
     mentions.
     """
-    hops = trail.hops or [trail]
+    hops = trace.hops or [trace]
     began_s = min([began_s, *(each.time_s for hop in hops for each in hop.steps[:1])])
-    told = sorted((each for hop in hops for each in _of_hop(trail, hop)), key=lambda each: each[0])
+    told = sorted((each for hop in hops for each in _of_hop(trace, hop)), key=lambda each: each[0])
     lines = []
     for (text, is_trouble), alike in groupby(told, lambda each: each[1]):
         first_s, *others = (time_s for time_s, _ in alike)
@@ -77,53 +77,53 @@ def story_of(
     first, last = (each * (2 if hops[1:] else 1) for each in (FIRST_LINES, LAST_LINES))
     if (count := len(lines) - first - last) > 1:
         lines[first:-last] = [StoryLine(time=None, text=f"({count} more steps)")]
-    if trail.is_shared:
+    if trace.is_shared:
         remarks = [
             "several groups read it, and the trace cannot tell their fetches apart",
             *remarks,
         ]
-    if not trail.subject.name:
+    if not trace.subject.name:
         remarks = ["the trace cannot tie this result to a record", *remarks]
-    elif not trail.deliveries and trail.locations:
-        remarks = [f"it was never fetched from {_place(trail.locations[-1].where)}", *remarks]
+    elif not trace.deliveries and trace.locations:
+        remarks = [f"it was never fetched from {_place(trace.locations[-1].where)}", *remarks]
     unnamed = [each for each in errors if not any(each[1] in line.text for line in lines)]
     remarks = [*remarks, f"in this round, {errors_text(unnamed)}"] if unnamed else remarks
     return lines + [StoryLine(time=None, text=each) for each in remarks]
 
 
-def _of_hop(trail: Trail, hop: Trail) -> Iterator[tuple[float, tuple[str, bool]]]:
+def _of_hop(trace: Trace, hop: Trace) -> Iterator[tuple[float, tuple[str, bool]]]:
     """Yield the time, the text and the trouble flag of each step in one service, `hop`.
 
     For a service that is neither blamed nor hit by a trouble, only writes and calls are told.
     """
     clauses = list(_clauses(hop))
-    if hop.service != trail.service and not any(is_trouble for _, (_, is_trouble) in clauses):
+    if hop.service != trace.service and not any(is_trouble for _, (_, is_trouble) in clauses):
         passing = {each.time_s for each in hop.steps if isinstance(each, Wrote | Called)}
         clauses = [each for each in clauses if each[0] in passing]
     for time_s, (text, is_trouble) in clauses:
         yield time_s, (f"{hop.service}: {text}" if hop.service else text, is_trouble)
 
 
-def upstream_repeat_text(trail: Trail) -> str:
+def upstream_repeat_text(trace: Trace) -> str:
     """Return a sentence that says which earlier service sent a record twice, and why."""
-    assert trail.upstream_repeat is not None
-    sender, topic = trail.upstream_repeat
-    why = next((_ending(hop) for hop in trail.hops if hop.service == sender), "")
+    assert trace.upstream_repeat is not None
+    sender, topic = trace.upstream_repeat
+    why = next((_ending(hop) for hop in trace.hops if hop.service == sender), "")
     what = "made its call" if topic is None else f"wrote it to {topic}"
-    earlier = (hop for hop in trail.hops if hop.service not in (sender, trail.service))
+    earlier = (hop for hop in trace.hops if hop.service not in (sender, trace.service))
     if not why and (origin := next(filter(None, map(_repeat_after_ending, earlier)), "")):
         repeats = f"{origin}, and {sender} {what} again, as they may"
     else:
         repeats = f"{sender} {why}{what} again, as it may"
-    return f"{repeats}; {trail.service} handled it twice."
+    return f"{repeats}; {trace.service} handled it twice."
 
 
-def _ending(hop: Trail) -> str:
+def _ending(hop: Trace) -> str:
     changes = (each.change for each in hop.of(ProcessChanged))
     return next((f"{_ENDINGS[each]} and " for each in changes if each in _ENDINGS), "")
 
 
-def _repeat_after_ending(hop: Trail) -> str:
+def _repeat_after_ending(hop: Trace) -> str:
     """Return a clause such as "orders was killed and wrote it to paid again", if that is so."""
     topics = [e.where[0] for e in hop.of(Wrote) if e.offset is not None and not e.is_void]
     topic = next((each for each in topics if topics.count(each) > 1), None)
@@ -149,12 +149,12 @@ def after_rounds(story: Sequence[StoryLine], earlier: Sequence[Cell]) -> list[St
     return [*before, *(replace(each, is_trouble=False) for each in story)] if story else []
 
 
-def silence_text(trail: Trail) -> str:
+def silence_text(trace: Trace) -> str:
     """Return a clause that says how long the drill waited in vain for a record's result."""
-    if trail.waited_s < 1:
+    if trace.waited_s < 1:
         return NO_RESULT
-    rounds = f" and {count_text(trail.later_rounds, 'further round')}" if trail.later_rounds else ""
-    return f"{NO_RESULT} in the next {trail.waited_s:.0f} s{rounds} (--patience can wait longer)"
+    rounds = f" and {count_text(trace.later_rounds, 'further round')}" if trace.later_rounds else ""
+    return f"{NO_RESULT} in the next {trace.waited_s:.0f} s{rounds} (--patience can wait longer)"
 
 
 @dataclass(slots=True)
@@ -167,31 +167,31 @@ class _Past:
     follows_start: bool = False  # only joins have come since an instance was started
 
 
-def _clauses(trail: Trail) -> Iterator[tuple[float, tuple[str, bool]]]:
-    past, has_met_trouble = _Past(), trail.has_met_trouble
-    for step in trail.steps:
+def _clauses(trace: Trace) -> Iterator[tuple[float, tuple[str, bool]]]:
+    past, has_met_trouble = _Past(), trace.has_met_trouble
+    for step in trace.steps:
         if isinstance(step, RequestFailed) and step.callee is Site.WRITE and has_met_trouble:
             continue  # the input's own write already reports the failure
-        if found := _told(trail, step, past):
+        if found := _told(trace, step, past):
             yield step.time_s, found
         if isinstance(step, Fetched):
-            past.fetched.update(_locations_in(trail, step))
+            past.fetched.update(_locations_in(trace, step))
         if not isinstance(step, Joined):
             past.follows_start = isinstance(step, ProcessChanged) and step.change in _STARTS
         past.has_begun |= isinstance(step, Fetched | Fed)
         past.change_count += isinstance(step, ProcessChanged)
 
 
-def _locations_in(trail: Trail, fetch: Fetched) -> list[Location]:
-    return [e for e in trail.locations if e.where == fetch.where and e.offset in fetch.offsets]
+def _locations_in(trace: Trace, fetch: Fetched) -> list[Location]:
+    return [e for e in trace.locations if e.where == fetch.where and e.offset in fetch.offsets]
 
 
-def _told(trail: Trail, step: Step, past: _Past) -> tuple[str, bool] | None:
+def _told(trace: Trace, step: Step, past: _Past) -> tuple[str, bool] | None:
     """Return the text for a step and whether it is a trouble, or None to leave the step out."""
     has_begun = past.has_begun
     match step:
         case Fetched():
-            for location in (e for e in _locations_in(trail, step) if e not in past.fetched):
+            for location in (e for e in _locations_in(trace, step) if e not in past.fetched):
                 return f"fetched from {_place(location.where)}, offset {location.offset}", False
             return "fetched again", False
         case Skipped():
@@ -207,8 +207,8 @@ def _told(trail: Trail, step: Step, past: _Past) -> tuple[str, bool] | None:
             how = "no response" if step.failure == LOST else step.failure
             return f"the commit of offset {step.offset} got {how}", False
         case Committed():
-            where = f" of {_place(step.where)}" if trail.locations[1:] else ""
-            if trail.is_shared:
+            where = f" of {_place(step.where)}" if trace.locations[1:] else ""
+            if trace.is_shared:
                 return f"group {step.group} committed offset {step.offset}{where}", False
             return f"offset {step.offset}{where} was committed", False
         case Fed():
@@ -220,21 +220,21 @@ def _told(trail: Trail, step: Step, past: _Past) -> tuple[str, bool] | None:
         case Aborted():
             return "its transaction was aborted", False
         case Called():
-            return _call_text(trail, step, step.link, _outcome_text(step)), step.has_failed
+            return _call_text(trace, step, step.link, _outcome_text(step)), step.has_failed
         case Answered():
             return f"{step.link} responded", False
         case Restored():
             return f"{step.link} was back", False
         case Held() if isinstance(step.callee, Link):
-            return _call_text(trail, step, step.callee, "was held"), step.is_trouble
-        case Held() if step.offered and trail.is_in_share_group:
+            return _call_text(trace, step, step.callee, "was held"), step.is_trouble
+        case Held() if step.offered and trace.is_in_share_group:
             return "an acknowledgement was sent, and held", step.is_trouble
         case Held() if offsets := [
-            step.offered[e.where] for e in trail.locations if e.where in step.offered
+            step.offered[e.where] for e in trace.locations if e.where in step.offered
         ]:
             return f"the commit of offset {offsets[-1]} was sent, and held", step.is_trouble
         case Held():
-            call = "its write" if trail.is_own(step) else CallMoment(step.callee).call_text
+            call = "its write" if trace.is_own(step) else CallMoment(step.callee).call_text
             return f"{call} was held", step.is_trouble
         case RequestFailed():
             return f"{CallMoment(step.callee).call_text} {step.text}", True
@@ -286,10 +286,10 @@ def _outcome_text(call: Called) -> str:
     return "was made" if call.trouble is None else "went through"
 
 
-def _call_text(trail: Trail, step: Called | Held, link: Link, what: str) -> str:
-    if trail.is_own(step):
+def _call_text(trace: Trace, step: Called | Held, link: Link, what: str) -> str:
+    if trace.is_own(step):
         return f"its call to {link} {what}"
-    if step.marks and trail.subject.marks:
+    if step.marks and trace.subject.marks:
         return f"a call to {link} for another record {what}"
     return f"a call to {link}, which the trace cannot tie to a record, {what}"
 

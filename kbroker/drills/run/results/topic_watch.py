@@ -14,7 +14,7 @@ from kbroker.client.errors import ClientError
 from kbroker.client.groups import DESCRIBED_TYPES, SHARE_TYPE, describe_group, list_groups
 from kbroker.client.json_records import PARTS
 from kbroker.client.records import BEGINNING, Reader
-from kbroker.drills.events.trail import Location
+from kbroker.drills.events.trace import Location
 from kbroker.drills.judge.compare.outputs import ARCHIVED, REJECTED, Output
 from kbroker.drills.run.services import share_groups
 from kbroker.drills.troubles.events import Archived, Settled

@@ -41,7 +41,7 @@ from tests.kbroker.drills.samples import (
     records,
     verdict_on,
 )
-from tests.kbroker.drills.trails import trail
+from tests.kbroker.drills.traces import trace
 
 SHARED = profile(has_share_group=True)
 SETTINGS = {
@@ -242,13 +242,13 @@ def test_the_heartbeat_with_which_a_member_joins_is_a_moment():
 )
 def test_a_mistake_is_named_only_if_the_acknowledgements_show_it(why, words, cause):
     round_, habits = played(), habits_of(SHARED)
-    found = why(Evidence(played=round_, service=round_.hit, habits=habits, trail=trail(words)))
+    found = why(Evidence(played=round_, service=round_.hit, habits=habits, trace=trace(words)))
     assert (cause in found.cause, bool(found.cause)) == (True, bool(cause))
     assert "offset" not in found.fix
 
 
 def test_a_story_tells_only_the_acknowledgements_of_its_record():
-    story = story_of(trail("acquire accept-next failed-accept acquire release"), 0)
+    story = story_of(trace("acquire accept-next failed-accept acquire release"), 0)
     assert [each.text for each in story] == [
         "fetched from in-2, offset 17",
         "its acknowledgement got INVALID_RECORD_STATE",

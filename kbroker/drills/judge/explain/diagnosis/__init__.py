@@ -1,6 +1,6 @@
 """Names the mistake behind a harm, from what has happened to one input record. It does no I/O.
 
-The record's *trail* has its fetches, calls, writes and commits. The record is *released* when the
+The record's *trace* has its fetches, calls, writes and commits. The record is *released* when the
 service commits its offset or acknowledges it. Each function returns UNKNOWN rather than guess,
 because a wrong cause costs a team more time than none.
 """

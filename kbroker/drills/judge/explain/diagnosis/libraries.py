@@ -22,7 +22,7 @@ from .mistakes import ENDS, OF_OFFSETS, Mistake, of_checker
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from kbroker.drills.events.trail import Trail
+    from kbroker.drills.events.trace import Trace
     from kbroker.drills.judge.attribute.evidence import Evidence
     from kbroker.drills.troubles.cells import Cell
     from kbroker.harness.check.libraries.rows import Fact, KnownBug, Product, Sign
@@ -108,12 +108,12 @@ def _shows(evidence: Evidence, sign: Sign) -> bool:
 
 def _is_up(evidence: Evidence) -> bool:
     """Return True if the service has not exited, and its consumer group still has a member."""
-    return evidence.service.has_members and not evidence.trail.changes(ProcessChange.EXIT)
+    return evidence.service.has_members and not evidence.trace.changes(ProcessChange.EXIT)
 
 
 def _is_waiting(evidence: Evidence) -> bool:
     """Return True if an input record was never delivered, although the service is running."""
-    return _is_up(evidence) and bool(evidence.trail.locations) and not evidence.trail.deliveries
+    return _is_up(evidence) and bool(evidence.trace.locations) and not evidence.trace.deliveries
 
 
 def _has_stopped_at_offset_fetch(evidence: Evidence) -> bool:
@@ -123,37 +123,37 @@ def _has_stopped_at_offset_fetch(evidence: Evidence) -> bool:
 
 def _is_untouched(evidence: Evidence) -> bool:
     """Return True if an input record has led to no call or write, and no process has stopped."""
-    trail = evidence.trail
-    is_disturbed = trail.changes(*ENDS, ProcessChange.SIGTERM)
-    return evidence.is_of_one_input and not any((trail.own_calls(), trail.of(Wrote), is_disturbed))
+    trace = evidence.trace
+    is_disturbed = trace.changes(*ENDS, ProcessChange.SIGTERM)
+    return evidence.is_of_one_input and not any((trace.own_calls(), trace.of(Wrote), is_disturbed))
 
 
 def _is_never_written(evidence: Evidence) -> bool:
-    trail = evidence.trail
-    if evidence.topic is None or not trail.deliveries or trail.is_shared:
+    trace = evidence.trace
+    if evidence.topic is None or not trace.deliveries or trace.is_shared:
         return False
-    is_acknowledged = any(each.failure is None for each in trail.of(Wrote))
-    return not (is_acknowledged or trail.changes(*ENDS, after_s=trail.deliveries[-1].time_s))
+    is_acknowledged = any(each.failure is None for each in trace.of(Wrote))
+    return not (is_acknowledged or trace.changes(*ENDS, after_s=trace.deliveries[-1].time_s))
 
 
 def _pending_write(evidence: Evidence) -> Wrote | None:
     """Return an input record's last write, if the service still hangs in that transaction."""
-    trail = evidence.trail
-    for last in trail.of(Wrote)[-1:]:
-        has_ended = trail.of(Aborted, last.time_s) or trail.changes(*ENDS, after_s=last.time_s)
-        has_come_again = any(each.time_s > last.time_s for each in trail.deliveries)
-        if last.is_void and not (has_ended or has_come_again or trail.release):
+    trace = evidence.trace
+    for last in trace.of(Wrote)[-1:]:
+        has_ended = trace.of(Aborted, last.time_s) or trace.changes(*ENDS, after_s=last.time_s)
+        has_come_again = any(each.time_s > last.time_s for each in trace.deliveries)
+        if last.is_void and not (has_ended or has_come_again or trace.release):
             return last
     return None
 
 
 def _is_committed_despite_failure(evidence: Evidence) -> bool:
-    trail, writes = evidence.trail, evidence.writes
-    if not (isinstance(trail.release, Committed) and trail.release.is_transactional and writes):
+    trace, writes = evidence.trace, evidence.writes
+    if not (isinstance(trace.release, Committed) and trace.release.is_transactional and writes):
         return False
     has_failed = writes[-1].failure is not None and writes[-1].offset is None
     since_s = writes[-1].time_s
-    return has_failed and not (trail.of(Aborted, since_s) or trail.changes(*ENDS, after_s=since_s))
+    return has_failed and not (trace.of(Aborted, since_s) or trace.changes(*ENDS, after_s=since_s))
 
 
 def _is_committed_twice(evidence: Evidence) -> bool:
@@ -165,34 +165,34 @@ def _is_committed_twice(evidence: Evidence) -> bool:
     return (
         evidence.habits.has_transactional_offsets
         and len(sent_s) > 1
-        and _was_open_at_rebalance(evidence.trail, sent_s[1])
+        and _was_open_at_rebalance(evidence.trace, sent_s[1])
         and not (evidence.service.has_new_group or evidence.service.shares_no_group)
         and of_checker(evidence, OF_OFFSETS) is None
     )
 
 
-def _was_open_at_rebalance(trail: Trail, rewritten_s: float) -> bool:
+def _was_open_at_rebalance(trace: Trace, rewritten_s: float) -> bool:
     """Return True if a record came again after a rebalance at which it was not yet committed.
 
     Otherwise its new owner was told an offset beyond it, and has gone back by itself.
     """
-    times = [each.time_s for each in trail.deliveries if each.time_s < rewritten_s]
-    joins = trail.of(Joined, times[0], times[-1]) if times else []
-    return bool(joins) and (trail.release is None or joins[-1].time_s < trail.release.time_s)
+    times = [each.time_s for each in trace.deliveries if each.time_s < rewritten_s]
+    joins = trace.of(Joined, times[0], times[-1]) if times else []
+    return bool(joins) and (trace.release is None or joins[-1].time_s < trace.release.time_s)
 
 
 def _is_taken_for_retry(evidence: Evidence) -> bool:
-    writes = evidence.trail.of(Wrote)
+    writes = evidence.trace.of(Wrote)
     return any(e.is_duplicate for e in writes) and all(e.offset is None for e in writes)
 
 
 def _is_back_at_offset_1(evidence: Evidence) -> bool:
-    is_restarted = evidence.trail.changes(*ENDS, ProcessChange.SIGTERM)
+    is_restarted = evidence.trace.changes(*ENDS, ProcessChange.SIGTERM)
     return 1 in evidence.service.summary.rewinds.values() and not is_restarted
 
 
 FACTS: Final[dict[Fact, Callable[[Evidence], bool]]] = {
-    "never_joins": lambda e: not (e.trail.deliveries or e.trail.has_joined_since_start),
+    "never_joins": lambda e: not (e.trace.deliveries or e.trace.has_joined_since_start),
     "never_delivered": _is_waiting,
     "stops_at_offset_fetch": _has_stopped_at_offset_fetch,
     "untouched": _is_untouched,

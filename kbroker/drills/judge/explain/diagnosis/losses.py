@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from kbroker.drills.events.trail import EVER, Trail
+from kbroker.drills.events.trace import EVER, Trace
 from kbroker.drills.troubles.events import (
     Aborted,
     Called,
@@ -50,15 +50,15 @@ _SKIPPED_AS_DONE: Final = Mistake(
 
 @unless_of_library("lost")
 def why_lost(evidence: Evidence) -> Mistake:
-    mistake, trail = _why_lost(evidence), evidence.trail
-    got_s = trail.delivered_s
-    if got_s is None or trail.release is None or trail.of(Skipped) or not evidence.is_of_one_input:
+    mistake, trace = _why_lost(evidence), evidence.trace
+    got_s = trace.delivered_s
+    if got_s is None or trace.release is None or trace.of(Skipped) or not evidence.is_of_one_input:
         return mistake
-    if mistake == UNKNOWN and trail.unanswered_link and not trail.of(ProcessChanged, got_s):
-        mistake = _after_failed_call(evidence, trail.unanswered_link, is_single=False)
-    is_stopped = trail.changes(ProcessChange.SIGKILL, ProcessChange.SIGTERM, after_s=got_s)
+    if mistake == UNKNOWN and trace.unanswered_link and not trace.of(ProcessChanged, got_s):
+        mistake = _after_failed_call(evidence, trace.unanswered_link, is_single=False)
+    is_stopped = trace.changes(ProcessChange.SIGKILL, ProcessChange.SIGTERM, after_s=got_s)
     if evidence.bad_value and not (
-        trail.is_in_share_group or _is_released_by_successor(trail, got_s)
+        trace.is_in_share_group or _is_released_by_successor(trace, got_s)
     ):
         skips = Mistake(
             f"bad-record-skips-others:{bad_record_name(evidence)}",
@@ -84,40 +84,40 @@ def lost_on_the_way(service: str) -> Mistake:
 
 
 def _why_lost(evidence: Evidence) -> Mistake:
-    trail = evidence.trail
-    if trail.of(Skipped) and _OUT_OF_RANGE in evidence.service.errors:
+    trace = evidence.trace
+    if trace.of(Skipped) and _OUT_OF_RANGE in evidence.service.errors:
         return Mistake(
             "latest-after-out-of-range",
             "After OFFSET_OUT_OF_RANGE, the service resumes at the end (auto.offset.reset=latest), "
             "and skips records that are still there.",
             fix_for(evidence, "earliest"),
         )
-    if trail.of(Skipped) and evidence.service.has_skipped:
+    if trace.of(Skipped) and evidence.service.has_skipped:
         return _why_skipped(evidence)
     if not evidence.is_of_one_input:
         return UNKNOWN
-    if trail.is_in_share_group:
+    if trace.is_in_share_group:
         return why_lost_in_share_group(evidence)
-    if (got_s := trail.delivered_s) is None or _is_released_by_successor(trail, got_s):
+    if (got_s := trace.delivered_s) is None or _is_released_by_successor(trace, got_s):
         return UNKNOWN
     if writes := [each for each in evidence.writes if each.sent_s > got_s]:
         return _why_unwritten(evidence, writes[-1], got_s)
-    is_running = not trail.changes(*ENDS, ProcessChange.SIGTERM, after_s=got_s)
+    is_running = not trace.changes(*ENDS, ProcessChange.SIGTERM, after_s=got_s)
     if evidence.topic is not None and evidence.habits.acks == {0} and is_running:
         # A write to a broker that has just stopped leaves no trace.
-        return UNKNOWN if trail.failed_calls(got_s, EVER) else _unacknowledged(evidence)
-    released_s = trail.released_s
-    failed = trail.failed_calls(got_s, released_s)
-    is_disturbed = failed or trail.changes(*ENDS, ProcessChange.SIGTERM, after_s=got_s)
-    had_begun = evidence.writes or trail.own_calls(before_s=got_s)
-    has_failed_late = any(each.has_failed for each in trail.own_calls(released_s))
-    if had_begun and len(trail.deliveries) > 1 and not (is_disturbed or has_failed_late):
-        return UNKNOWN if _is_given_up(trail, got_s) else _SKIPPED_AS_DONE
-    if trail.release is None:
+        return UNKNOWN if trace.failed_calls(got_s, EVER) else _unacknowledged(evidence)
+    released_s = trace.released_s
+    failed = trace.failed_calls(got_s, released_s)
+    is_disturbed = failed or trace.changes(*ENDS, ProcessChange.SIGTERM, after_s=got_s)
+    had_begun = evidence.writes or trace.own_calls(before_s=got_s)
+    has_failed_late = any(each.has_failed for each in trace.own_calls(released_s))
+    if had_begun and len(trace.deliveries) > 1 and not (is_disturbed or has_failed_late):
+        return UNKNOWN if _is_given_up(trace, got_s) else _SKIPPED_AS_DONE
+    if trace.release is None:
         return UNKNOWN
-    if trail.changes(ProcessChange.SIGKILL, after_s=got_s):
+    if trace.changes(ProcessChange.SIGKILL, after_s=got_s):
         return _released_early(evidence, got_s)
-    if trail.changes(ProcessChange.SIGTERM, after_s=got_s, before_s=released_s) and trail.locations:
+    if trace.changes(ProcessChange.SIGTERM, after_s=got_s, before_s=released_s) and trace.locations:
         at_stop = Mistake(
             "commit-unfinished-at-stop",
             "When it stops, the service commits offsets of records that it has polled but not "
@@ -125,30 +125,30 @@ def _why_lost(evidence: Evidence) -> Mistake:
             fix_for(evidence, "orderly_stop"),
         )
         # If the record's last call has failed, it was not the stop that kept it from its work.
-        calls = trail.own_calls(got_s, released_s)
+        calls = trace.own_calls(got_s, released_s)
         if calls and calls[-1].has_failed:
             return _failure_ignored(evidence, [e for e in calls if e.has_failed]).in_place_of(
                 at_stop
             )
         return at_stop
     if failed:
-        is_retried = any(not e.has_failed for e in trail.own_calls(failed[-1].time_s, released_s))
+        is_retried = any(not e.has_failed for e in trace.own_calls(failed[-1].time_s, released_s))
         if is_retried:
             return UNKNOWN
-        dead_letters = trail.of(Wrote, got_s, released_s)
+        dead_letters = trace.of(Wrote, got_s, released_s)
         if dead_letters and all(each.failure and each.offset is None for each in dead_letters):
             return _failed_for_good(evidence, dead_letters[-1])
         # If the record had no call of its own, a rebalance or a second trouble may have lost it.
-        had_call = trail.has_blind_calls or trail.own_calls(got_s)
-        has_rebalanced = trail.of(Joined, trail.deliveries[0].time_s, released_s)
+        had_call = trace.has_blind_calls or trace.own_calls(got_s)
+        has_rebalanced = trace.of(Joined, trace.deliveries[0].time_s, released_s)
         if not had_call and (has_rebalanced or evidence.played.cell.parts):
             return UNKNOWN
         return _failure_ignored(evidence, failed)
-    if trail.changes(*ENDS, ProcessChange.SIGTERM, after_s=released_s) or trail.failed_calls(
+    if trace.changes(*ENDS, ProcessChange.SIGTERM, after_s=released_s) or trace.failed_calls(
         released_s, EVER
     ):
         return _released_early(evidence, got_s)
-    if _is_given_up(trail, got_s):
+    if _is_given_up(trace, got_s):
         return Mistake(
             "commit-unfinished-at-rebalance",
             "In a rebalance, the service gives up records that it has polled, but their offsets "
@@ -158,13 +158,13 @@ def _why_lost(evidence: Evidence) -> Mistake:
     return UNKNOWN
 
 
-def _is_released_by_successor(trail: Trail, got_s: float) -> bool:
+def _is_released_by_successor(trace: Trace, got_s: float) -> bool:
     """Return True if the service was restarted between a record's last delivery and its commit."""
-    if trail.release is None:
+    if trace.release is None:
         return False
     ended = set()
-    for each in trail.changes(
-        *ENDS, ProcessChange.SIGTERM, ProcessChange.START, after_s=got_s, before_s=trail.released_s
+    for each in trace.changes(
+        *ENDS, ProcessChange.SIGTERM, ProcessChange.START, after_s=got_s, before_s=trace.released_s
     ):
         if each.change is not ProcessChange.START:
             ended.add(each.instance)
@@ -173,9 +173,9 @@ def _is_released_by_successor(trail: Trail, got_s: float) -> bool:
     return False
 
 
-def _is_given_up(trail: Trail, got_s: float) -> bool:
+def _is_given_up(trace: Trace, got_s: float) -> bool:
     """Return True if the group has rebalanced after a record's delivery, and no call followed."""
-    return bool(trail.of(Joined, got_s, trail.released_s)) and not trail.own_calls(got_s)
+    return bool(trace.of(Joined, got_s, trace.released_s)) and not trace.own_calls(got_s)
 
 
 def _why_skipped(evidence: Evidence) -> Mistake:
@@ -204,20 +204,20 @@ def _why_unwritten(evidence: Evidence, last: Wrote, got_s: float) -> Mistake:
 
     `last` is the result's last write, and `got_s` is when its input record was delivered.
     """
-    trail, is_fed = evidence.trail, evidence.is_acknowledged
-    if trail.release is None:
+    trace, is_fed = evidence.trace, evidence.is_acknowledged
+    if trace.release is None:
         return UNKNOWN
     if last.offset is not None and not last.is_void:
         is_unreplicated = last.acks == 1 and not last.failure and evidence.played.cell.wants_cluster
         return _unreplicated(evidence) if is_unreplicated else UNKNOWN
-    if last.is_void and trail.locations:
-        if isinstance(trail.release, Committed) and not trail.release.is_transactional:
+    if last.is_void and trace.locations:
+        if isinstance(trace.release, Committed) and not trace.release.is_transactional:
             return Mistake(
                 "commit-outside-transaction",
                 "The offset is committed outside the transaction that has the record's output.",
                 fix_for(evidence, "send_offsets"),
             )
-        if not trail.of(Aborted, last.time_s):
+        if not trace.of(Aborted, last.time_s):
             return UNKNOWN
         return Mistake(
             "continues-after-abort",
@@ -226,7 +226,7 @@ def _why_unwritten(evidence: Evidence, last: Wrote, got_s: float) -> Mistake:
         )
     if last.acks == 0:
         return _unacknowledged(evidence)
-    if evidence.has_noticed(last) and trail.released_s < last.time_s:
+    if evidence.has_noticed(last) and trace.released_s < last.time_s:
         return _released_early(evidence, got_s)
     if last.failure and evidence.played.cell.does(Does.FAIL_WRITES_FOR_GOOD):
         found = _failed_for_good(evidence, last)
@@ -245,7 +245,7 @@ def _why_unwritten(evidence: Evidence, last: Wrote, got_s: float) -> Mistake:
             return unsent
         cause = "A record counts as done before its output is acknowledged, and each try fails."
         return unsent._replace(cause=cause)
-    if trail.changes(*ENDS, ProcessChange.SIGTERM, after_s=got_s):
+    if trace.changes(*ENDS, ProcessChange.SIGTERM, after_s=got_s):
         return _released_early(evidence, got_s)
     released = "its input is acknowledged" if is_fed else "its offset is committed"
     fix = _at_failed_write(evidence, may_retry=len(evidence.writes) == 1)
@@ -280,7 +280,7 @@ def _failed_for_good(evidence: Evidence, write: Wrote) -> Mistake:
 
 def _for_outbox(mistake: Mistake, evidence: Evidence, write: Wrote) -> Mistake:
     """Adapt the advice on a failed write to a service that may have taken it from an outbox."""
-    if evidence.trail.released_s < write.sent_s:  # it is too late to hold back the commit
+    if evidence.trace.released_s < write.sent_s:  # it is too late to hold back the commit
         return mistake._replace(fix=f"if the record comes from an outbox, {_KEEP_ROW}")
     return mistake._replace(fix=f"{mistake.fix}. With an outbox, {_KEEP_ROW}")
 
@@ -313,9 +313,9 @@ def _unreplicated(evidence: Evidence) -> Mistake:
 
 def _may_have_kept(evidence: Evidence, got_s: float) -> bool:
     """Return True if the service may have stored a record to finish it later, as in an outbox."""
-    trail = evidence.trail
-    calls = trail.own_calls(got_s, trail.released_s)
-    return trail.has_blind_calls or any(not each.has_failed for each in calls)
+    trace = evidence.trace
+    calls = trace.own_calls(got_s, trace.released_s)
+    return trace.has_blind_calls or any(not each.has_failed for each in calls)
 
 
 def _released_early(evidence: Evidence, got_s: float) -> Mistake:
@@ -365,15 +365,15 @@ def _has_gone_on(evidence: Evidence) -> bool:
     )
     if has_passed_others and evidence.topic and not any(map(evidence.has_noticed, evidence.writes)):
         return True
-    released_s = evidence.trail.released_s
+    released_s = evidence.trace.released_s
     return any(e.sent_s < released_s and not evidence.has_noticed(e) for e in evidence.writes)
 
 
 def _failure_ignored(evidence: Evidence, failed: Sequence[Called]) -> Mistake:
-    call, trail = failed[-1], evidence.trail
+    call, trace = failed[-1], evidence.trace
     # The service may have retried unseen: in a call without the record's id, or during an outage,
     # in which only the first call is recorded.
-    is_single = len(failed) == 1 and trail.is_own(call) and not call.effect.is_down
+    is_single = len(failed) == 1 and trace.is_own(call) and not call.effect.is_down
     return _after_failed_call(evidence, call.link.name, is_single=is_single)
 
 

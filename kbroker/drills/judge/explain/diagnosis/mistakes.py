@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from kbroker.drills.events.trail import EVER
+from kbroker.drills.events.trace import EVER
 from kbroker.drills.troubles.events import ProcessChange
 from kbroker.harness.check.libraries import spelled
 
@@ -99,8 +99,8 @@ def missing_topic(evidence: Evidence, advice: str = "") -> Mistake | None:
 
     That is usually a dead-letter topic. `advice` is appended to the fix.
     """
-    trail, topics = evidence.trail, evidence.service.missing_topics
-    has_failed = evidence.bad_value or trail.has_met_trouble or trail.failed_calls(-EVER, EVER)
+    trace, topics = evidence.trace, evidence.service.missing_topics
+    has_failed = evidence.bad_value or trace.has_met_trouble or trace.failed_calls(-EVER, EVER)
     if not (topics and has_failed):
         return None
     return Mistake(

@@ -11,7 +11,7 @@ from .mistakes import UNKNOWN, Mistake, of_checker
 from .shares import UNORDERED
 
 if TYPE_CHECKING:
-    from kbroker.drills.events.trail import Trail
+    from kbroker.drills.events.trace import Trace
     from kbroker.drills.judge.attribute.evidence import Evidence
 
 _EXPLAIN_ORDER: Final = ("retry-overtaken", "key-in-two-partitions")
@@ -30,21 +30,21 @@ REKEYED: Final = Mistake(
 
 def why_reordered(evidence: Evidence) -> Mistake:
     """Name the mistake by which a later record of the same key has had its result first."""
-    trail, writes = evidence.trail, evidence.writes
+    trace, writes = evidence.trace, evidence.writes
     if found := of_checker(evidence, _EXPLAIN_ORDER):
         return found
-    if writes[1:] and writes[0].offset is None and len(trail.deliveries) == 1:
+    if writes[1:] and writes[0].offset is None and len(trace.deliveries) == 1:
         fix = "send a key's next record only after the last was acknowledged"
         if not evidence.is_idempotent:
             fix = f"leave retries to an idempotent producer, or {fix}"
         return Mistake("write-retried-late", "A failed write is sent again after later ones.", fix)
-    if (topic := _retry_topic(trail)) is not None:
+    if (topic := _retry_topic(trace)) is not None:
         return Mistake(
             f"retry-topic:{topic}",
             f"A record is put into {topic} for a retry, and later ones of its key pass it.",
             "retry in place, or hold back a key while one of its records waits",
         )
-    if trail.is_in_share_group:
+    if trace.is_in_share_group:
         return UNORDERED
     if evidence.habits.is_parallel:
         return Mistake(
@@ -55,15 +55,15 @@ def why_reordered(evidence: Evidence) -> Mistake:
     return UNKNOWN
 
 
-def _retry_topic(trail: Trail) -> str | None:
+def _retry_topic(trace: Trace) -> str | None:
     """Return the retry topic into which the service has put an input record, if there is one.
 
     That is a topic which the service also reads. The write must directly follow a failure, since
     the topic may otherwise be the next stage of a pipeline.
     """
-    attempts = [e for e in trail.steps if isinstance(e, Called | Wrote) and trail.is_own(e)]
+    attempts = [e for e in trace.steps if isinstance(e, Called | Wrote) and trace.is_own(e)]
     for before, step in pairwise(attempts):
-        if isinstance(step, Wrote) and any(step.where == each.where for each in trail.locations):
+        if isinstance(step, Wrote) and any(step.where == each.where for each in trace.locations):
             if isinstance(before, Called) and before.has_failed:
                 return step.where[0]
             if isinstance(before, Wrote) and before.failure and before.where[0] != step.where[0]:

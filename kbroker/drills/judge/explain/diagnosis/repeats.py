@@ -6,7 +6,7 @@ from dataclasses import replace
 from itertools import pairwise
 from typing import TYPE_CHECKING, Final
 
-from kbroker.drills.events.trail import EVER
+from kbroker.drills.events.trace import EVER
 from kbroker.drills.troubles.events import (
     Committed,
     Fed,
@@ -53,13 +53,13 @@ _IDEMPOTENT: Final = (
 
 def why_wrong(evidence: Evidence, *, is_too_high: bool) -> Mistake:
     """Name the mistake behind a wrong result. Only a total that is too high can be explained."""
-    trail = evidence.trail
+    trace = evidence.trace
     if is_too_high and evidence.service.has_new_group:
         return new_group("counts", "so every restart and every instance counts the whole topic")
-    if is_too_high and (trail.upstream_repeat or (evidence.repeated_in and not trail.subject.name)):
+    if is_too_high and (trace.upstream_repeat or (evidence.repeated_in and not trace.subject.name)):
         return _handles_upstream_repeat(evidence, "counts")
     has_come_again = (
-        trail.until_redelivery() if trail.subject.name else evidence.service.summary.rewinds
+        trace.until_redelivery() if trace.subject.name else evidence.service.summary.rewinds
     )
     if not (is_too_high and has_come_again):
         return UNKNOWN._replace(fix="if that field may differ, name the others with --identify")
@@ -71,7 +71,7 @@ def why_wrong(evidence: Evidence, *, is_too_high: bool) -> Mistake:
         fix = "store the id of each record together with the state, and skip a known one"
     elif evidence.topic is not None and _has_aborted(evidence):
         fix = "after an aborted transaction, restore the state to that of the last committed one"
-    elif evidence.habits.is_fed and not trail.locations:  # its input has no offset
+    elif evidence.habits.is_fed and not trace.locations:  # its input has no offset
         fix = "store the id of each input together with the state, and skip a known one"
     elif evidence.topic is not None:
         fix = _transactional(evidence)
@@ -90,7 +90,7 @@ def _has_aborted(evidence: Evidence) -> bool:
 
 @unless_of_library("repeated")
 def why_repeated(evidence: Evidence) -> Mistake:
-    played, trail = evidence.played, evidence.trail
+    played, trace = evidence.played, evidence.trace
     if evidence.service.has_new_group:
         return new_group("handles", "so every restart and every instance handles the whole topic")
     if evidence.service.shares_no_group:
@@ -100,13 +100,13 @@ def why_repeated(evidence: Evidence) -> Mistake:
             "handles every record.",
             "subscribe with a group id, which divides the partitions, or never run two instances",
         )
-    if trail.subject.is_aborted or (trail.subject.has_aborted_twin and len(trail.deliveries) == 1):
+    if trace.subject.is_aborted or (trace.subject.has_aborted_twin and len(trace.deliveries) == 1):
         return Mistake(
             "aborted-records-delivered",
             "The client delivers records of aborted transactions, although it is told not to.",
             "upgrade the client, or use one that supports transactions",
         )
-    if trail.upstream_repeat is not None:
+    if trace.upstream_repeat is not None:
         return _handles_upstream_repeat(evidence, "handles")
     if evidence.never_commits and evidence.rereads_all:
         return Mistake(
@@ -117,27 +117,27 @@ def why_repeated(evidence: Evidence) -> Mistake:
         )
     if evidence.has_started_over:
         return failed_offset_fetch("beginning", "at the beginning")
-    if not trail.subject.is_exact:
+    if not trace.subject.is_exact:
         return _why_come_again(evidence)
     # A retry in an earlier round does not explain a repeat that was made in this round.
-    attempts = evidence.stored if evidence.topic is not None else trail.own_calls()
+    attempts = evidence.stored if evidence.topic is not None else trace.own_calls()
     since_s = played.began_s if any(each.time_s > played.began_s for each in attempts) else -EVER
     found = _why_made_again(evidence, since_s) or _why_late(evidence) or _why_come_again(evidence)
     return found.in_place_of(_why_made_again(evidence, -EVER) or found)
 
 
 def _why_come_again(evidence: Evidence) -> Mistake:
-    trail = evidence.trail
-    if trail.is_in_share_group:
-        return why_redelivered_in_share_group(_UNIQUE) if trail.deliveries[1:] else UNKNOWN
-    if trail.locations and (shorter := trail.until_redelivery()):
-        return _why_redelivered(replace(evidence, trail=shorter))
+    trace = evidence.trace
+    if trace.is_in_share_group:
+        return why_redelivered_in_share_group(_UNIQUE) if trace.deliveries[1:] else UNKNOWN
+    if trace.locations and (shorter := trace.until_redelivery()):
+        return _why_redelivered(replace(evidence, trace=shorter))
     return UNKNOWN
 
 
 def _handles_upstream_repeat(evidence: Evidence, verb: str) -> Mistake:
     """Blame a service for not skipping a duplicate that an upstream service was allowed to send."""
-    repeat = evidence.trail.upstream_repeat
+    repeat = evidence.trace.upstream_repeat
     topic = evidence.repeated_in[0] if repeat is None else repeat.topic
     kind, what = f"record:{topic}", f"A record in {topic}"
     if repeat and topic is None:
@@ -155,12 +155,12 @@ def _why_made_again(evidence: Evidence, since_s: float) -> Mistake | None:
 
     A retry is a second attempt, after `since_s`, without a second delivery of the input record.
     """
-    trail = evidence.trail
+    trace = evidence.trace
 
     def is_retry(first_s: float, second_s: float) -> bool:
         if second_s < since_s:
             return False
-        return not any(isinstance(e, Fetched | Fed) for e in trail.of(Step, first_s, second_s))
+        return not any(isinstance(e, Fetched | Fed) for e in trace.of(Step, first_s, second_s))
 
     if any(a.failure and is_retry(a.sent_s, b.sent_s) for a, b in pairwise(evidence.stored)):
         fix = "leave retries to an idempotent producer"
@@ -171,8 +171,8 @@ def _why_made_again(evidence: Evidence, since_s: float) -> Mistake | None:
             "The service sends a record again whose first write was stored after all.",
             f"{fix}, or let readers drop repeats",
         )
-    for lost in (each for each in trail.own_calls() if each.effect.loses_response):
-        again = next((e for e in trail.own_calls(lost.time_s) if e.link == lost.link), None)
+    for lost in (each for each in trace.own_calls() if each.effect.loses_response):
+        again = next((e for e in trace.own_calls(lost.time_s) if e.link == lost.link), None)
         if evidence.topic is None and again and is_retry(lost.time_s, again.time_s):
             return Mistake(
                 f"call-made-again:{lost.link}",
@@ -185,23 +185,23 @@ def _why_made_again(evidence: Evidence, since_s: float) -> Mistake | None:
 
 def _why_late(evidence: Evidence) -> Mistake | None:
     """Return a mistake if a slow call or write took effect after the service had given up on it."""
-    trail = evidence.trail
+    trace = evidence.trace
     attempts = [(each.sent_s, each.time_s) for each in evidence.writes if each.offset is not None]
-    for held in (each for each in trail.of(Held) if each.is_trouble and trail.is_own(each)):
+    for held in (each for each in trace.of(Held) if each.is_trouble and trace.is_own(each)):
         if held.callee is Site.WRITE:
             ends = [end_s for sent_s, end_s in attempts if sent_s <= held.time_s <= end_s]
             again = [sent_s for sent_s, _ in attempts]
         else:
-            calls = [e for e in trail.own_calls(held.time_s) if e.link == held.callee]
+            calls = [e for e in trace.own_calls(held.time_s) if e.link == held.callee]
             is_result = evidence.topic is None
             ends = [e.time_s for e in calls if is_result and e.trouble and not e.has_failed]
             again = [each.time_s for each in calls if each.trouble is None]
         until_s = min(ends, default=held.time_s)
-        again += [each.time_s for each in (*trail.deliveries, *trail.changes(ProcessChange.EXIT))]
+        again += [each.time_s for each in (*trace.deliveries, *trace.changes(ProcessChange.EXIT))]
         given_up_s = min((each for each in again if held.time_s < each < until_s), default=None)
-        if given_up_s is None or trail.changes(*_SIGNALS, after_s=held.time_s, before_s=given_up_s):
+        if given_up_s is None or trace.changes(*_SIGNALS, after_s=held.time_s, before_s=given_up_s):
             continue
-        if not trail.of(Joined, held.time_s, given_up_s):  # a rebalance would explain the repeat
+        if not trace.of(Joined, held.time_s, given_up_s):  # a rebalance would explain the repeat
             fix = _UNIQUE
             if evidence.topic is not None:
                 fix = "wait for the producer's own verdict on a write, or let readers drop repeats"
@@ -216,20 +216,20 @@ def _why_late(evidence: Evidence) -> Mistake | None:
 
 def _why_redelivered(evidence: Evidence) -> Mistake:
     """Name the mistake behind a result that is repeated because its input was fetched again."""
-    trail, stopping = evidence.trail, evidence.service.stopping
-    first_s, last_s = trail.deliveries[0].time_s, trail.deliveries[-1].time_s
+    trace, stopping = evidence.trace, evidence.service.stopping
+    first_s, last_s = trace.deliveries[0].time_s, trace.deliveries[-1].time_s
     fix = _IDEMPOTENT if evidence.topic is None else _transactional(evidence)
-    if not trail.has_reason_to_rewind(first_s, last_s):
+    if not trace.has_reason_to_rewind(first_s, last_s):
         return UNKNOWN  # the library rewound by itself, so the service's commits are not the cause
     if found := of_checker(evidence, _EXPLAIN_REDELIVERY):
         return found
-    if evidence.never_commits or trail.released_s < last_s:  # no commit was overdue
+    if evidence.never_commits or trace.released_s < last_s:  # no commit was overdue
         return UNKNOWN
     # Without a restart, a rebalance has let two owners commit the record in two transactions.
     is_unfenced = evidence.habits.has_transactional_offsets and len(evidence.stored) > 1
-    is_unfenced &= bool(trail.of(Joined, first_s, last_s))
-    is_unfenced &= not trail.changes(*ENDS, ProcessChange.SIGTERM, after_s=first_s, before_s=last_s)
-    if is_unfenced or trail.changes(ProcessChange.SIGSTOP, after_s=first_s, before_s=last_s):
+    is_unfenced &= bool(trace.of(Joined, first_s, last_s))
+    is_unfenced &= not trace.changes(*ENDS, ProcessChange.SIGTERM, after_s=first_s, before_s=last_s)
+    if is_unfenced or trace.changes(ProcessChange.SIGSTOP, after_s=first_s, before_s=last_s):
         return Mistake(
             "former-owner-not-fenced",
             "A partition's former owner and its new one both handle a record, and nothing fences "
@@ -242,8 +242,8 @@ def _why_redelivered(evidence: Evidence) -> Mistake:
         f"A record comes again because its offset was not committed. {again}",
         fix,
     )
-    stops = trail.changes(ProcessChange.SIGTERM, after_s=first_s, before_s=last_s)
-    has_tried = any(trail.of(Committed, each.time_s, last_s) for each in stops[:1])
+    stops = trace.changes(ProcessChange.SIGTERM, after_s=first_s, before_s=last_s)
+    has_tried = any(trace.of(Committed, each.time_s, last_s) for each in stops[:1])
     if stops and stopping in ("unhandled", "unclosed"):
         abrupt = Mistake(
             "no-commit-at-stop",
@@ -252,7 +252,7 @@ def _why_redelivered(evidence: Evidence) -> Mistake:
             f"{fix_for(evidence, 'orderly_stop')}. For the repeats after a crash, {fix}",
         )
         return uncommitted.in_place_of(abrupt) if has_tried else abrupt
-    if stops and not (has_tried or trail.changes(*ENDS, after_s=first_s, before_s=last_s)):
+    if stops and not (has_tried or trace.changes(*ENDS, after_s=first_s, before_s=last_s)):
         at_stop = "commit the finished records at SIGTERM, before closing the consumer"
         return uncommitted._replace(fix=f"{at_stop}. For the repeats after a crash, {fix}")
     return uncommitted

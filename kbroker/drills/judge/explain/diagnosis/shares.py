@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from kbroker.drills.events.trail import EVER
+from kbroker.drills.events.trace import EVER
 from kbroker.drills.troubles.events import ProcessChange, Settled
 
 from .mistakes import ENDS, UNKNOWN, Mistake
@@ -35,14 +35,14 @@ _AFTER_WORK: Final = (
 
 def why_lost_in_share_group(evidence: Evidence) -> Mistake:
     """Name the mistake behind a record that the service has acknowledged without a result."""
-    trail, release, got_s = evidence.trail, evidence.trail.release, evidence.trail.delivered_s
+    trace, release, got_s = evidence.trace, evidence.trace.release, evidence.trace.delivered_s
     if not isinstance(release, Settled) or got_s is None:
         return UNKNOWN
     if release.verb == "rejected":
         return REJECTS
-    released_s = trail.released_s
-    calls = trail.own_calls(got_s, released_s)
-    if trail.has_blind_calls or any(not each.has_failed for each in calls):
+    released_s = trace.released_s
+    calls = trace.own_calls(got_s, released_s)
+    if trace.has_blind_calls or any(not each.has_failed for each in calls):
         return UNKNOWN  # a call may have stored the record for later work, as in an outbox
     writes = [each for each in evidence.writes if each.sent_s > got_s]
     if calls or any(each.failure and each.time_s < released_s for each in writes):
@@ -51,9 +51,9 @@ def why_lost_in_share_group(evidence: Evidence) -> Mistake:
             "The service accepts a record although its work has failed.",
             f"{_AFTER_WORK}; in implicit mode, a poll or a commit accepts all records in hand",
         )
-    is_cut_short = trail.changes(*ENDS, ProcessChange.SIGTERM, after_s=got_s)
-    has_failed_late = trail.failed_calls(released_s, EVER) or any(e.failure for e in writes)
-    if not (is_cut_short or has_failed_late) or (trail.deliveries[1:] and not has_failed_late):
+    is_cut_short = trace.changes(*ENDS, ProcessChange.SIGTERM, after_s=got_s)
+    has_failed_late = trace.failed_calls(released_s, EVER) or any(e.failure for e in writes)
+    if not (is_cut_short or has_failed_late) or (trace.deliveries[1:] and not has_failed_late):
         return UNKNOWN  # a redelivered record may have been skipped as a duplicate
     if evidence.topic is None:
         return Mistake(

@@ -33,7 +33,7 @@ def why_held_back(waited: Waited) -> Mistake:
 def why_uncommitted(evidence: Evidence) -> Mistake:
     if evidence.bad_value is not None:
         return why_stuck(evidence)
-    commits = evidence.trail.of(Committed)
+    commits = evidence.trace.of(Committed)
     if commits[1:] and all(each.failure for each in commits):
         return Mistake(SYMPTOM, "After the trouble, the service's commits keep failing.", "")
     return Mistake(
@@ -51,7 +51,7 @@ def why_stuck(evidence: Evidence) -> Mistake:
 
 
 def _why_stuck(evidence: Evidence) -> Mistake:
-    played, trail = evidence.played, evidence.trail
+    played, trace = evidence.played, evidence.trace
     if found := of_checker(evidence, _EXPLAIN_STUCK):
         return found
     if evidence.bad_value is not None:
@@ -68,30 +68,30 @@ def _why_stuck(evidence: Evidence) -> Mistake:
             cause = f"The service may be unable to handle {evidence.bad_value}, or the backlog."
             cannot = cannot._replace(cause=cause)
         # Another trouble may have stopped the service before it came to the bad record.
-        is_unread = played.cell.has_action and trail.locations and not trail.deliveries
+        is_unread = played.cell.has_action and trace.locations and not trace.deliveries
         return UNKNOWN.in_place_of(cannot) if is_unread and not has_exited else cannot
     hints = [each.hints for each in played.cell.troubles]
     of_start = (each.why_never_reads for each in hints if each.why_never_reads)
-    if not trail.deliveries and (known := next(of_start, None)) is not None:
+    if not trace.deliveries and (known := next(of_start, None)) is not None:
         waits = Mistake(*known)
-        return UNKNOWN.in_place_of(waits) if trail.has_joined_since_start else waits
-    if played.end in ("exits", "unrecovered"):  # the trail shows no cause for these
+        return UNKNOWN.in_place_of(waits) if trace.has_joined_since_start else waits
+    if played.end in ("exits", "unrecovered"):  # the trace shows no cause for these
         return UNKNOWN
     if played.end == "evictions":
         return _slow_batch(evidence)
     known = next((each.why_stuck for each in hints if each.why_stuck), None)
-    if known is not None and trail.deliveries:
+    if known is not None and trace.deliveries:
         return Mistake(*known)
     # Most fenced producers send nothing after the first refusal, so the only sign of another try
     # is that the record is fetched again.
-    tries_again = evidence.service.is_polling and trail.until_redelivery() is not None
+    tries_again = evidence.service.is_polling and trace.until_redelivery() is not None
     if evidence.service.summary.refusals > 1 or (evidence.service.summary.refusals and tries_again):
         return Mistake(
             "fenced-producer-kept",
             "The service keeps using a producer that was fenced.",
             "make a new producer after a fatal error, or exit and be restarted",
         )
-    if trail.changes(ProcessChange.EXIT)[1:]:  # it keeps exiting, although slowly
+    if trace.changes(ProcessChange.EXIT)[1:]:  # it keeps exiting, although slowly
         return UNKNOWN
     if evidence.habits.has_group and not evidence.service.has_members:
         return Mistake(
@@ -99,7 +99,7 @@ def _why_stuck(evidence: Evidence) -> Mistake:
             "The consumer has stopped, but the process lives on, so nothing restarts it.",
             fix_for(evidence, "exit_with_consumer"),
         )
-    if evidence.has_failed_offset_fetch and not (evidence.service.is_polling or trail.deliveries):
+    if evidence.has_failed_offset_fetch and not (evidence.service.is_polling or trace.deliveries):
         return Mistake(
             "no-fetch-after-offset-fetch",
             "After OffsetFetch has failed, the consumer keeps its partitions but never fetches "
@@ -112,7 +112,7 @@ def _why_stuck(evidence: Evidence) -> Mistake:
             "The service has stopped fetching, but the process lives on, so nothing restarts it.",
             "give each wait a timeout, and exit the process if the consumer cannot go on",
         )
-    if trail.is_passed_over and trail.has_met_trouble and evidence.service.is_polling:
+    if trace.is_passed_over and trace.has_met_trouble and evidence.service.is_polling:
         return Mistake(
             "partition-left-out",
             "After a record has failed, the service fetches only the other partitions. That of the "

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 from kbroker.drills.events.log import EventLog, mark_of
 from kbroker.drills.events.played import ServiceRound
-from kbroker.drills.events.trail import Location
+from kbroker.drills.events.trace import Location
 from kbroker.drills.judge.attribute.blame import Blame
 from kbroker.drills.judge.compare.baseline import Baseline
 from kbroker.drills.judge.compare.outputs import Output

@@ -3,7 +3,7 @@
 import pytest
 
 from kbroker.drills.events.summary import RoundSummary
-from kbroker.drills.events.trail import Location
+from kbroker.drills.events.trace import Location
 from kbroker.drills.judge.compare.differences import Differences
 from kbroker.drills.troubles.definitions import TROUBLES
 from kbroker.drills.troubles.events import (

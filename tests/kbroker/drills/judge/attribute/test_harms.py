@@ -6,7 +6,7 @@ import pytest
 
 from kbroker.drills.events.played import Waited
 from kbroker.drills.events.summary import RoundSummary
-from kbroker.drills.judge.attribute.tracing import Trails
+from kbroker.drills.judge.attribute.tracing import Traces
 from kbroker.drills.judge.compare.differences import Differences
 from kbroker.drills.troubles.moments import Phase, Site
 from kbroker.drills.troubles.trouble import Does, Excuse
@@ -21,7 +21,7 @@ from tests.kbroker.drills.samples import (
     records,
     verdict_on,
 )
-from tests.kbroker.drills.trails import IN, trail
+from tests.kbroker.drills.traces import IN, trace
 
 NO_IDS = {"separates_copies": False}
 
@@ -93,7 +93,7 @@ def test_at_least_once_does_not_allow_starting_over_after_a_failed_offset_fetch(
 ):
     facts = {"errors": [("OffsetFetch", "X")], "summary": RoundSummary((), rewinds={IN: 0})}
     round_ = played("start.offsets+old-coordinator", **facts)
-    monkeypatch.setattr(Trails, "behind", lambda *_: trail(words))
+    monkeypatch.setattr(Traces, "behind", lambda *_: trace(words))
     verdict = verdict_on(options(), round_, Differences(repeated=CALM))
     assert summary(verdict.findings) == [("repeated", level)]
 

@@ -1,10 +1,10 @@
-"""The trail and the story of a record that passes through several services."""
+"""The trace and the story of a record that passes through several services."""
 
 from dataclasses import replace
 
 from kbroker.drills.events.played import Played, ServiceRound
 from kbroker.drills.judge.attribute.handovers import Handovers
-from kbroker.drills.judge.attribute.system_tracing import SystemTrails
+from kbroker.drills.judge.attribute.system_tracing import SystemTraces
 from kbroker.drills.troubles.events import (
     Remarked,
     Skipped,
@@ -65,7 +65,7 @@ def test_in_a_recreated_topic_a_waiting_service_is_shown_at_the_new_record_of_it
     services = {name: ServiceRound(name=name) for name in SERVICES}
     round_ = Played(services=services, target="payments", ended_s=shop.time_s)
     reference, start = shop.observed(round_)
-    trail = SystemTrails(Handovers(reference, start), start, "payments").at(
+    trace = SystemTraces(Handovers(reference, start), start, "payments").at(
         round_, ("placed", 0), 0
     )
-    assert (trail.subject.name, trail.deliveries, trail.release) == (f"Record {new}", [], None)
+    assert (trace.subject.name, trace.deliveries, trace.release) == (f"Record {new}", [], None)

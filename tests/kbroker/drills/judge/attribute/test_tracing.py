@@ -5,9 +5,9 @@ import pytest
 from kbroker.drills.events import log as module
 from kbroker.drills.events.log import EventLog, mark_of
 from kbroker.drills.events.played import Played
-from kbroker.drills.events.trail import Location
+from kbroker.drills.events.trace import Location
 from kbroker.drills.judge.attribute.blame import Blame
-from kbroker.drills.judge.attribute.tracing import Trails
+from kbroker.drills.judge.attribute.tracing import Traces
 from kbroker.drills.judge.compare.baseline import Baseline
 from kbroker.drills.judge.compare.differences import Differences
 from kbroker.drills.judge.compare.ledger import Ledger, Page
@@ -57,8 +57,8 @@ def start_with(ledger, *steps):
     )
 
 
-def trails_of(books, *steps):
-    return Trails(books.baseline, start_with(books.ledger, *steps), UNNAMED)
+def traces_of(books, *steps):
+    return Traces(books.baseline, start_with(books.ledger, *steps), UNNAMED)
 
 
 def findings_on(books, steps, round_, differences, **asked):
@@ -76,24 +76,24 @@ def books_without_ids(results):
 
 
 def without_ids(results, *steps):
-    return trails_of(books_without_ids(results), *steps)
+    return traces_of(books_without_ids(results), *steps)
 
 
 def test_the_story_follows_the_lost_record_that_the_trouble_hit():
     books = Books()
     _, orders = books.open()
     steps = Fetched(1, IN, range(10, 13)), Called(5, DB, {orders[1]}, LinkEffect(resets=True))
-    trails = trails_of(books, *steps)
-    trail = trails.behind(played(), [*map(invoice, orders)])
-    assert (trail.subject.name, trail.locations) == (f"Record {orders[1]}", [Location(IN, 11)])
-    assert (trail.later_rounds, trail.waited_s, trail.has_blind_calls) == (40, 15, False)
+    traces = traces_of(books, *steps)
+    trace = traces.behind(played(), [*map(invoice, orders)])
+    assert (trace.subject.name, trace.locations) == (f"Record {orders[1]}", [Location(IN, 11)])
+    assert (trace.later_rounds, trace.waited_s, trace.has_blind_calls) == (40, 15, False)
 
 
 def test_without_ids_a_record_is_named_by_a_unique_word_and_its_write_is_found_by_content():
     results = [record("bill o1"), record("bill o2")]
     wrote = Wrote(2, 1, ("out", 0), {mark_of(b"k", b"bill o2"): 0}, failure="REFUSED")
-    trail = without_ids(results, wrote, Called(3, DB, ())).behind(played(), results)
-    assert (trail.subject.name, trail.steps, trail.has_blind_calls) == ("o2", [wrote], True)
+    trace = without_ids(results, wrote, Called(3, DB, ())).behind(played(), results)
+    assert (trace.subject.name, trace.steps, trace.has_blind_calls) == ("o2", [wrote], True)
 
 
 def test_a_total_is_explained_by_a_record_of_its_key_that_came_twice():
@@ -107,25 +107,25 @@ def test_a_result_that_names_no_record_and_no_key_has_no_subject():
 
 
 def test_the_record_at_an_offset_is_named_if_it_is_of_the_seed():
-    trails = without_ids([])
-    assert [trails.at(played(), IN, at).subject.name for at in (1, 9)] == ["o2", "Offset 9 of in-0"]
+    traces = without_ids([])
+    assert [traces.at(played(), IN, at).subject.name for at in (1, 9)] == ["o2", "Offset 9 of in-0"]
 
 
 def with_offsets_used_again(*steps, results=("o1", "o2", "o3")):
-    """Return trails in which o1 and o2 lie at 0 and 1 until the time 5, and o3 at 0 after it."""
-    trails = without_ids([record(f"bill o{n}") for n in (1, 2, 3)], Truncated(5, IN, 0), *steps)
-    (page,) = trails._ledger.pages.values()
+    """Return traces in which o1 and o2 lie at 0 and 1 until the time 5, and o3 at 0 after it."""
+    traces = without_ids([record(f"bill o{n}") for n in (1, 2, 3)], Truncated(5, IN, 0), *steps)
+    (page,) = traces._ledger.pages.values()
     page.records = [record(f"bill {each}") for each in results]
     page.locations = {0: Location(IN, 0, 1), 1: Location(IN, 1, 1), 2: Location(IN, 0, 6)}
-    return trails
+    return traces
 
 
-def test_a_trail_leaves_out_the_steps_of_other_records_that_have_used_the_same_offset():
+def test_a_trace_leaves_out_the_steps_of_other_records_that_have_used_the_same_offset():
     old = [Fetched(2, IN, range(2)), Committed(3, IN, 2)]
     new = [Skipped(7, IN, 1), Fetched(8, IN, range(1)), Committed(9, IN, 1)]
-    trails = with_offsets_used_again(*old, *new)
-    assert trails.behind(played(), [record("bill o1")]).steps == old
-    assert trails.behind(played(), [record("bill o3")]).steps == new
+    traces = with_offsets_used_again(*old, *new)
+    assert traces.behind(played(), [record("bill o1")]).steps == old
+    assert traces.behind(played(), [record("bill o3")]).steps == new
 
 
 @pytest.mark.parametrize(("ended_s", "name"), [(4, "o1"), (10, "o3")])
@@ -134,28 +134,28 @@ def test_the_record_at_an_offset_is_the_one_that_lay_there_at_the_end_of_the_rou
 
 
 def test_an_unknown_record_does_not_inherit_the_steps_of_the_earlier_one_at_its_offset():
-    trail = with_offsets_used_again(Fetched(2, IN, range(2))).at(played(ended_s=10), IN, 1)
-    assert (trail.subject.name, trail.steps) == ("Offset 1 of in-0", [])
+    trace = with_offsets_used_again(Fetched(2, IN, range(2))).at(played(ended_s=10), IN, 1)
+    assert (trace.subject.name, trace.steps) == ("Offset 1 of in-0", [])
 
 
 def test_a_record_is_overtaken_only_by_one_that_was_in_the_log_together_with_it():
-    trails = with_offsets_used_again(results=["o2"])
-    assert [trails.is_overtaken(record(f"bill o{n}")) for n in (1, 2, 3)] == [True, False, False]
+    traces = with_offsets_used_again(results=["o2"])
+    assert [traces.is_overtaken(record(f"bill o{n}")) for n in (1, 2, 3)] == [True, False, False]
 
 
 @pytest.mark.parametrize(("end", "is_overtaken"), [(1, False), (2, True)])
 def test_a_record_is_overtaken_by_one_that_has_outlasted_a_truncation(end, is_overtaken):
-    trails = without_ids([record(f"bill o{n}") for n in (1, 2, 3)], Truncated(5, IN, end))
-    (page,) = trails._ledger.pages.values()
+    traces = without_ids([record(f"bill o{n}") for n in (1, 2, 3)], Truncated(5, IN, end))
+    (page,) = traces._ledger.pages.values()
     page.locations = {0: Location(IN, 0, 6), 1: Location(IN, 1, 1), 2: Location(IN, 2, 1)}
-    assert trails.is_overtaken(record("bill o1")) is is_overtaken
+    assert traces.is_overtaken(record("bill o1")) is is_overtaken
 
 
 def test_a_record_is_overtaken_although_the_topic_had_higher_offsets_before_it_was_recreated():
-    trails = with_offsets_used_again()
-    (page,) = trails._ledger.pages.values()
+    traces = with_offsets_used_again()
+    (page,) = traces._ledger.pages.values()
     page.locations = {0: Location(IN, 2, 1), 1: Location(IN, 0, 6), 2: Location(IN, 1, 6)}
-    assert trails.is_overtaken(record("bill o2"))
+    assert traces.is_overtaken(record("bill o2"))
 
 
 def test_checking_a_backlog_for_overtaken_records_takes_linear_time():
@@ -167,16 +167,16 @@ def test_checking_a_backlog_for_overtaken_records_takes_linear_time():
     books, compared = Books(), []
     orders = [each for _ in range(100) for each in books.open()[1]]
     books.add(*map(invoice, orders[:150]))
-    trails = trails_of(books)
+    traces = traces_of(books)
     for page in books.ledger.pages.values():
         page.locations = {at: Location(IN, Offset(e.offset)) for at, e in page.locations.items()}
-    assert not any(trails.is_overtaken(invoice(each)) for each in orders[150:])
+    assert not any(traces.is_overtaken(invoice(each)) for each in orders[150:])
     assert 150 <= len(compared) < 3 * len(orders)
 
 
 def test_input_that_a_truncation_has_removed_is_not_passed_over():
-    trails = with_offsets_used_again(Fetched(7, IN, range(1)), Fetched(8, OTHER, range(1)))
-    assert not trails.at(played(), IN, 0).is_passed_over
+    traces = with_offsets_used_again(Fetched(7, IN, range(1)), Fetched(8, OTHER, range(1)))
+    assert not traces.at(played(), IN, 0).is_passed_over
 
 
 def found(books, steps, round_, **differences):
@@ -249,8 +249,8 @@ def test_a_partition_is_passed_over_if_it_has_records_left_and_others_are_fetche
     books = Books()
     books.open()
     steps = [Fetched(at, where, range(*span)) for at, (where, *span) in enumerate(fetches)]
-    trail = trails_of(books, *steps).at(played(), IN, 10)
-    assert trail.is_passed_over is is_passed_over
+    trace = traces_of(books, *steps).at(played(), IN, 10)
+    assert trace.is_passed_over is is_passed_over
 
 
 def test_a_stuck_finding_gives_the_wait_in_its_message_but_not_in_its_story():

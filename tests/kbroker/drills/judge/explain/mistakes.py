@@ -1,4 +1,4 @@
-"""Asks a diagnosis for the mistake behind a trail and some facts."""
+"""Asks a diagnosis for the mistake behind a trace and some facts."""
 
 from dataclasses import fields
 
@@ -7,11 +7,11 @@ from kbroker.drills.judge.attribute.evidence import Evidence
 from kbroker.drills.judge.attribute.habits import habits_of
 from kbroker.drills.troubles.profile import Profile
 from tests.kbroker.drills.samples import cell, checked, profile, round_with
-from tests.kbroker.drills.trails import trail
+from tests.kbroker.drills.traces import trace
 
 TOPIC = {"topic": "out"}
 EXACT = {"has_transactional_offsets": True}
-OF_TRAIL = ("is_exact", "name", "has_blind_calls", "is_passed_over", "committed")
+OF_TRACE = ("is_exact", "name", "has_blind_calls", "is_passed_over", "committed")
 NO_OFFSETS = {"errors": [("OffsetFetch", "NOT_COORDINATOR")]}
 
 
@@ -25,11 +25,11 @@ def at(name):
 
 def mistake(why, words, facts):
     left = dict(facts)
-    of_trail = {key: left.pop(key) for key in OF_TRAIL if key in left}
+    of_trace = {key: left.pop(key) for key in OF_TRACE if key in left}
     of_habits, of_round = (
         {each.name: left.pop(each.name) for each in its_fields if each.name in left}
         for its_fields in (fields(Profile), fields(Played) + fields(ServiceRound))
     )
     played, habits = round_with(**of_round), habits_of(profile(**of_habits))
-    its_trail = trail(words, **of_trail)
-    return why(Evidence(played=played, service=played.hit, habits=habits, trail=its_trail, **left))
+    its_trace = trace(words, **of_trace)
+    return why(Evidence(played=played, service=played.hit, habits=habits, trace=its_trace, **left))

@@ -15,7 +15,7 @@ from kbroker.drills.judge.explain.diagnosis.stalls import why_stuck, why_uncommi
 from kbroker.harness.check.libraries import spelled
 from kbroker.harness.check.rules import RULES
 from tests.kbroker.drills.samples import NEVER, checked
-from tests.kbroker.drills.trails import IN
+from tests.kbroker.drills.traces import IN
 
 from .mistakes import EXACT, NO_OFFSETS, TOPIC, at, mistake, saw
 

@@ -24,7 +24,7 @@ from tests.kbroker.drills.samples import (
     record,
     verdict_on,
 )
-from tests.kbroker.drills.trails import IN
+from tests.kbroker.drills.traces import IN
 
 from .mistakes import EXACT, NO_OFFSETS, TOPIC, at, mistake, saw
 

@@ -3,18 +3,18 @@ import time
 import pytest
 
 from kbroker.drills.judge.explain.story import FIRST_LINES, LAST_LINES, silence_text, story_of
-from tests.kbroker.drills.trails import trail
+from tests.kbroker.drills.traces import trace
 
 FETCHED = "fetched from in-2, offset 17"
 COMMITTED = "offset 18 was committed"
 
 
 def told(words, **fields):
-    return [each.text for each in story_of(trail(words, **fields), 0)]
+    return [each.text for each in story_of(trace(words, **fields), 0)]
 
 
 def test_a_story_has_the_steps_of_its_record_with_their_times_and_marks_the_trouble():
-    story = story_of(trail("other-fetch fetch other-call reset short-commit commit"), 1.0, ["end"])
+    story = story_of(trace("other-fetch fetch other-call reset short-commit commit"), 1.0, ["end"])
     assert [(each.time, each.text, each.is_trouble) for each in story] == [
         (1.0, FETCHED, False),
         (3.0, "its call to db was reset", True),
@@ -80,10 +80,10 @@ def test_a_story_says_if_its_record_was_never_fetched_or_is_not_known():
 
 def test_the_wait_for_a_result_is_given_in_rounds_or_else_in_seconds():
     assert "next 90 s and 40 further rounds" in silence_text(
-        trail("", later_rounds=40, waited_s=90)
+        trace("", later_rounds=40, waited_s=90)
     )
-    assert silence_text(trail("", waited_s=0.2)) == "no result came"
-    waited = silence_text(trail("", waited_s=15.2))
+    assert silence_text(trace("", waited_s=0.2)) == "no result came"
+    waited = silence_text(trace("", waited_s=15.2))
     assert waited == "no result came in the next 15 s (--patience can wait longer)"
 
 
@@ -97,7 +97,7 @@ def test_the_commits_of_several_groups_are_told_apart_and_their_fetches_are_not(
 
 def test_a_story_of_a_service_in_a_tight_loop_is_told_in_linear_time():
     began_s = time.process_time()
-    looped = trail("fetch reset join " * 5000 + "commit")
+    looped = trace("fetch reset join " * 5000 + "commit")
     assert looped.delivered_s == 14998
     assert len(story_of(looped, 0)) == FIRST_LINES + 1 + LAST_LINES
     assert time.process_time() - began_s < 5
@@ -105,6 +105,6 @@ def test_a_story_of_a_service_in_a_tight_loop_is_told_in_linear_time():
 
 def test_a_story_ends_with_the_errors_that_its_lines_have_not_named():
     errors = [("Produce", "NOT_ENOUGH_REPLICAS"), ("Fetch", "X1"), ("Sync", "X2"), ("Join", "X1")]
-    last = story_of(trail("fetch refused"), 0, errors=errors)[-1]
+    last = story_of(trace("fetch refused"), 0, errors=errors)[-1]
     assert last.text == "in this round, Kafka returned X1 to Fetch and Join; X2 to Sync"
-    assert len(story_of(trail("fetch refused"), 0, errors=errors[:1])) == 2
+    assert len(story_of(trace("fetch refused"), 0, errors=errors[:1])) == 2

@@ -1,6 +1,6 @@
 import pytest
 
-from kbroker.drills.events.trail import Location, Trail
+from kbroker.drills.events.trace import Location, Trace
 from kbroker.drills.troubles.events import (
     Committed,
     Truncated,
@@ -27,5 +27,5 @@ def test_an_offset_belongs_to_another_record_only_after_a_truncation_has_removed
 
 
 def test_a_commit_of_a_records_own_offset_does_not_release_it():
-    trail = Trail(steps=[Committed(1, IN, 11), Committed(2, IN, 12)], locations=[Location(IN, 11)])
-    assert trail.released_s == 2
+    trace = Trace(steps=[Committed(1, IN, 11), Committed(2, IN, 12)], locations=[Location(IN, 11)])
+    assert trace.released_s == 2

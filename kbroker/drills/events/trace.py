@@ -1,4 +1,4 @@
-"""Defines the trail of an input record: the logged steps that concern it, with queries on them."""
+"""Defines the trace of an input record: the logged steps that concern it, with queries on them."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ class Location:
 
 
 class Subject(NamedTuple):
-    """The input record that a trail follows, with the marks by which its steps are found."""
+    """The input record that a trace follows, with the marks by which its steps are found."""
 
     name: str = ""  # empty if the result in question names no single input
     location: Location | None = None
@@ -77,7 +77,7 @@ class UpstreamRepeat(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Trail:
+class Trace:
     """The steps that concern one input record, together with the troubles of its round."""
 
     subject: Subject = field(default_factory=Subject)
@@ -97,7 +97,7 @@ class Trail:
     upstream_repeat: UpstreamRepeat | None = None
     # A link to a service on which no call for the record has succeeded.
     unanswered_link: str | None = None
-    hops: Sequence[Trail] = ()  # for its story: all its steps, in this and in earlier services
+    hops: Sequence[Trace] = ()  # for its story: all its steps, in this and in earlier services
 
     def of(self, kind: type[S], after_s: float = -EVER, before_s: float = EVER) -> list[S]:
         return [e for e in self.steps if isinstance(e, kind) and after_s < e.time_s < before_s]
@@ -108,7 +108,7 @@ class Trail:
         return [e for e in self.of(ProcessChanged, after_s, before_s) if e.change in changes]
 
     def is_own(self, step: Called | Wrote | Held) -> bool:
-        """Return True if a call or a write was made for the input record of this trail."""
+        """Return True if a call or a write was made for the input record of this trace."""
         if isinstance(step, Held) and step.callee is Site.WRITE:
             return any(each.sent_s <= step.time_s <= each.time_s for each in self.of(Wrote))
         return not self.subject.marks.isdisjoint(step.marks)
@@ -141,8 +141,8 @@ class Trail:
     def is_in_share_group(self) -> bool:
         return any(each.delivery_count for each in self.of(Fetched))
 
-    def until_redelivery(self) -> Trail | None:
-        """Return the trail up to the first topic that delivered the record twice, or None.
+    def until_redelivery(self) -> Trace | None:
+        """Return the trace up to the first topic that delivered the record twice, or None.
 
         Two fetches count as a redelivery only if something between them, such as a restart,
         explains it. Otherwise they may come from two different consumers.

@@ -1,8 +1,8 @@
-"""Builds the trail of one input from a line of words, each of which is a step of a second."""
+"""Builds the trace of one input from a line of words, each of which is a step of a second."""
 
 from functools import partial
 
-from kbroker.drills.events.trail import EVER, Location, Subject, Trail, is_shared, steps_of
+from kbroker.drills.events.trace import EVER, Location, Subject, Trace, is_shared, steps_of
 from kbroker.drills.troubles import events
 from kbroker.drills.troubles.definitions.calls import DELAYED
 from kbroker.drills.troubles.events import LinkEffect, ProcessChange
@@ -85,9 +85,9 @@ def steps(words):
     return [STEPS[word](float(at)) for at, word in enumerate(words.split(), 1)]
 
 
-def trail(words, is_exact=True, name="o17", **fields):
+def trace(words, is_exact=True, name="o17", **fields):
     location = None if "feed" in words else Location(IN, 17)
     subject = Subject(name, location, RECORD, frozenset(OWN), is_exact) if name else Subject()
     chosen, locations = steps_of(subject, steps(words), 0, EVER)
     shared = is_shared(locations, steps(words))
-    return Trail(subject=subject, steps=chosen, locations=locations, is_shared=shared, **fields)
+    return Trace(subject=subject, steps=chosen, locations=locations, is_shared=shared, **fields)
