@@ -9,9 +9,9 @@ from kbroker.drills.suite.plans import DRILLS
 from kbroker.drills.troubles.definitions import TROUBLES
 from kbroker.drills.troubles.essentials import ESSENTIALS
 from kbroker.drills.troubles.moments import ANY_LINK, ANYWHERE, Site
-from kbroker.drills.troubles.trouble import Concerns, Excuse, Target, Trouble
+from kbroker.drills.troubles.trouble import Concerns, Exemption, Target, Trouble
 
-_OF_RECORDS = {Excuse.LOSS: "loss", Excuse.REPLAYS: "repeats"}
+_OF_RECORDS = {Exemption.LOSS: "loss", Exemption.REPLAYS: "repeats"}
 _CONCERNED = {
     Concerns.DOUBLED: "that batch",
     Concerns.CALL: "that call's records",
@@ -64,10 +64,10 @@ def _troubles(target: Target) -> str:
             text = text.replace(f"the status {status[1]}", "that status")
         if warned := _warned(each):
             text += f" Warns of {warned}."
-        elif Excuse.EXITS in each.excuses:
+        elif Exemption.EXITS in each.exemptions:
             text += " A service that keeps exiting gets only a warning."
-        for callee, excuse in each.fault.excuses_at.items() if each.fault else ():
-            if Excuse.STALLS in excuse:
+        for callee, exemption in each.fault.exemptions_at.items() if each.fault else ():
+            if Exemption.STALLS in exemption:
                 text += f" At `{callee}`, a service that stalls gets only a warning."
         row = f"{_moments(each)} | {text} | {_sizes(each).replace(_USUAL_RANGE, '')}"
         names_by_row.setdefault(row, []).append(f"`{each.name}`" + " †" * each.is_absorbed)
@@ -78,8 +78,8 @@ def _troubles(target: Target) -> str:
 
 def _warned(trouble: Trouble) -> str:
     """Name the harm that is only a warning after a trouble."""
-    harms = [word for each, word in _OF_RECORDS.items() if each in trouble.excuses]
-    found = ["a stop"] if Excuse.STOPS in trouble.excuses else []
+    harms = [word for each, word in _OF_RECORDS.items() if each in trouble.exemptions]
+    found = ["a stop"] if Exemption.STOPS in trouble.exemptions else []
     if harms:
         found.append(f"{' or '.join(harms)} of {_CONCERNED[trouble.concerns]}")
     return ", and ".join(found)

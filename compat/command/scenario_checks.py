@@ -73,9 +73,9 @@ def scenario_checks(
     for key, entry in theirs.items():
         check, difference = checks[_id(scenario.name, entry)], differences.get(key)
         scope = entry.api if INDEPENDENT.match(scenario.name) else ""
-        excuse = offer.lacks(entry.api, entry.version)
-        if excuse:
-            check.outcome, check.reason = Outcome.NOT_SUPPORTED, excuse
+        exemption = offer.lacks(entry.api, entry.version)
+        if exemption:
+            check.outcome, check.reason = Outcome.NOT_SUPPORTED, exemption
         elif key not in compared:
             if not withheld(entry):
                 check.outcome, check.reason = stop.outcome, stop.reason
@@ -83,15 +83,15 @@ def scenario_checks(
         elif difference is None:
             continue
         elif is_other_node and names_a_broker(entry.request):
-            excuse = check.reason = f"needs a broker with node id {recorded.names.node_id}"
+            exemption = check.reason = f"needs a broker with node id {recorded.names.node_id}"
         elif scope in detours:
             check.reason = f"may depend on an earlier step that was not judged: {detours[scope]}"
         else:
             check.differences.append(difference)
             continue
         check.not_compared.append(entry.step)
-        if excuse and not READS.match(entry.api):
-            detours.setdefault(scope, excuse)
+        if exemption and not READS.match(entry.api):
+            detours.setdefault(scope, exemption)
     for check in checks.values():
         if any(not difference.is_preparation for difference in check.differences):
             check.outcome, check.reason = Outcome.DIFFERENT, ""

@@ -74,11 +74,11 @@ def causes(check_id: str, difference: Difference) -> list[tuple[Cause, Field | N
     errors = [one for one in difference.fields if is_error(api, one)]
     failed = tuple(_failed_parts(difference.expected, ""))
     is_rejected = has_failed_as_a_whole(difference.expected)
-    excuse = _lookup("harmless", f"{check_id}: {difference.step}")
+    exemption = _lookup("harmless", f"{check_id}: {difference.step}")
     follows = f"It may only follow from the difference in {difference.after}."
     found: list[tuple[Cause, Field | None]] = []
     for field in errors or difference.fields:
-        lesser = excuse
+        lesser = exemption
         if errors:
             cause = _of_error(api, str(field.expected), str(field.actual))
             if difference.after and "SEQUENCE" in cause.title:  # the earlier writes decide that

@@ -142,7 +142,7 @@ VERDICTS = {
     "unchecked-outbox": {
         "write+rejection": ["error lost: failed-write-done", "warning write-abandoned"]
     },
-    # The unreadable bytes are neither the cause nor an excuse.
+    # The unreadable bytes are neither the cause nor an exemption.
     "evicted-in-backlog": {
         "idle+unreadable+backlog": [
             "error stuck: eviction-loop",

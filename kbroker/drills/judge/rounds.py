@@ -15,7 +15,7 @@ from kbroker.drills.wording import OWN_RULES
 
 from .account import Accountant, unreported_in
 from .attribute.blame import Blame
-from .attribute.excuses import excuses_in
+from .attribute.exemptions import exemptions_in
 from .attribute.harms import cases_in, held_back
 from .attribute.invariant import suspect_of
 from .attribute.missing import UNFINISHED
@@ -98,7 +98,7 @@ def _with_violation(
         return found
     if found and found[0].level == "error" and found[0].rule in OWN_RULES:
         return [with_output(found[0], violation), *found[1:]]
-    ((_, level),) = graded(options, [Case(Kind.VIOLATED, facts=excuses_in(whole))])
+    ((_, level),) = graded(options, [Case(Kind.VIOLATED, facts=exemptions_in(whole))])
     new = replace(violation_finding(violation, suspect_of(violation, whole, blame)), level=level)
     new = with_id(played, new)
     return sorted([*found, _accepted(options, played, new)], key=worst_first)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.drills.troubles.trouble import Does, Excuse
+from kbroker.drills.troubles.trouble import Does, Exemption
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
@@ -27,7 +27,11 @@ def _harms_in(verdict: Verdict) -> Iterator[str]:
     cell = verdict.played.cell
     rules = {each.rule for each in verdict.findings if each.level == "warning"}
     rules -= {each.rule for each in verdict.suspected}  # these are warnings for another reason
-    if "repeated" in rules and cell.does(Does.STOP_GRACEFULLY) and not cell.excuses(Excuse.REPEATS):
+    if (
+        "repeated" in rules
+        and cell.does(Does.STOP_GRACEFULLY)
+        and not cell.exempts(Exemption.REPEATS)
+    ):
         yield "repeats at a clean restart"
     if "stuck" in rules and cell.bad_record is not None:
         yield "a stop at an unreadable record"

@@ -20,7 +20,7 @@ from kbroker.drills.outcomes.drills import calm_result
 from kbroker.drills.plan.waiting import limits_of
 from kbroker.drills.run.system.system_start import start_system
 from kbroker.drills.troubles.cells import Cell
-from kbroker.drills.troubles.trouble import Excuse
+from kbroker.drills.troubles.trouble import Exemption
 from kbroker.drills.verdicts import Verdict
 
 from .player import Rounds
@@ -123,7 +123,7 @@ def _is_unexplained(verdict: Verdict) -> bool:
     is_disturbed = any(
         e.summary.has_failures or e.exit is not None for e in played.services.values()
     )
-    if is_disturbed or played.cell.excuses(Excuse.REPEATS) or played.cell.aborts_input:
+    if is_disturbed or played.cell.exempts(Exemption.REPEATS) or played.cell.aborts_input:
         return False
     return any(each.rule == "repeated" and each.level != "note" for each in verdict.findings)
 

@@ -12,7 +12,7 @@ from itertools import pairwise, permutations
 from typing import TYPE_CHECKING, Final
 
 from .moments import IDLE, CallMoment, Phase, Site
-from .trouble import OUTAGE_S, Does, Excuse, Load, Nodes, Start, Target
+from .trouble import OUTAGE_S, Does, Exemption, Load, Nodes, Start, Target
 
 if TYPE_CHECKING:
     from .moments import Callee
@@ -219,11 +219,11 @@ class Cell:
         """The time in which a round only waits, however fast the machine is."""
         return self.lasts_s + self.load.wait_s
 
-    def excuses(self, harm: Excuse) -> bool:
+    def exempts(self, harm: Exemption) -> bool:
         fault, callee = self.fault, self.moment.callee
-        if fault is not None and harm in fault.excuses_at.get(callee, Excuse.NOTHING):
+        if fault is not None and harm in fault.exemptions_at.get(callee, Exemption.NOTHING):
             return True
-        return any(harm in each.excuses for each in self.troubles)
+        return any(harm in each.exemptions for each in self.troubles)
 
     @property
     def sentence(self) -> str:

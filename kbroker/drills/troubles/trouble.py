@@ -86,7 +86,7 @@ class Does(Flag):
     USE_PORTIONS = auto()  # it works on the round's own records, so no backlog can replace them
 
 
-class Excuse(Flag):
+class Exemption(Flag):
     """Harm that even a correct service may show after a trouble."""
 
     NOTHING = 0
@@ -119,18 +119,18 @@ class Concerns(Enum):
 # After an error that clients do not retry, a correct service may exit or write a dead letter. It
 # may still not commit work that it has not done, or stay up and do nothing.
 AFTER_FATAL: Final = (
-    Excuse.REPEATS
-    | Excuse.ABANDONED_WRITES
-    | Excuse.RESTARTS
-    | Excuse.COMMITS_GOING_BACK
-    | Excuse.DISORDER
+    Exemption.REPEATS
+    | Exemption.ABANDONED_WRITES
+    | Exemption.RESTARTS
+    | Exemption.COMMITS_GOING_BACK
+    | Exemption.DISORDER
 )
-OTHER_RESULTS: Final = Excuse.DISORDER | Excuse.WRONG_RESULTS
+OTHER_RESULTS: Final = Exemption.DISORDER | Exemption.WRONG_RESULTS
 # Stock frameworks are documented to stop at some errors. What they have not done must still wait.
-MAY_STOP: Final = AFTER_FATAL | Excuse.STOPS
+MAY_STOP: Final = AFTER_FATAL | Exemption.STOPS
 # A record that is left out, or handled again, also changes each total that it is a part of.
-MAY_DROP: Final = Excuse.LOSS | Excuse.WRONG_RESULTS
-MAY_REPLAY: Final = Excuse.REPEATS | Excuse.REPLAYS | OTHER_RESULTS
+MAY_DROP: Final = Exemption.LOSS | Exemption.WRONG_RESULTS
+MAY_REPLAY: Final = Exemption.REPEATS | Exemption.REPLAYS | OTHER_RESULTS
 
 
 class Spread(Enum):
@@ -248,7 +248,7 @@ class CallFault:
     later_effect: EffectOf | None = None  # in place of `effect`, on the requests after the first
     other_partitions: EffectOf | None = None  # on one request for each partition that is spared
     # Harm at some calls, besides that which its trouble excuses at all.
-    excuses_at: Mapping[Callee, Excuse] = field(default_factory=dict)
+    exemptions_at: Mapping[Callee, Exemption] = field(default_factory=dict)
 
     def link_effect(
         self, *, is_http: bool, is_write: bool = True, is_conditional: bool = True
@@ -346,7 +346,7 @@ class Trouble:
 
     # How a round with it is judged
     evidence: tuple[Proof, ...]  # all are needed
-    excuses: Excuse = Excuse.REPEATS
+    exemptions: Exemption = Exemption.REPEATS
     concerns: Concerns = Concerns.GIVEN
 
     # Which of its legal cells a default run tries, and how early

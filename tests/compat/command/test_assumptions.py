@@ -24,7 +24,7 @@ def without_a_login(monkeypatch):
     monkeypatch.setattr(login, "chosen", lambda: None)
 
 
-def excuse(found, name, *fields, step="a", failure=""):
+def exemption(found, name, *fields, step="a", failure=""):
     """Return why one difference is not judged, or "" if it stays a difference."""
     difference = Difference(step=step, fields=fields, failure=failure)
     check = found.reconsidered(differing(name, difference))
@@ -51,37 +51,37 @@ def test_an_excused_step_does_not_hide_a_wrong_step_of_the_same_check():
     ],
 )
 def test_an_explained_field_excuses_a_step_only_if_no_other_field_differs(broker, field, reason):
-    assert excuse(doubts(**broker), FETCH, field).startswith(reason)
-    assert excuse(doubts(**broker), FETCH, field, OFFSET) == ""
-    assert excuse(doubts(**broker), FETCH, failure="AssertionError") == ""
+    assert exemption(doubts(**broker), FETCH, field).startswith(reason)
+    assert exemption(doubts(**broker), FETCH, field, OFFSET) == ""
+    assert exemption(doubts(**broker), FETCH, failure="AssertionError") == ""
 
 
 @pytest.mark.parametrize(
     "field", [Field("throttle_time_ms", 7, 0), OPERATIONS, DENIED, Field("a", 0, "NODE")]
 )
-def test_a_broker_like_the_recorded_one_has_no_excuse(field):
-    assert excuse(doubts(), FETCH, field) == ""
+def test_a_broker_like_the_recorded_one_has_no_exemption(field):
+    assert exemption(doubts(), FETCH, field) == ""
 
 
 def test_a_refusal_is_excused_if_there_is_an_authorizer_or_a_login(monkeypatch):
     reason = "the login lacks rights: TOPIC_AUTHORIZATION_FAILED"
-    assert excuse(doubts({"authorizer.class.name": "a"}), FETCH, DENIED) == reason
+    assert exemption(doubts({"authorizer.class.name": "a"}), FETCH, DENIED) == reason
     monkeypatch.setattr(login, "chosen", object)
-    assert excuse(doubts(), FETCH, DENIED) == reason
-    assert excuse(doubts(), "a.b/SaslHandshake/v1", OFFSET).endswith("without a login")
+    assert exemption(doubts(), FETCH, DENIED) == reason
+    assert exemption(doubts(), "a.b/SaslHandshake/v1", OFFSET).endswith("without a login")
 
 
 def test_a_misrouted_request_is_excused_only_in_a_cluster():
-    assert excuse(doubts(nodes=TWO_NODES), FETCH, failure="NOT_COORDINATOR") == ONE_BROKER
-    assert excuse(doubts(nodes=TWO_NODES), FETCH, failure="CORRUPT_MESSAGE") == ""
-    assert excuse(doubts(), FETCH, failure="NOT_COORDINATOR") == ""
+    assert exemption(doubts(nodes=TWO_NODES), FETCH, failure="NOT_COORDINATOR") == ONE_BROKER
+    assert exemption(doubts(nodes=TWO_NODES), FETCH, failure="CORRUPT_MESSAGE") == ""
+    assert exemption(doubts(), FETCH, failure="NOT_COORDINATOR") == ""
 
 
 def test_another_node_id_excuses_only_the_descriptions_of_a_broker():
     name, found = "a.b/DescribeConfigs/v4", doubts(node_id=7)
-    assert excuse(found, name, OFFSET, step="v4 resource 4 a") == "needs a broker with node id 1"
-    assert excuse(found, name, OFFSET, step="v4 resource 2 a") == ""
-    assert excuse(doubts(), name, OFFSET, step="v4 resource 4 a") == ""
+    assert exemption(found, name, OFFSET, step="v4 resource 4 a") == "needs a broker with node id 1"
+    assert exemption(found, name, OFFSET, step="v4 resource 2 a") == ""
+    assert exemption(doubts(), name, OFFSET, step="v4 resource 4 a") == ""
 
 
 @pytest.mark.parametrize(
@@ -103,14 +103,14 @@ def test_another_node_id_excuses_only_the_descriptions_of_a_broker():
 )
 def test_a_changed_setting_excuses_only_the_checks_that_see_it(setting, name):
     found = doubts({setting: "2"})
-    assert excuse(found, name, OFFSET) == f"assumes the default of {setting}"
+    assert exemption(found, name, OFFSET) == f"assumes the default of {setting}"
     assert found.against(name) == ""
-    assert excuse(found, "a.b/ListGroups/v5", OFFSET) == ""
-    assert excuse(doubts(), name, OFFSET) == ""
+    assert exemption(found, "a.b/ListGroups/v5", OFFSET) == ""
+    assert exemption(doubts(), name, OFFSET) == ""
 
 
 def test_a_setting_that_repeats_the_default_excuses_no_behaviour():
-    assert excuse(doubts({"num.partitions": "1"}), "a.b/CreateTopics/v7", OFFSET) == ""
+    assert exemption(doubts({"num.partitions": "1"}), "a.b/CreateTopics/v7", OFFSET) == ""
 
 
 @pytest.mark.parametrize(
@@ -127,9 +127,9 @@ def test_a_setting_that_repeats_the_default_excuses_no_behaviour():
 )
 def test_another_feature_level_excuses_only_the_checks_that_see_it(feature, name):
     found = doubts(features=LEVELS | {feature: 0})
-    assert excuse(found, name, OFFSET) == f"assumes {feature} at level 1"
-    assert excuse(found, FETCH, OFFSET) == ""
-    assert excuse(doubts(features={}), name, OFFSET) == ""  # it does not tell its levels
+    assert exemption(found, name, OFFSET) == f"assumes {feature} at level 1"
+    assert exemption(found, FETCH, OFFSET) == ""
+    assert exemption(doubts(features={}), name, OFFSET) == ""  # it does not tell its levels
 
 
 @pytest.mark.parametrize(
@@ -176,15 +176,15 @@ def test_a_check_that_sees_other_brokers_runs_in_a_cluster_and_is_excused():
     names = [f"a.b/{api}/v1" for api in apis.split()] + [f"a.b/test_{t}" for t in tests.split()]
     found = doubts(nodes=TWO_NODES)
     for name in (*names, "topics.a/A", "behaviour.topics/test_a", "behaviour.cluster/test_a"):
-        assert (found.against(name), excuse(found, name, OFFSET)) == ("", ONE_BROKER), name
-    assert excuse(found, FETCH, failure="NOT_LEADER_OR_FOLLOWER") == ONE_BROKER
+        assert (found.against(name), exemption(found, name, OFFSET)) == ("", ONE_BROKER), name
+    assert exemption(found, FETCH, failure="NOT_LEADER_OR_FOLLOWER") == ONE_BROKER
 
 
 def test_a_check_runs_and_is_excused_if_the_broker_does_not_tell_whether_it_creates_topics():
     found = doubts({"auto.create.topics.enable": None})
     for name in ("metadata.auto_created/A", "behaviour.topics/test_auto", "a/created_by_the_first"):
         assert found.against(name) == ""
-        assert excuse(found, name, OFFSET) == "needs auto.create.topics.enable=true"
+        assert exemption(found, name, OFFSET) == "needs auto.create.topics.enable=true"
 
 
 @pytest.mark.parametrize(
@@ -192,15 +192,17 @@ def test_a_check_runs_and_is_excused_if_the_broker_does_not_tell_whether_it_crea
 )
 def test_a_clients_report_of_a_refusal_is_excused_only_with_an_authorizer(said):
     found = doubts(refuses_us=True)
-    assert excuse(found, FETCH, failure=said).startswith("the login lacks rights")
+    assert exemption(found, FETCH, failure=said).startswith("the login lacks rights")
     assert (
-        excuse(found, FETCH, failure="error_code=3") == excuse(doubts(), FETCH, failure=said) == ""
+        exemption(found, FETCH, failure="error_code=3")
+        == exemption(doubts(), FETCH, failure=said)
+        == ""
     )
 
 
 def test_a_setting_that_repeats_the_default_excuses_its_description():
     found = doubts({"log.retention.check.interval.ms": "1", "min.insync.replicas": None})
-    assert excuse(found, "clients.a/test_config", OFFSET).endswith("min.insync.replicas")
+    assert exemption(found, "clients.a/test_config", OFFSET).endswith("min.insync.replicas")
 
 
 def test_the_other_brokers_are_left_out_of_a_clusters_responses():
@@ -243,7 +245,7 @@ def test_a_changed_setting_is_left_out_only_where_configs_are_described(api):
 )
 def test_a_changed_setting_excuses_the_scenarios_and_tests_of_its_subject(setting, names):
     found = doubts({setting: "2"})
-    assert {excuse(found, name, OFFSET) for name in names.split()} == {
+    assert {exemption(found, name, OFFSET) for name in names.split()} == {
         f"assumes the default of {setting}"
     }
 
@@ -256,8 +258,8 @@ def test_a_login_excuses_tokens_addresses_and_half_closed_connections(monkeypatc
         "behaviour.addresses/test_a",
         "gone_members/test_queued",
     ):
-        assert excuse(found, name, OFFSET) == "assumes a connection without a login"
-    assert excuse(found, "gone_members/test_a", OFFSET) == excuse(found, FETCH, OFFSET) == ""
+        assert exemption(found, name, OFFSET) == "assumes a connection without a login"
+    assert exemption(found, "gone_members/test_a", OFFSET) == exemption(found, FETCH, OFFSET) == ""
 
 
 def test_nothing_that_waits_for_a_deletion_starts_if_deletion_is_turned_off():

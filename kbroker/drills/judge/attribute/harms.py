@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING
 from kbroker.drills.judge.compare.outputs import ARCHIVED, REJECTED
 from kbroker.drills.judge.grade.cases import Case, Kind
 from kbroker.drills.judge.grade.facts import Fact
-from kbroker.drills.troubles.trouble import Excuse
+from kbroker.drills.troubles.trouble import Exemption
 
-from .excuses import TRACED_MAX, excuses_in, hit_by_trouble
+from .exemptions import TRACED_MAX, exemptions_in, hit_by_trouble
 from .missing import unfinished_work
 
 if TYPE_CHECKING:
@@ -42,7 +42,7 @@ def cases_in(part: Part) -> list[Case]:
         *checker_cases(part),
         *([allowed] if allowed.outputs else []),
     ]
-    return _with_facts(cases, _facts_of_service(part) | excuses_in(part) | Fact.of(of_round))
+    return _with_facts(cases, _facts_of_service(part) | exemptions_in(part) | Fact.of(of_round))
 
 
 def disorder(part: Part) -> list[Case]:
@@ -99,7 +99,7 @@ def _repeats(part: Part) -> Iterator[Case]:
     of_aborted = Fact.of({Fact.OF_ABORTED_INPUT: part.played.cell.aborts_input})
     for outputs, facts in ((repeated, Fact.NONE), (additional, Fact.ADDITIONAL | of_aborted)):
         if outputs:
-            hit = hit_by_trouble(part, Excuse.REPLAYS, outputs)
+            hit = hit_by_trouble(part, Exemption.REPLAYS, outputs)
             yield Case(Kind.REPEATED, outputs, facts | unavoidable, hit)
 
 
@@ -116,7 +116,7 @@ def _is_unavoidable(part: Part) -> bool:
     if service.errors and part.evidence(differences.repeated).has_started_over:
         return False
     is_disturbed = service.summary.has_failures or service.exit is not None
-    if cell.excuses(Excuse.REPEATS) or is_disturbed or part.repeated_in:
+    if cell.exempts(Exemption.REPEATS) or is_disturbed or part.repeated_in:
         return True
     repeats, traces = differences.repeated or differences.additional, part.traces
     if traces and all(traces.is_left_over(part.played, each) for each in repeats[:TRACED_MAX]):

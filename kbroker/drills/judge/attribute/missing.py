@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING, Final
 from kbroker.drills.judge.compare.expected import replaced_by, without
 from kbroker.drills.judge.grade.cases import Case, Kind
 from kbroker.drills.judge.grade.facts import Fact
-from kbroker.drills.troubles.trouble import Excuse
+from kbroker.drills.troubles.trouble import Exemption
 
-from .excuses import TRACED_MAX, excuses_in, hit_by_trouble
+from .exemptions import TRACED_MAX, exemptions_in, hit_by_trouble
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -42,14 +42,14 @@ def unfinished_work(part: Part) -> list[Case]:
     if differences.wrong:
         return [Case(Kind.WRONG, differences.wrong), *_lost(part, _behind_wrong_results(part))]
     # A single partition may have stopped, unless a later record of that partition has its result.
-    if Fact.MAY_STOP_UNSEEN in excuses_in(part) and not any(map(part.is_overtaken, missing)):
+    if Fact.MAY_STOP_UNSEEN in exemptions_in(part) and not any(map(part.is_overtaken, missing)):
         return [Case(Kind.STUCK, missing)]
     return _lost(part, missing)
 
 
 def _lost(part: Part, missing: Sequence[Output]) -> list[Case]:
     """Return a case for the service's own losses, and one for those on the way to it."""
-    hit = hit_by_trouble(part, Excuse.LOSS, missing)
+    hit = hit_by_trouble(part, Exemption.LOSS, missing)
     own = [each for each in missing if each not in part.unseen]
     unseen = [each for each in missing if each in part.unseen]
     return [Case(Kind.LOST, each, hit=hit.intersection(each)) for each in (own, unseen) if each]
@@ -58,12 +58,12 @@ def _lost(part: Part, missing: Sequence[Output]) -> list[Case]:
 def _behind_wrong_results(part: Part) -> list[Output]:
     """Return the missing results to report as lost even though wrong results are excused.
 
-    Otherwise the excuse for the wrong results would also hide a real loss in the same round.
+    Otherwise the exemption for the wrong results would also hide a real loss in the same round.
     """
-    excuses = excuses_in(part)
-    if Fact.MAY_STOP_UNSEEN in excuses:
+    exemptions = exemptions_in(part)
+    if Fact.MAY_STOP_UNSEEN in exemptions:
         return [each for each in _unreplaced(part.differences) if _is_passed(part, each)]
-    is_excused = excuses & (Fact.MAY_CHANGE_RESULTS | Fact.MAY_SHIFT)
+    is_excused = exemptions & (Fact.MAY_CHANGE_RESULTS | Fact.MAY_SHIFT)
     return _unreplaced(part.differences) if is_excused else []
 
 

@@ -20,7 +20,7 @@ from kbroker.drills.events.trace import (
 )
 from kbroker.drills.judge.compare.outputs import is_of_lines, lines_of, readable
 from kbroker.drills.troubles.events import Called, Committed, Fetched
-from kbroker.drills.troubles.trouble import Excuse
+from kbroker.drills.troubles.trouble import Exemption
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -116,7 +116,7 @@ class Traces:
         return bool(deliveries) and any(
             each.began_s <= deliveries[-1].time_s <= each.ended_s
             for each in earlier
-            if each.cell.excuses(Excuse.REPEATS)
+            if each.cell.exempts(Exemption.REPEATS)
         )
 
     def _location_of(self, page: Page, output: Output) -> Location | None:

@@ -112,7 +112,7 @@ TABLE: Final = (
     Row(CHECKER, "warning", Fact.CHECKER_WARNS),
     Row(RISK_OF_DISORDER, "excused", Fact.MAY_REORDER),
     Row(("restart-loop",), "excused", Fact.MAY_KEEP_EXITING | Fact.KEEPS_EXITING),
-    # The checker cannot tell which records are at risk, so these excuses cover all.
+    # The checker cannot tell which records are at risk, so these exemptions cover all.
     Row(CHECKER, "excused", Fact.MAY_STOP),
     Row(CHECKER, "excused", Fact.MAY_DROP),
     #

@@ -21,7 +21,7 @@ from kbroker.drills.troubles.events import Remarked, StrictModeRefused
 from kbroker.drills.troubles.moments import Phase, Site
 from kbroker.drills.troubles.profile import TIMER_S
 from kbroker.drills.troubles.scene import Unreached
-from kbroker.drills.troubles.trouble import Does, Excuse
+from kbroker.drills.troubles.trouble import Does, Exemption
 from kbroker.harness.control.errors import ControlError
 
 from .invariant import violation_of
@@ -101,7 +101,7 @@ def _limits_for(live: LiveSystem, cell: Cell) -> Limits:
     # A backoff that doubles can last as long again as the outage.
     more_s = cell.lasts_s if cell.is_long else 0.0
     limits = Limits(*(each + more_s for each in live.limits))
-    if cell.excuses(Excuse.STOPS) and live.system.options.patience_s is None:
+    if cell.exempts(Exemption.STOPS) and live.system.options.patience_s is None:
         return limits._replace(stuck_s=max(limits.stuck_s, WARNED_STUCK_S))
     return limits
 
@@ -124,7 +124,7 @@ async def _play_copy(live: LiveSystem, played: Played) -> Played:
             given_up = await scene.play()
     except (ClientError, ControlError) as error:
         return _void(played, f"a step of the drill failed: {error}")
-    if cell.excuses(Excuse.LOSS) or cell.excuses(Excuse.REPLAYS):
+    if cell.exempts(Exemption.LOSS) or cell.exempts(Exemption.REPLAYS):
         played = _with_concerned(live, played, page, feed)
     if not cell.begins_with_backlog:
         await wait_ready_for_more(live)

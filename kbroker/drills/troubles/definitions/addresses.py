@@ -74,7 +74,7 @@ FAILOVER: Final = replace(
     held=HeldRequest(caution=None),
     action=_fail_over,
     evidence=(performed("no mirror took over", "fail_over"),),
-    excuses=MAY_STOP | MAY_DROP | MAY_REPLAY,
+    exemptions=MAY_STOP | MAY_DROP | MAY_REPLAY,
     concerns=Concerns.ALL,  # offsets that the service stores itself are not translated
     promise=1,
     is_absorbed=False,

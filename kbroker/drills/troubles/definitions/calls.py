@@ -20,7 +20,7 @@ from kbroker.drills.troubles.trouble import (
     OUTAGE_S,
     CallFault,
     Does,
-    Excuse,
+    Exemption,
     HeldRequest,
     Hints,
     InSuites,
@@ -56,13 +56,13 @@ _UPDATES: Final = (Site.WRITE, Site.COMMIT, Site.END)
 _RESET: Final = LinkEffect(resets=True)
 _DOWN: Final = LinkEffect(resets=True, is_down=True)
 _UNAVAILABLE: Final = LinkEffect(status=503)
-_OF_OUTAGES: Final = Excuse.REPEATS | Excuse.RESTARTS
+_OF_OUTAGES: Final = Exemption.REPEATS | Exemption.RESTARTS
 
 
 def _outlasting_timeouts(trouble: Trouble, lasts_s: float) -> Trouble:
     """Excuse what follows once a client has given up on a request, and has sent it again."""
-    more = _OF_OUTAGES | Excuse.COMMITS_GOING_BACK if lasts_s > OUTAGE_S else Excuse.NOTHING
-    return replace(trouble, excuses=trouble.excuses | more)
+    more = _OF_OUTAGES | Exemption.COMMITS_GOING_BACK if lasts_s > OUTAGE_S else Exemption.NOTHING
+    return replace(trouble, exemptions=trouble.exemptions | more)
 
 
 OUTAGE: Final = applied(lasting(OUTAGE_S), _outlasting_timeouts)
@@ -256,7 +256,7 @@ DOWN: Final = call_trouble(
     fault=CallFault(effect=_unavailable, on_link=_DOWN, timing=Timing.OUTAGE),
     sizes=(OUTAGE,),
     in_suites=InSuites(provocations=_both_outages),
-    excuses=_OF_OUTAGES,
+    exemptions=_OF_OUTAGES,
     promise=8,
 )
 LONG_DOWN: Final = call_trouble(
@@ -274,7 +274,7 @@ LONG_DOWN: Final = call_trouble(
         timing=Timing.OUTAGE,
     ),
     sizes=(LONG_OUTAGE,),
-    excuses=_OF_OUTAGES,
+    exemptions=_OF_OUTAGES,
     planned=at_work,
     promise=12,
 )
@@ -287,7 +287,7 @@ PARTITION_DOWN: Final = call_trouble(
     needs=(_TWO_PARTITIONS,),
     fault=CallFault(effect=_unavailable, timing=Timing.OUTAGE, spread=Spread.PARTITION),
     sizes=(OUTAGE,),
-    excuses=_OF_OUTAGES,
+    exemptions=_OF_OUTAGES,
     planned=at_work,
     promise=2,
 )
@@ -301,7 +301,7 @@ RECORD_DOWN: Final = call_trouble(
         on_link=_RESET, on_http=_UNAVAILABLE, timing=Timing.OUTAGE, spread=Spread.RECORD
     ),
     sizes=(OUTAGE,),
-    excuses=_OF_OUTAGES,
+    exemptions=_OF_OUTAGES,
     planned=at_work,
     promise=6,
 )
@@ -335,7 +335,7 @@ SHORT: Final = call_trouble(
         opening=(Do("faults.add", {"api": "Fetch", "max_bytes": 1}),),
         evidence={Site.FETCH: "short-fetch"},
     ),
-    excuses=Excuse.NOTHING,
+    exemptions=Exemption.NOTHING,
     planned=at_work,
     is_absorbed=True,
 )
@@ -347,7 +347,7 @@ DENIED: Final = call_trouble(
     in_production="ACLs are replaced",
     at=(Site.FETCH,),
     fault=CallFault(effect=lambda _: Effect("TOPIC_AUTHORIZATION_FAILED")),
-    excuses=MAY_STOP,
+    exemptions=MAY_STOP,
     planned=at_work,
 )
 ABORTABLE: Final = call_trouble(

@@ -13,7 +13,7 @@ from kbroker.drills.troubles.trouble import (
     LONG_OUTAGE_S,
     OUTAGE_S,
     Does,
-    Excuse,
+    Exemption,
     HeldRequest,
     InSuites,
     Nodes,
@@ -41,7 +41,7 @@ if TYPE_CHECKING:
     from kbroker.harness.control.triggers.steps import Trigger
 
 _SERVED_BY_ONE_NODE: Final = (Site.FETCH, Site.WRITE, Site.COMMIT, Site.END)
-_OF_LOST_NODES: Final = Excuse.REPEATS | Excuse.COMMITS_GOING_BACK
+_OF_LOST_NODES: Final = Exemption.REPEATS | Exemption.COMMITS_GOING_BACK
 _WAS_STARTED: Final = performed("no node was started again", "start")
 _REJECTING: Final = lasting(OUTAGE_S, (0.3, 1, 8, 16, 32))  # no client's timeout applies to it
 
@@ -89,7 +89,7 @@ REJECTION: Final = Trouble(
     evidence=(proof("no write came while Kafka rejected them", FaultInjected),),
     # Any write can fail for good, so it must not be lost. But the error that stands for all others
     # may be taken for a fatal one, and no client keeps the order behind a failed write.
-    excuses=Excuse.REPEATS | Excuse.RESTARTS | Excuse.STOPS | Excuse.DISORDER,
+    exemptions=Exemption.REPEATS | Exemption.RESTARTS | Exemption.STOPS | Exemption.DISORDER,
     planned=calls.at_work,
     pairing=Pairing(lambda moment, _: calls.at_work(moment), leads_with=(calls.DOWN,)),
     promise=8,
@@ -119,7 +119,7 @@ BLACKOUT: Final = Trouble(
     action=_black_out,
     sizes=(calls.LONG_OUTAGE,),
     evidence=(WAS_KILLED, _WAS_STARTED),
-    excuses=_OF_LOST_NODES,
+    exemptions=_OF_LOST_NODES,
     planned=_at_writes_and_commits,
     promise=20,
 )
@@ -150,7 +150,7 @@ ROLLING_RESTART: Final = Trouble(
     nodes=Nodes.CLUSTER_PREFERRED,
     action=_restart_in_turn,
     evidence=(performed("no node was stopped", "stop"), _WAS_STARTED),
-    excuses=_OF_LOST_NODES,
+    exemptions=_OF_LOST_NODES,
     planned=lambda moment: moment.callee is Site.IDLE,
     pairing=Pairing(
         lambda moment, other: calls.at_work(moment) and moment.is_on_link and other is calls.DOWN
@@ -232,7 +232,7 @@ NODE_CRASH: Final = Trouble(
     sizes=(calls.OUTAGE,),
     in_suites=InSuites(arm=_arm_crash),
     evidence=(WAS_KILLED, _WAS_STARTED),
-    excuses=_OF_LOST_NODES,
+    exemptions=_OF_LOST_NODES,
     planned=_at_writes_and_commits,
     is_absorbed=True,
 )

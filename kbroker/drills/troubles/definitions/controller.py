@@ -51,7 +51,7 @@ NO_CONTROLLER: Final = call_trouble(
     goes_with=is_alone,
     fault=CallFault(effect=_TIMED_OUT.effect_on, condition=_TIMED_OUT, timing=Timing.OUTAGE),
     sizes=(lasting(OUTAGE_S),),
-    excuses=AFTER_FATAL,
+    exemptions=AFTER_FATAL,
     planned=is_planned,
     promise=3,
 )

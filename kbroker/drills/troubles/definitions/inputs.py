@@ -12,7 +12,7 @@ from kbroker.drills.troubles.sizes import Size, Unit
 from kbroker.drills.troubles.trouble import (
     INPUT_WAS_WRITTEN,
     Does,
-    Excuse,
+    Exemption,
     Hints,
     InSuites,
     Need,
@@ -39,7 +39,7 @@ READS_COMMITTED: Final = Need(
 
 # Stock frameworks stop at a record that they cannot read. Nothing is expected of that record, and
 # nothing excuses the loss of another.
-OF_BAD_RECORD: Final = Excuse.REPEATS | Excuse.STOPS | Excuse.SHIFTS
+OF_BAD_RECORD: Final = Exemption.REPEATS | Exemption.STOPS | Exemption.SHIFTS
 FROM_ANY_PRODUCER: Final = "another producer writes to the input"
 _IN_TRANSACTIONS: Final = "the input's producer uses transactions"
 
@@ -51,7 +51,7 @@ unusual_input: Final = partial(
     phases=(Phase.WORKING,),
     needs=(FROM_A_TOPIC,),
     evidence=(INPUT_WAS_WRITTEN,),
-    excuses=Excuse.SHIFTS,
+    exemptions=Exemption.SHIFTS,
 )
 
 
@@ -72,7 +72,7 @@ def _bad_record(name: str, value: bytes | None, what: str, *needs: Need, noun: s
         backlog_copies_max=BAD_RECORDS_MAX,
         needs=(FROM_A_TOPIC, *needs),
         prepare=lambda scene: scene.feed.insert_record(value),
-        excuses=OF_BAD_RECORD,
+        exemptions=OF_BAD_RECORD,
     )
 
 
@@ -150,5 +150,5 @@ COLD: Final = Trouble(
     broker_settings={"kbroker.strict": "true"},
     in_suites=InSuites(evidence={Site.IDLE: "strict"}),
     evidence=(proof("no request needed a new topic or a coordinator", StrictModeRefused),),
-    excuses=Excuse.NOTHING,
+    exemptions=Exemption.NOTHING,
 )

@@ -17,7 +17,7 @@ from kbroker.drills.troubles.trouble import (
     OUTAGE_S,
     CallFault,
     Does,
-    Excuse,
+    Exemption,
     Need,
     Spread,
     Target,
@@ -64,7 +64,7 @@ def link_trouble(
         fault=fault,
         sizes=(lasting(outage_s),) if is_outage else (),
         evidence=(CALL_WAS_HIT if effect.is_failure else RESPONSE_WAS_CHANGED,),
-        excuses=Excuse.REPEATS | Excuse.RESTARTS if is_outage else Excuse.REPEATS,
+        exemptions=Exemption.REPEATS | Exemption.RESTARTS if is_outage else Exemption.REPEATS,
         planned=calls.at_work,
         promise=promise,
     )

@@ -10,7 +10,7 @@ from kbroker.drills.troubles.moments import ANY_PHASE, ANYWHERE, IDLE, Phase, Si
 from kbroker.drills.troubles.sizes import Size, Unit
 from kbroker.drills.troubles.trouble import (
     INPUT_WAS_WRITTEN,
-    Excuse,
+    Exemption,
     HeldRequest,
     Hints,
     Load,
@@ -52,7 +52,7 @@ _load: Final = partial(
     goes_with=lambda cell: cell.troubles[1:] or cell.moment == IDLE,
     held=HeldRequest(needs_acks=False),
     evidence=(INPUT_WAS_WRITTEN,),
-    excuses=Excuse.NOTHING,
+    exemptions=Exemption.NOTHING,
     planned=lambda moment: moment == IDLE,
     promise=4,
 )
@@ -155,7 +155,7 @@ QUIET_TOPIC: Final = _load(
             lambda _, profile: profile.separates_copies,
         ),
     ),
-    excuses=Excuse.RESTARTS,  # a service may exit until a record that it needs has come
+    exemptions=Exemption.RESTARTS,  # a service may exit until a record that it needs has come
     in_production="one of several input topics has no traffic",
     hints=Hints(questions=("availability",)),
     promise=20,

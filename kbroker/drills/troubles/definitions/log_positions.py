@@ -10,7 +10,7 @@ from kbroker.drills.troubles.moments import Phase, Site
 from kbroker.drills.troubles.profile import TIMER_S
 from kbroker.drills.troubles.scene import Unreached
 from kbroker.drills.troubles.sizes import Size, Unit
-from kbroker.drills.troubles.trouble import Does, Excuse, Need, performed, signalled
+from kbroker.drills.troubles.trouble import Does, Exemption, Need, performed, signalled
 from kbroker.harness.control.batches import Batch, encode
 from kbroker.harness.control.errors import WaitTimeout
 from kbroker.system import processes as system
@@ -65,7 +65,7 @@ PARTIAL_BATCH: Final = idle_trouble(
     does=Does.USE_PORTIONS,
     sizes=(PARTIAL_BYTES,),
     evidence=(performed("no fetch was limited", "faults.add"),),
-    excuses=Excuse.NOTHING,
+    exemptions=Exemption.NOTHING,
     promise=3,
     is_absorbed=True,
 )
@@ -135,7 +135,7 @@ RESTART_AFTER_GAPS: Final = idle_trouble(
     does=Does.RESTART | Does.STOP_GRACEFULLY | Does.USE_PORTIONS,
     sizes=(REMOVED,),
     evidence=(signalled(signal.SIGTERM),),
-    excuses=Excuse.NOTHING,
+    exemptions=Exemption.NOTHING,
     promise=3,
 )
 
@@ -166,5 +166,5 @@ LATE_START: Final = idle_trouble(
     does=Does.RESTART,
     evidence=(signalled(system.SIGKILL), performed("no records were deleted", "delete_records")),
     # Its first start may have stored the position 0, which is then out of range.
-    excuses=Excuse.REPEATS | Excuse.EXITS,
+    exemptions=Exemption.REPEATS | Exemption.EXITS,
 )

@@ -71,7 +71,7 @@ REFUSED_LOGIN: Final = Trouble(
     sizes=(calls.OUTAGE,),
     does=Does.FAIL_WRITES_FOR_GOOD,
     evidence=(performed("no login was refused", _REFUSE_LOGINS), WAS_MET),
-    excuses=AFTER_FATAL,
+    exemptions=AFTER_FATAL,
     planned=calls.at_work,
     promise=8,
 )
@@ -113,6 +113,6 @@ UNTRUSTED_CERTIFICATE: Final = replace(
     action=partial(_lock_out, _REPLACE_CERTIFICATE, "the brokers got an untrusted certificate"),
     evidence=(performed("no certificate was replaced", _REPLACE_CERTIFICATE), WAS_MET),
     # An operator's mistake causes it, but does not excuse the commit of work that has failed.
-    excuses=MAY_STOP,
+    exemptions=MAY_STOP,
     promise=3,
 )

@@ -22,7 +22,7 @@ from kbroker.drills.troubles.trouble import (
     CallFault,
     Concerns,
     Does,
-    Excuse,
+    Exemption,
     Need,
     Pairing,
     Target,
@@ -67,7 +67,7 @@ ODD_HEADERS: Final = [
 _COMPACTED: Final = "the service lags behind the compaction of its input"
 # A service that works by event time may drop records with such times, count them in other windows,
 # or stop at them.
-_OF_TIMES: Final = Excuse.STOPS | MAY_DROP | MAY_REPLAY
+_OF_TIMES: Final = Exemption.STOPS | MAY_DROP | MAY_REPLAY
 
 
 def pieces(records: list[GivenRecord]) -> list[list[GivenRecord]]:
@@ -96,7 +96,7 @@ def shaped(
     in_production: str,
     shape: Shape,
     *sizes: Size,
-    excuses: Excuse = Excuse.NOTHING,
+    exemptions: Exemption = Exemption.NOTHING,
     promise: float = 1.0,
     is_absorbed: bool = False,
 ) -> Trouble:
@@ -114,7 +114,7 @@ def shaped(
         goes_with=_goes_with,
         prepare=prepare,
         sizes=sizes,
-        excuses=excuses,
+        exemptions=exemptions,
         planned=lambda moment: moment.callee is Site.IDLE,
         promise=promise,
         is_absorbed=is_absorbed,
@@ -128,7 +128,7 @@ def _compressed(compression: str, what: str = "") -> Trouble:
         "a producer or the topic gets another compression.type",
         lambda _, run: (Batch(each, compression=compression) for each in pieces(run.records)),
         # KafkaJS and some Python clients need a plugin for the others, and may stop without it.
-        excuses=Excuse.NOTHING if compression == "gzip" else Excuse.STOPS,
+        exemptions=Exemption.NOTHING if compression == "gzip" else Exemption.STOPS,
         is_absorbed=True,
     )
 
@@ -153,7 +153,7 @@ def _in_old_format(magic: int) -> Trouble:
         "a topic keeps records that were written with a message.format.version before 0.11",
         shape,
         # Kafka 4 no longer writes these formats, so a client may refuse them.
-        excuses=Excuse.STOPS,
+        exemptions=Exemption.STOPS,
         promise=0.3,
         is_absorbed=True,
     )
@@ -162,7 +162,7 @@ def _in_old_format(magic: int) -> Trouble:
 # AbstractLegacyRecordBatch. A broker serves such batches as they are, without a leader epoch.
 FORMAT_1: Final = _in_old_format(1)
 # It has no timestamps, so a service that works by event time may drop its records.
-FORMAT_0: Final = replace(_in_old_format(0), excuses=_OF_TIMES)
+FORMAT_0: Final = replace(_in_old_format(0), exemptions=_OF_TIMES)
 # A broker sends stored bytes unchecked (FileRecords.writeTo), and leaves the checksum to clients.
 DAMAGED_BATCH: Final = Trouble(
     name="damaged-batch",
@@ -179,7 +179,7 @@ DAMAGED_BATCH: Final = Trouble(
     sizes=(calls.OUTAGE,),
     evidence=(CALL_WAS_HIT,),
     # Java's consumer raises the error at each poll until it seeks, so a service may stop there.
-    excuses=MAY_STOP,
+    exemptions=MAY_STOP,
     planned=calls.at_work,
     promise=2,
 )
@@ -300,21 +300,21 @@ APPEND_TIME: Final = shaped(
     "batches have the broker's time in place of their records' timestamps",
     "the topic has message.timestamp.type=LogAppendTime",
     _in_batches(lambda each: Batch(each, append_time_ms=_latest_ms(each))),
-    excuses=OTHER_RESULTS,
+    exemptions=OTHER_RESULTS,
 )
 UNORDERED_TIMESTAMPS: Final = shaped(
     "unordered-timestamps",
     "timestamps go back by milliseconds within batches",
     "the threads or the clocks of producers differ",
     _in_batches(lambda each: _shifted(each, lambda at: -2 * at)),
-    excuses=OTHER_RESULTS,
+    exemptions=OTHER_RESULTS,
 )
 
 
 def _odd_times(
     name: str, clause: str, in_production: str, form: Callable[[list[GivenRecord]], Batch]
 ) -> Trouble:
-    return shaped(name, clause, in_production, _in_batches(form), excuses=_OF_TIMES)
+    return shaped(name, clause, in_production, _in_batches(form), exemptions=_OF_TIMES)
 
 
 NO_TIMESTAMPS: Final = _odd_times(
@@ -349,7 +349,7 @@ HEADERS: Final = shaped(
     "records have further headers: null, empty, repeated and binary ones",
     "a tracer, a mirror or a retry adds headers of its own",
     _in_batches(_with_headers),
-    excuses=OTHER_RESULTS,  # it may copy them into its results
+    exemptions=OTHER_RESULTS,  # it may copy them into its results
     promise=2,
 )
 
@@ -364,7 +364,9 @@ def _odd_record(
 
     trouble = shaped(name, f"a record with {what} lies amid the input", FROM_ANY_PRODUCER, shape)
     trouble = replace(trouble, backlog_copies_max=BAD_RECORDS_MAX)
-    return replace(trouble, bad_record=what, needs=(*trouble.needs, *needs), excuses=OF_BAD_RECORD)
+    return replace(
+        trouble, bad_record=what, needs=(*trouble.needs, *needs), exemptions=OF_BAD_RECORD
+    )
 
 
 _HAS_HEADERS: Final = Need("not all input has headers", lambda _, profile: profile.has_headers)
@@ -394,7 +396,7 @@ UPSTREAM_DUPLICATES: Final = replace(
         "a batch of the input is stored twice",
         "a producer without idempotence retries, or an at-least-once service restarts",
         _twice,
-        excuses=Excuse.STOPS | MAY_REPLAY,  # a unique key may refuse the second copy
+        exemptions=Exemption.STOPS | MAY_REPLAY,  # a unique key may refuse the second copy
     ),
     concerns=Concerns.DOUBLED,
 )

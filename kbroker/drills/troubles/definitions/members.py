@@ -94,7 +94,7 @@ FENCED_INSTANCE: Final = Trouble(
     action=partial(_occupy, None, _OF_TAKEN_IDS),
     sizes=(OCCUPIED,),
     evidence=(performed("no other member joined", "occupy_group"), WAS_MET),
-    excuses=AFTER_FATAL,
+    exemptions=AFTER_FATAL,
     promise=4,
 )
 # GroupMetadataManager.throwIfInstanceIdIsUnreleased. In a classic group, the newcomer wins.
@@ -125,7 +125,7 @@ INCONSISTENT_ASSIGNOR: Final = replace(
     needs=(IN_GROUP, IN_CLASSIC_GROUP),
     held=HeldRequest(fits=lambda _: True),
     action=partial(_occupy, OTHER_ASSIGNOR, ("INCONSISTENT_GROUP_PROTOCOL",)),
-    excuses=MAY_STOP,
+    exemptions=MAY_STOP,
     promise=0.5,
 )
 

@@ -20,7 +20,7 @@ from kbroker.drills.troubles.trouble import (
     OUTAGE_S,
     Concerns,
     Does,
-    Excuse,
+    Exemption,
     HeldRequest,
     Hints,
     Need,
@@ -56,7 +56,7 @@ if TYPE_CHECKING:
 # For clients to give up on a silent connection. librdkafka's socket.timeout.ms is the longest.
 SILENCE_S: Final = 65.0
 ISOLATION: Final = lasting(LONG_OUTAGE_S, around(30, 45, 60, 120))
-OF_LOST_NODES: Final = Excuse.REPEATS | Excuse.RESTARTS | Excuse.COMMITS_GOING_BACK
+OF_LOST_NODES: Final = Exemption.REPEATS | Exemption.RESTARTS | Exemption.COMMITS_GOING_BACK
 _WAS_MOVED: Final = performed("no node got another address", "change_address")
 
 
@@ -91,7 +91,7 @@ NODE_GONE: Final = Trouble(
     action=_lose_node,
     start=Start.LAST,
     evidence=(WAS_KILLED,),
-    excuses=OF_LOST_NODES,
+    exemptions=OF_LOST_NODES,
     planned=calls.at_work,
     promise=12,
     is_absorbed=True,
@@ -123,7 +123,7 @@ SILENT_NODE: Final = replace(
     action=_silence_node,
     lasts_s=SILENCE_S,  # no size, since the silence never ends
     evidence=(performed("no node fell silent", "pause"),),
-    excuses=AFTER_FATAL,  # a client may give up on a write before it learns of the next leader
+    exemptions=AFTER_FATAL,  # a client may give up on a write before it learns of the next leader
 )
 
 
@@ -156,7 +156,7 @@ ISOLATED_NODE: Final = replace(
     sizes=(ISOLATION,),
     start=Start.SHARED,
     evidence=(performed("no node was cut off", "faults.isolate"),),
-    excuses=AFTER_FATAL,
+    exemptions=AFTER_FATAL,
     promise=4,
     is_absorbed=False,
 )
@@ -382,7 +382,7 @@ UNCLEAN_ELECTION: Final = replace(
     needs=(ALL_ACKS, FROM_A_TOPIC),
     action=_elect_unclean,
     evidence=(performed("no leader was elected", "elect_leaders"), WAS_MET),
-    excuses=MAY_STOP | MAY_DROP | MAY_REPLAY,
+    exemptions=MAY_STOP | MAY_DROP | MAY_REPLAY,
     # Offsets are used again under the same topic id, so even a correct check for repeats skips.
     concerns=Concerns.ALL,
     promise=1,
@@ -417,7 +417,7 @@ TOO_FEW_REPLICAS: Final = replace(
     sizes=(calls.OUTAGE,),
     start=Start.SHARED,
     evidence=(performed("no node was stopped", "stop"), WAS_MET),
-    excuses=AFTER_FATAL,
+    exemptions=AFTER_FATAL,
     promise=3,
     is_absorbed=False,
 )
@@ -451,7 +451,7 @@ FULL_DISK: Final = Trouble(
     action=_fill_disk,
     sizes=(calls.OUTAGE,),
     evidence=(performed("no disk was full", "faults.fill_disk"), WAS_MET),
-    excuses=AFTER_FATAL,
+    exemptions=AFTER_FATAL,
     planned=calls.at_work,
     promise=2,
 )

@@ -12,7 +12,7 @@ from kbroker.drills.troubles.scene import Unreached
 from kbroker.drills.troubles.sizes import DURATIONS_S, lasting
 from kbroker.drills.troubles.trouble import (
     Does,
-    Excuse,
+    Exemption,
     HeldRequest,
     InSuites,
     Need,
@@ -93,7 +93,7 @@ SIGTERM: Final = Trouble(
     action=_terminate,
     does=Does.RESTART | Does.STOP_GRACEFULLY,
     evidence=(signalled(signal.SIGTERM),),
-    excuses=Excuse.NOTHING,
+    exemptions=Exemption.NOTHING,
     planned=_at_results_and(Site.IDLE, Site.BUSY),
     pairing=Pairing(
         lambda *pair: _with_common_faults(*pair) or with_unusual_input(*pair),
@@ -127,7 +127,7 @@ SIGKILL: Final = Trouble(
     action=_kill,
     does=Does.RESTART | Does.KILL,
     evidence=(signalled(system.SIGKILL),),
-    excuses=Excuse.REPEATS | Excuse.ABANDONED_WRITES,
+    exemptions=Exemption.REPEATS | Exemption.ABANDONED_WRITES,
     planned=_is_kill_planned,
     pairing=Pairing(
         lambda moment, other: (

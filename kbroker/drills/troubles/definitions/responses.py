@@ -21,7 +21,7 @@ from kbroker.drills.troubles.trouble import (
     OUTAGE_S,
     CallFault,
     Does,
-    Excuse,
+    Exemption,
     HeldRequest,
     Need,
     Nodes,
@@ -65,7 +65,7 @@ _AT_COORDINATORS: Final = (
     *(*_AT_TRANSACTIONS, Site.DESCRIBE_GROUPS),
 )
 # A client may give up on an error that it could have retried, and then its service exits.
-_OF_RETRIES: Final = Excuse.REPEATS | Excuse.RESTARTS | Excuse.COMMITS_GOING_BACK
+_OF_RETRIES: Final = Exemption.REPEATS | Exemption.RESTARTS | Exemption.COMMITS_GOING_BACK
 
 
 def is_planned(moment: CallMoment) -> bool:
@@ -88,7 +88,7 @@ def _refusal(
     in_production: str,
     at: Collection[Site],
     needs: tuple[Need, ...] = (),
-    excuses: Excuse = _OF_RETRIES,
+    exemptions: Exemption = _OF_RETRIES,
     promise: float = 1.0,
     is_lasting: bool = False,
     is_absorbed: bool = True,
@@ -106,7 +106,7 @@ def _refusal(
         needs=needs,
         fault=CallFault(effect=condition.effect_on, condition=condition, timing=timing),
         sizes=(lasting(OUTAGE_S),) if is_lasting else (),
-        excuses=excuses,
+        exemptions=exemptions,
         planned=is_planned,
         promise=promise,
         is_absorbed=is_absorbed,
@@ -348,7 +348,7 @@ FULL_GROUP: Final = replace(
         in_production="`group.max.size` leaves no room for the instances of a deployment",
         at=(Site.COORDINATOR,),
         needs=(IN_GROUP,),
-        excuses=MAY_STOP,
+        exemptions=MAY_STOP,
         promise=0.5,
     ),
     phases=(Phase.START,),
@@ -373,13 +373,15 @@ SERVER_ERROR: Final = replace(
         manual="The call has no effect, and gets `UNKNOWN_SERVER_ERROR`.",
         in_production="a broker or one of its plugins meets an unexpected exception",
         at={*_AT_LEADERS, *_AT_COORDINATORS, *LOOKUPS},
-        excuses=AFTER_FATAL,
+        exemptions=AFTER_FATAL,
         promise=4,
     ),
     does=Does.FAIL_WRITES_FOR_GOOD,
     # The Java client's Metadata asks again only after metadata.max.age.ms, which is five minutes.
     fault=CallFault(
-        effect=_EXCEPTION.effect_on, condition=_EXCEPTION, excuses_at={Site.METADATA: Excuse.STALLS}
+        effect=_EXCEPTION.effect_on,
+        condition=_EXCEPTION,
+        exemptions_at={Site.METADATA: Exemption.STALLS},
     ),
     is_absorbed=False,
 )
@@ -394,7 +396,7 @@ CORRUPT: Final = _refusal(
     manual="One partition of the call gets `CORRUPT_MESSAGE`.",
     in_production="a network or a disk damages some bytes",
     at=(Site.FETCH, Site.WRITE),
-    excuses=AFTER_FATAL,
+    exemptions=AFTER_FATAL,
     promise=2,
     is_absorbed=False,
 )
@@ -412,7 +414,7 @@ READ_REPLICA: Final = call_trouble(
     start=Start.OWN,  # brokers have a selector from their start, and clients keep to its choice
     held=HeldRequest(fits=lambda request: request.may_read_follower and request.has_other_nodes),
     fault=CallFault(effect=lambda _: Effect(redirect=True)),
-    excuses=Excuse.NOTHING,
+    exemptions=Exemption.NOTHING,
     planned=is_planned,
     is_absorbed=True,
 )
@@ -443,7 +445,7 @@ NO_SESSIONS: Final = Trouble(
     needs=_SESSIONS,
     broker_settings={"max.incremental.fetch.session.cache.slots": "0"},
     evidence=(proof("nothing was fetched", Fetched),),
-    excuses=Excuse.NOTHING,
+    exemptions=Exemption.NOTHING,
     promise=0.3,
     is_absorbed=True,
 )

@@ -16,7 +16,7 @@ from kbroker.drills.troubles.trouble import (
     CALL_WAS_HIT,
     OUTAGE_S,
     CallFault,
-    Excuse,
+    Exemption,
     HeldRequest,
     Need,
     Target,
@@ -63,7 +63,7 @@ EXPIRED_LOCKS: Final = Trouble(
     needs=(_IN_SHARE_GROUP,),
     action=_expire_locks,
     evidence=(performed(_NOTHING_LOCKED, "expire.locks"),),
-    excuses=Excuse.REPEATS | Excuse.RESTARTS,
+    exemptions=Exemption.REPEATS | Exemption.RESTARTS,
     planned=calls.at_work,
     promise=12,
 )
@@ -89,7 +89,7 @@ LOST_SHARE_SESSION: Final = Trouble(
     held=HeldRequest(fits=lambda request: request.api in SHARE_APIS),
     fault=CallFault(effect=_LOST_SESSION.effect_on, condition=_LOST_SESSION),
     evidence=(CALL_WAS_HIT,),
-    excuses=Excuse.REPEATS | Excuse.RESTARTS,
+    exemptions=Exemption.REPEATS | Exemption.RESTARTS,
     promise=4,
 )
 
@@ -112,5 +112,5 @@ FULL_SHARE_SESSIONS: Final = Trouble(
     fault=CallFault(effect=_NO_ROOM.effect_on, condition=_NO_ROOM, timing=Timing.OUTAGE),
     sizes=(lasting(OUTAGE_S),),
     evidence=(CALL_WAS_HIT,),
-    excuses=AFTER_FATAL,
+    exemptions=AFTER_FATAL,
 )

@@ -84,7 +84,7 @@ def _of_conditional_writes(trouble: Trouble) -> Trouble:
 
 def _may_end_call(trouble: Trouble) -> Trouble:
     """Let a service take a status for the end of that call's work."""
-    return replace(trouble, excuses=trouble.excuses | MAY_DROP, concerns=Concerns.CALL)
+    return replace(trouble, exemptions=trouble.exemptions | MAY_DROP, concerns=Concerns.CALL)
 
 
 _BACK: Final = ", with a redirect to the same URL"

@@ -76,7 +76,7 @@ QUOTA: Final = idle_trouble(
     action=_throttle,
     sizes=(THROTTLED,),
     evidence=(performed("no quota was set", "quotas.set"), WAS_MET),
-    excuses=AFTER_FATAL,  # its requests queue up, and so may time out
+    exemptions=AFTER_FATAL,  # its requests queue up, and so may time out
     promise=3,
     is_absorbed=True,
 )
@@ -125,7 +125,7 @@ REVOKED_READ: Final = Trouble(
     action=partial(_revoke, "topic", "read", inputs_of),
     sizes=(REVOKED,),
     evidence=(performed("no right was revoked", "acls.add"), WAS_MET),
-    excuses=MAY_STOP,
+    exemptions=MAY_STOP,
     planned=calls.at_work,
 )
 REVOKED_WRITE: Final = replace(
@@ -179,7 +179,7 @@ REWOUND_OFFSETS: Final = idle_trouble(
     action=partial(_change_groups, "redeliver", "was set back", records=REWOUND_RECORDS),
     start=Start.OWN,
     evidence=(performed("no offset was set back", "redeliver"), WAS_MET),
-    excuses=MAY_STOP | MAY_REPLAY,
+    exemptions=MAY_STOP | MAY_REPLAY,
 )
 # kafka-consumer-groups.sh --delete and --delete-offsets
 DELETED_GROUP: Final = replace(
@@ -190,5 +190,5 @@ DELETED_GROUP: Final = replace(
     needs=(IN_GROUP,),
     action=partial(_change_groups, "delete_group", "was deleted"),
     evidence=(performed("no group was deleted", "delete_group"), WAS_MET),
-    excuses=MAY_STOP | MAY_DROP | MAY_REPLAY,  # the operator asks for auto.offset.reset
+    exemptions=MAY_STOP | MAY_DROP | MAY_REPLAY,  # the operator asks for auto.offset.reset
 )

@@ -17,7 +17,7 @@ from kbroker.drills.troubles.trouble import (
     AFTER_FATAL,
     MAY_REPLAY,
     Does,
-    Excuse,
+    Exemption,
     Need,
     Start,
     Target,
@@ -74,7 +74,7 @@ IDLE_CONNECTIONS: Final = idle_trouble(
     in_production="a connection is not used for connections.max.idle.ms, ten minutes by default",
     action=_close_connections,
     evidence=(performed("no connection was closed", "expire.connections"),),
-    excuses=Excuse.REPEATS | Excuse.RESTARTS,
+    exemptions=Exemption.REPEATS | Exemption.RESTARTS,
     promise=4,
     is_absorbed=True,
 )
@@ -113,7 +113,7 @@ EXPIRED_LOGIN: Final = idle_trouble(
     action=_outlast_login,
     sizes=(LOGIN,),
     evidence=(WAS_MET,),
-    excuses=Excuse.REPEATS | Excuse.RESTARTS,
+    exemptions=Exemption.REPEATS | Exemption.RESTARTS,
     promise=4,
     is_absorbed=True,
 )
@@ -145,7 +145,7 @@ EXPIRED_PRODUCER: Final = idle_trouble(
     singles_out=True,
     action=_forget_producers,
     evidence=(performed(_NO_PRODUCER, "expire.producers"), WAS_MET),
-    excuses=AFTER_FATAL,
+    exemptions=AFTER_FATAL,
     promise=2,
     is_absorbed=True,
 )
@@ -177,7 +177,7 @@ TRANSACTION_TIMEOUT: Final = Trouble(
     ),
     action=_time_out,
     evidence=(performed(_NO_TRANSACTION, "expire.transactions"), WAS_MET),
-    excuses=AFTER_FATAL,
+    exemptions=AFTER_FATAL,
     planned=calls.at_work,
     promise=6,
 )
@@ -203,7 +203,7 @@ EXPIRED_TRANSACTIONAL_ID: Final = idle_trouble(
     singles_out=True,
     action=_forget_transactional_ids,
     evidence=(performed("no transactional id expired", "expire.transactional_ids"), WAS_MET),
-    excuses=AFTER_FATAL,
+    exemptions=AFTER_FATAL,
     promise=4,
 )
 
@@ -263,7 +263,7 @@ RETENTION: Final = idle_trouble(
     start=Start.LAST,
     evidence=(_RETENTION_RAN, WAS_MET),
     # With auto.offset.reset=none, it rightly refuses to go on.
-    excuses=AFTER_FATAL | Excuse.EXITS | Excuse.WRONG_RESULTS,
+    exemptions=AFTER_FATAL | Exemption.EXITS | Exemption.WRONG_RESULTS,
     promise=8,
 )
 RETENTION_WHILE_STOPPED: Final = replace(
@@ -305,7 +305,7 @@ COMPACTION: Final = idle_trouble(
     does=Does.USE_PORTIONS,
     start=Start.LAST,
     evidence=(performed("nothing was compacted", "compact"), WAS_MET),
-    excuses=Excuse.REPEATS | Excuse.SHIFTS,
+    exemptions=Exemption.REPEATS | Exemption.SHIFTS,
     is_absorbed=True,
 )
 
@@ -333,7 +333,7 @@ EXPIRED_OFFSETS: Final = idle_trouble(
     start=Start.OWN,
     evidence=(signalled(signal.SIGTERM), performed("no offset expired", "expire.offsets"), WAS_MET),
     # Without offsets, even a transactional service repeats its work.
-    excuses=Excuse.RESTARTS | Excuse.STOPS | MAY_REPLAY,
+    exemptions=Exemption.RESTARTS | Exemption.STOPS | MAY_REPLAY,
     promise=2,
 )
 
@@ -365,6 +365,6 @@ REBALANCE_TIMEOUT: Final = idle_trouble(
     action=_miss_rebalance,
     does=Does.STOP_GRACEFULLY | Does.START_SECOND,
     evidence=(SECOND_JOINED, performed("no rebalance timed out", "expire.rebalance"), WAS_MET),
-    excuses=Excuse.REPEATS | Excuse.RESTARTS,
+    exemptions=Exemption.REPEATS | Exemption.RESTARTS,
     promise=3,
 )

@@ -18,7 +18,7 @@ from kbroker.drills.troubles.trouble import (
     OUTAGE_S,
     Concerns,
     Does,
-    Excuse,
+    Exemption,
     Need,
     Start,
     Target,
@@ -93,7 +93,7 @@ MORE_PARTITIONS: Final = idle_trouble(
     sizes=(DISCOVERY,),
     start=Start.LAST,
     evidence=(performed("no partition was added", "add_partitions"), WAS_MET),
-    excuses=Excuse.REPEATS | Excuse.RESTARTS | OTHER_RESULTS,
+    exemptions=Exemption.REPEATS | Exemption.RESTARTS | OTHER_RESULTS,
     promise=12,
 )
 
@@ -143,7 +143,7 @@ MATCHING_TOPIC: Final = replace(
     lasts_s=0.0,
     does=Does.USE_PORTIONS,
     evidence=(performed("no topic was created", "create_topics"), WAS_MET),
-    excuses=MAY_STOP | MAY_DROP,
+    exemptions=MAY_STOP | MAY_DROP,
     concerns=Concerns.ALL,  # the name of a topic may decide what is right for a record
     promise=4,
 )
@@ -211,7 +211,7 @@ RECREATED_OUTPUT: Final = idle_trouble(
     action=_recreate_outputs,
     start=Start.LAST,
     evidence=(performed("no topic was created again", "recreate_topic"), WAS_MET),
-    excuses=MAY_STOP,
+    exemptions=MAY_STOP,
     promise=2,
 )
 RECREATED_INPUT: Final = replace(
@@ -222,7 +222,7 @@ RECREATED_INPUT: Final = replace(
     needs=(FROM_A_TOPIC,),
     singles_out=False,
     action=_recreate_input,
-    excuses=MAY_STOP | MAY_DROP | MAY_REPLAY,
+    exemptions=MAY_STOP | MAY_DROP | MAY_REPLAY,
     concerns=Concerns.UNREAD,
 )
 
@@ -250,7 +250,7 @@ DELETED_RECORDS: Final = replace(
     singles_out=False,
     action=_purge,
     evidence=(performed("no topic allows the deletion of records", "delete_records"), WAS_MET),
-    excuses=Excuse.REPEATS | Excuse.RESTARTS,
+    exemptions=Exemption.REPEATS | Exemption.RESTARTS,
     promise=1,
 )
 
@@ -280,7 +280,7 @@ SIZE_LIMIT: Final = Trouble(
     sizes=(REFUSING,),
     does=Does.FAIL_WRITES_FOR_GOOD,
     evidence=(_WAS_CONFIGURED, WAS_MET),
-    excuses=MAY_STOP | MAY_DROP,  # the error blames the record, which no retry would change
+    exemptions=MAY_STOP | MAY_DROP,  # the error blames the record, which no retry would change
     planned=calls.at_work,
 )
 _NO_SKEW: Final = {"message.timestamp.before.max.ms": "0", "message.timestamp.after.max.ms": "0"}
@@ -311,7 +311,7 @@ RECOMPRESSION: Final = idle_trouble(
     in_production="an operator sets compression.type to save disk space",
     action=partial(_rewrite_batches, {"compression.type": "gzip"}),
     evidence=(_WAS_CONFIGURED, WAS_MET),
-    excuses=Excuse.NOTHING,
+    exemptions=Exemption.NOTHING,
     is_absorbed=True,
 )
 APPEND_TIME: Final = replace(
@@ -321,6 +321,6 @@ APPEND_TIME: Final = replace(
     manual="The input and the results get `message.timestamp.type=LogAppendTime` for a while.",
     in_production="an operator sets message.timestamp.type=LogAppendTime",
     action=partial(_rewrite_batches, {"message.timestamp.type": "LogAppendTime"}),
-    excuses=OTHER_RESULTS,
+    exemptions=OTHER_RESULTS,
     is_absorbed=False,
 )

@@ -94,7 +94,7 @@ UPGRADE: Final = idle_trouble(
     action=_upgrade,
     sizes=(MIXED,),
     evidence=(_WAS_CHANGED, performed("no feature was raised", "features.upgrade")),
-    excuses=OF_LOST_NODES,
+    exemptions=OF_LOST_NODES,
     promise=6,
     is_absorbed=True,
 )
@@ -133,7 +133,7 @@ ROLLBACK: Final = replace(
     action=_roll_back,
     does=Does.RESTART | Does.STOP_GRACEFULLY,
     evidence=(_WAS_CHANGED, signalled(signal.SIGTERM)),
-    excuses=AFTER_FATAL,
+    exemptions=AFTER_FATAL,
     promise=2,
 )
 
@@ -167,7 +167,7 @@ TRANSACTION_PROTOCOL: Final = idle_trouble(
     action=partial(_switch_off_and_on, TRANSACTION_VERSION),
     start=Start.LAST,
     evidence=(_WAS_SET,),
-    excuses=AFTER_FATAL,
+    exemptions=AFTER_FATAL,
     promise=3,
     is_absorbed=True,
 )
@@ -187,6 +187,6 @@ GROUP_PROTOCOL: Final = replace(
     ),
     action=partial(_switch_off_and_on, GROUP_VERSION, error="UNSUPPORTED_VERSION"),
     evidence=(_WAS_SET, WAS_MET),
-    excuses=MAY_STOP,
+    exemptions=MAY_STOP,
     promise=1,
 )

@@ -23,9 +23,9 @@ def outcome(outputs, name="work.45+sigkill", **facts):
     return page_with(outputs), played(name, **facts)
 
 
-def excusing(excuses, outputs, **facts):
+def excusing(exemptions, outputs, **facts):
     page, round_ = outcome(outputs, "write+down", **facts)
-    trouble = replace(round_.cell.troubles[0], excuses=excuses)
+    trouble = replace(round_.cell.troubles[0], exemptions=exemptions)
     return page, replace(round_, cell=replace(round_.cell, troubles=(trouble,)))
 
 

@@ -11,7 +11,7 @@ from kbroker.drills.troubles import definitions
 from kbroker.drills.troubles.definitions import TROUBLES
 from kbroker.drills.troubles.essentials import ESSENTIALS
 from kbroker.drills.troubles.moments import ANY_LINK
-from kbroker.drills.troubles.trouble import Concerns, Does, Excuse, Load, Target, Timing, Trouble
+from kbroker.drills.troubles.trouble import Concerns, Does, Exemption, Load, Target, Timing, Trouble
 from tests.kbroker.drills.samples import cell, legal_cells
 
 ROOT = Path(kbroker.__file__).parent
@@ -100,32 +100,34 @@ def test_a_trouble_that_takes_time_has_a_size_for_it_unless_it_never_ends():
 def test_each_trouble_excuses_the_harm_that_a_correct_service_cannot_avoid():
     for each in TROUBLES.values():
         if Does.KILL in each.does:
-            assert Excuse.REPEATS | Excuse.ABANDONED_WRITES in each.excuses, each
+            assert Exemption.REPEATS | Exemption.ABANDONED_WRITES in each.exemptions, each
         if Does.FAIL_WRITES_FOR_GOOD in each.does:
-            assert Excuse.REPEATS | Excuse.RESTARTS in each.excuses, each
+            assert Exemption.REPEATS | Exemption.RESTARTS in each.exemptions, each
         if each.bad_record:
-            assert Excuse.STOPS in each.excuses, each
-            assert Excuse.LOSS not in each.excuses, each
+            assert Exemption.STOPS in each.exemptions, each
+            assert Exemption.LOSS not in each.exemptions, each
 
 
 def test_a_service_may_exit_and_repeat_records_after_any_outage_of_its_calls():
     outages = [e for e in TROUBLES.values() if e.fault and e.fault.timing is Timing.OUTAGE]
-    assert [e.name for e in outages if Excuse.REPEATS | Excuse.RESTARTS not in e.excuses] == []
+    assert [
+        e.name for e in outages if Exemption.REPEATS | Exemption.RESTARTS not in e.exemptions
+    ] == []
 
 
 def test_an_essential_trouble_can_fail_a_drill():
     cells = [e for each in ESSENTIALS for choice in each.choices for e in choice]
-    assert [each for each in cells if each.excuses(Excuse.LOSS)] == []
+    assert [each for each in cells if each.exempts(Exemption.LOSS)] == []
 
 
 def test_a_graceful_stop_and_the_loads_excuse_no_harm():
     loads = [each for each in TROUBLES.values() if each.target is Target.LOAD]
-    excusing = {e.name: e.excuses for e in (TROUBLES["sigterm"], *loads) if e.excuses}
-    assert excusing == {"quiet-topic": Excuse.RESTARTS}  # which harm no result
+    excusing = {e.name: e.exemptions for e in (TROUBLES["sigterm"], *loads) if e.exemptions}
+    assert excusing == {"quiet-topic": Exemption.RESTARTS}  # which harm no result
 
 
 @pytest.mark.parametrize("name", ["delayed", "down", "standstill", "node-crash"])
 def test_an_outage_beyond_the_timeouts_of_clients_excuses_their_retries(name):
     short, long = (cell(f"write+{name}:lasts={each}s").troubles[0] for each in (1, 7))
-    assert short.excuses == TROUBLES[name].excuses
-    assert long.excuses == Excuse.REPEATS | Excuse.RESTARTS | Excuse.COMMITS_GOING_BACK
+    assert short.exemptions == TROUBLES[name].exemptions
+    assert long.exemptions == Exemption.REPEATS | Exemption.RESTARTS | Exemption.COMMITS_GOING_BACK

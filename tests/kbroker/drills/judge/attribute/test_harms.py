@@ -9,7 +9,7 @@ from kbroker.drills.events.summary import RoundSummary
 from kbroker.drills.judge.attribute.tracing import Traces
 from kbroker.drills.judge.compare.differences import Differences
 from kbroker.drills.troubles.moments import Phase, Site
-from kbroker.drills.troubles.trouble import Does, Excuse
+from kbroker.drills.troubles.trouble import Does, Exemption
 from tests.kbroker.drills.judge.judged import CALM, ONCE, excusing, judged, outcome, summary
 from tests.kbroker.drills.samples import (
     NEVER,
@@ -99,8 +99,8 @@ def test_at_least_once_does_not_allow_starting_over_after_a_failed_offset_fetch(
 
 
 def test_a_result_of_an_aborted_record_is_an_error_unless_it_may_be_a_repeat():
-    for excuses, level in ((Excuse.NOTHING, "error"), (Excuse.REPEATS, "warning")):
-        _, round_ = excusing(excuses, CALM)
+    for exemptions, level in ((Exemption.NOTHING, "error"), (Exemption.REPEATS, "warning")):
+        _, round_ = excusing(exemptions, CALM)
         trouble = replace(round_.cell.troubles[0], does=Does.ABORT_INPUT)
         round_ = replace(round_, cell=replace(round_.cell, troubles=(trouble,)))
         verdict = verdict_on(options(), round_, Differences(additional=records("4")))

@@ -3,7 +3,7 @@
 import pytest
 
 from kbroker.drills.judge.attribute.tracing import Traces
-from kbroker.drills.troubles.trouble import Excuse
+from kbroker.drills.troubles.trouble import Exemption
 from tests.kbroker.drills.judge.judged import CALM, ONCE, excusing, judged, outcome, summary
 from tests.kbroker.drills.samples import (
     NEVER,
@@ -70,7 +70,7 @@ def test_a_backlog_that_does_not_drain_is_stuck_even_if_no_result_is_known_to_be
 
 
 def test_a_service_that_may_keep_exiting_may_not_commit_a_record_without_its_result(monkeypatch):
-    page, round_ = excusing(Excuse.EXITS, records("1", "2"), **STALLED | {"end": "exits"})
+    page, round_ = excusing(Exemption.EXITS, records("1", "2"), **STALLED | {"end": "exits"})
     monkeypatch.setattr(Traces, "behind", lambda *_: trace("fetch commit exit"))
     differences = baseline_of(CALM).differences_in(page, page.outputs)
     found = verdict_on(options(), round_, differences).findings

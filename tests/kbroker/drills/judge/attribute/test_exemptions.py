@@ -15,7 +15,7 @@ from kbroker.drills.troubles.events import (
     ProcessChanged,
     Skipped,
 )
-from kbroker.drills.troubles.trouble import AFTER_FATAL, OTHER_RESULTS, Excuse
+from kbroker.drills.troubles.trouble import AFTER_FATAL, OTHER_RESULTS, Exemption
 from tests.kbroker.drills.judge.judged import excusing, judged, outcome, summary
 from tests.kbroker.drills.samples import (
     DB,
@@ -218,7 +218,7 @@ def test_rejected_writes_fail_a_service_only_if_it_loses_records(fields, rule, l
 
 
 @pytest.mark.parametrize(
-    ("excuses", "outputs", "facts", "found"),
+    ("exemptions", "outputs", "facts", "found"),
     [
         (AFTER_FATAL, records("1", "2", "3"), {"exit": "exited with status 1"}, []),
         (AFTER_FATAL, records("2", "1", "3"), {}, [("reordered", "warning")]),
@@ -226,14 +226,16 @@ def test_rejected_writes_fail_a_service_only_if_it_loses_records(fields, rule, l
         (AFTER_FATAL, records("1", "3"), {}, [("lost", "error")]),
         (AFTER_FATAL, records("1"), STALLED, [("stuck", "error")]),
         (AFTER_FATAL, records("1"), STALLED | {"end": "exits"}, [("stuck", "error")]),
-        (Excuse.EXITS, records("1"), STALLED | {"end": "exits"}, [("stuck", "warning")]),
-        (Excuse.EXITS, records("1"), STALLED, [("stuck", "error")]),
+        (Exemption.EXITS, records("1"), STALLED | {"end": "exits"}, [("stuck", "warning")]),
+        (Exemption.EXITS, records("1"), STALLED, [("stuck", "error")]),
         (OTHER_RESULTS, records("1", "2", "4"), {}, [("wrong", "warning")]),
         (OTHER_RESULTS, records("1", "4"), {}, [("lost", "error"), ("wrong", "warning")]),
     ],
 )
-def test_an_excuse_never_covers_a_loss_or_a_service_that_hangs(excuses, outputs, facts, found):
-    assert summary(judged(excusing(excuses, outputs, **facts), is_ordered=True)) == found
+def test_an_exemption_never_covers_a_loss_or_a_service_that_hangs(
+    exemptions, outputs, facts, found
+):
+    assert summary(judged(excusing(exemptions, outputs, **facts), is_ordered=True)) == found
 
 
 @pytest.mark.parametrize(

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.drills.judge.grade.facts import Fact
 from kbroker.drills.troubles.events import Called, Joined, ProcessChanged, Skipped
-from kbroker.drills.troubles.trouble import Concerns, Excuse
+from kbroker.drills.troubles.trouble import Concerns, Exemption
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -22,56 +22,56 @@ if TYPE_CHECKING:
 
 TRACED_MAX: Final = 100  # results of a round whose traces are followed
 _FACTS: Final = {
-    Excuse.REPEATS: Fact.MAY_REPEAT,
-    Excuse.DISORDER: Fact.MAY_REORDER,
-    Excuse.WRONG_RESULTS: Fact.MAY_CHANGE_RESULTS,
-    Excuse.LOSS: Fact.MAY_DROP,
-    Excuse.STOPS: Fact.MAY_STOP,
-    Excuse.STALLS: Fact.MAY_STALL,
-    Excuse.EXITS: Fact.MAY_KEEP_EXITING,
-    Excuse.RESTARTS: Fact.MAY_RESTART,
-    Excuse.ABANDONED_WRITES: Fact.MAY_ABANDON_WRITES,
-    Excuse.COMMITS_GOING_BACK: Fact.MAY_COMMIT_BACKWARDS,
+    Exemption.REPEATS: Fact.MAY_REPEAT,
+    Exemption.DISORDER: Fact.MAY_REORDER,
+    Exemption.WRONG_RESULTS: Fact.MAY_CHANGE_RESULTS,
+    Exemption.LOSS: Fact.MAY_DROP,
+    Exemption.STOPS: Fact.MAY_STOP,
+    Exemption.STALLS: Fact.MAY_STALL,
+    Exemption.EXITS: Fact.MAY_KEEP_EXITING,
+    Exemption.RESTARTS: Fact.MAY_RESTART,
+    Exemption.ABANDONED_WRITES: Fact.MAY_ABANDON_WRITES,
+    Exemption.COMMITS_GOING_BACK: Fact.MAY_COMMIT_BACKWARDS,
 }
 
 
-def excuses_in(part: Part) -> Fact:
+def exemptions_in(part: Part) -> Fact:
     """Return the `MAY_*` facts: the kinds of harm that the round's troubles excuse."""
     cell, habits = part.played.cell, part.habits
-    found = Fact.of({fact: cell.excuses(excuse) for excuse, fact in _FACTS.items()})
+    found = Fact.of({fact: cell.exempts(exemption) for exemption, fact in _FACTS.items()})
     # A backlog can cause evictions without any bad record, and they are no orderly stop at one.
-    stoppers = (each for each in cell.troubles if Excuse.STOPS in each.excuses)
+    stoppers = (each for each in cell.troubles if Exemption.STOPS in each.exemptions)
     if part.played.is_evicted_in_backlog(part.service) and all(e.bad_record for e in stoppers):
         found &= ~Fact.MAY_STOP
     shows_progress = habits.commits_all or habits.is_fed or part.service.has_skipped
     return found | Fact.of(
         {
             # If two copies had the same results on one start, no result depends on an offset.
-            Fact.MAY_SHIFT: cell.excuses(Excuse.SHIFTS) and not habits.separates_copies,
+            Fact.MAY_SHIFT: cell.exempts(Exemption.SHIFTS) and not habits.separates_copies,
             Fact.MAY_STOP_UNSEEN: Fact.MAY_STOP in found and not shows_progress,
         }
     )
 
 
-def hit_by_trouble(part: Part, excuse: Excuse, outputs: Sequence[Output]) -> set[Output]:
+def hit_by_trouble(part: Part, exemption: Exemption, outputs: Sequence[Output]) -> set[Output]:
     """Return the `outputs` whose input records a trouble may itself have lost or doubled.
 
-    `excuse` says which of the two is asked for: `Excuse.LOSS` or `Excuse.REPLAYS`.
+    `exemption` says which of the two is asked for: `Exemption.LOSS` or `Exemption.REPLAYS`.
     """
     tests = [
-        _test_of(part, excuse, each.concerns, outputs)
+        _test_of(part, exemption, each.concerns, outputs)
         for each in part.played.cell.troubles
-        if outputs and excuse in each.excuses
+        if outputs and exemption in each.exemptions
     ]
     return {each for each in outputs if any(is_hit(each) for is_hit in tests)}
 
 
 def _test_of(
-    part: Part, excuse: Excuse, concerns: Concerns, outputs: Sequence[Output]
+    part: Part, exemption: Exemption, concerns: Concerns, outputs: Sequence[Output]
 ) -> Callable[[Output], bool]:
     """Return a predicate that is true for a result whose input the trouble may have hit."""
     played, traces = part.played, part.traces
-    if concerns is Concerns.UNREAD and excuse is Excuse.LOSS:
+    if concerns is Concerns.UNREAD and exemption is Exemption.LOSS:
         dropped = {each for each in outputs[:TRACED_MAX] if _was_dropped(part, each)}
         return lambda output: output not in dropped
     if concerns in (Concerns.ALL, Concerns.UNREAD) or traces is None:
