@@ -18,8 +18,8 @@ from kbroker.drills.judge.explain import findings
 from kbroker.drills.links import relay
 from kbroker.drills.plan import planning, ranking, waiting
 from kbroker.drills.reports import page, text
+from kbroker.drills.run.context import load, processes
 from kbroker.drills.run.results import results_command
-from kbroker.drills.run.scene import load, processes
 from kbroker.drills.run.services import supervisor
 from kbroker.drills.run.system import feeding, progress, system_start
 from kbroker.drills.search import suspicions

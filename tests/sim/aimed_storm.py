@@ -18,7 +18,7 @@ from kbroker.wire.messages.create_topics import CreatableReplicaAssignment, Crea
 
 from . import audit
 from .aimed_faults import CONTROLLER, Moments, aimed_faults_of, strike
-from .clients import Scene
+from .clients import Context
 from .features import AUTHORIZER
 from .producer import Producer
 from .record_storm import PARTITIONS, TRANSFERS, RecordStorm
@@ -61,13 +61,13 @@ class AimedStorm(RecordStorm):
 
     async def happen(self, cluster: SimCluster, model: Model) -> None:
         await cluster.ready()
-        scene = Scene(cluster, model, trio.Event())
+        context = Context(cluster, model, trio.Event())
         for topic in (CONSUMER_OFFSETS, TRANSACTION_STATE):
-            await self.create(scene, topic, PARTITIONS, {"cleanup.policy": "compact"})
+            await self.create(context, topic, PARTITIONS, {"cleanup.policy": "compact"})
         await super().happen(cluster, model)
 
     async def create(
-        self, scene: Scene, topic: str, partitions: int, configs: dict[str, str]
+        self, context: Context, topic: str, partitions: int, configs: dict[str, str]
     ) -> None:
         rng = Random(f"{self.seed} replicas of {topic}")
         count = rng.choice((2, 2, 3))
@@ -77,15 +77,15 @@ class AimedStorm(RecordStorm):
             if rng.random() < (0.6 if topic == TRANSACTION_STATE else 0.2):
                 rng.shuffle(brokers)
             assignments.append(brokers[:count])
-        await create_on(scene, topic, assignments, self.in_release(configs))
+        await create_on(context, topic, assignments, self.in_release(configs))
 
-    async def disturb(self, scene: Scene, clients: trio.Nursery) -> None:
-        cluster = scene.cluster
+    async def disturb(self, context: Context, clients: trio.Nursery) -> None:
+        cluster = context.cluster
         # Plain records take the offsets of the markers that a new leader lacks.
         for index in range(PARTITIONS):
             name = f"plain{index}"
             rng = cluster.world.rng(name)
-            clients.start_soon(Producer(scene, (TRANSFERS, index), name, rng, PLAIN_PAUSE_S).run)
+            clients.start_soon(Producer(context, (TRANSFERS, index), name, rng, PLAIN_PAUSE_S).run)
         moments = Moments(cluster)
         with moments.watching():
             async with trio.open_nursery() as faults:
@@ -94,7 +94,7 @@ class AimedStorm(RecordStorm):
 
 
 async def create_on(
-    scene: Scene, topic: str, assignments: list[list[int]], configs: dict[str, str]
+    context: Context, topic: str, assignments: list[list[int]], configs: dict[str, str]
 ) -> None:
     """Create a topic with these brokers for each partition, and tell the model."""
     request = request_for.create_topic(topic, -1, -1, configs=configs, timeout_ms=5000)
@@ -102,7 +102,7 @@ async def create_on(
         CreatableReplicaAssignment(partition_index=index, broker_ids=brokers)
         for index, brokers in enumerate(assignments)
     ]
-    async with scene.client() as client:
+    async with context.client() as client:
         (created,) = (await client.ask_any(request, CreateTopicsResponse)).topics
     assert not created.error_code, created
-    scene.model.topic_is(topic, True)
+    context.model.topic_is(topic, True)

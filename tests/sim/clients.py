@@ -59,7 +59,7 @@ class OutOfRange(Violation):
     """The fetch offset is outside the log."""
 
 
-class Scene:
+class Context:
     """The cluster, the model and the leader epochs that all clients share."""
 
     def __init__(self, cluster: SimCluster, model: Model, finish: trio.Event) -> None:
@@ -180,44 +180,44 @@ async def new_producer(broker: Caller) -> tuple[int, int]:
     return given.producer_id, given.producer_epoch
 
 
-async def write_carelessly(scene: Scene, where: Where, name: str, rng: Random) -> None:
+async def write_carelessly(context: Context, where: Where, name: str, rng: Random) -> None:
     """Produce with acks=1 and without retries. The records may be lost, so results are ignored."""
     for number in count():
-        if scene.finish.is_set():
+        if context.finish.is_set():
             return
         value = b"%s:%d" % (name.encode(), number)
         try:
-            async with scene.leader(where) as leader:
+            async with context.leader(where) as leader:
                 with trio.fail_after(ANSWER_S):
                     batch = build_batch([NewRecord(BEGAN_MS, None, value)])
                     await leader.produce(where[0], batch, index=where[1], acks=1)
         except MAY_PASS:
             pass
-        await scene.pause(rng.uniform(0, 1))
+        await context.pause(rng.uniform(0, 1))
 
 
-async def read(scene: Scene, where: Where, rng: Random, *, to_end: bool = False) -> None:
+async def read(context: Context, where: Where, rng: Random, *, to_end: bool = False) -> None:
     """Read a partition from its beginning. With `to_end`, stop at the latest offset."""
-    model = scene.model
+    model = context.model
     offset = latest = 0
-    while to_end or not scene.finish.is_set():
+    while to_end or not context.finish.is_set():
         isolation = rng.choice(tuple(Isolation))
         try:
-            async with scene.leader(where) as leader:
-                told, epoch = 0, scene.epoch_of(where)
-                while to_end or not scene.finish.is_set():
+            async with context.leader(where) as leader:
+                told, epoch = 0, context.epoch_of(where)
+                while to_end or not context.finish.is_set():
                     with trio.fail_after(ANSWER_S):
                         if to_end or rng.random() < 0.2:
                             # A deposed leader may not know it yet, so other clients may have seen
                             # more.
-                            least = latest if scene.has_others and not to_end else None
+                            least = latest if context.has_others and not to_end else None
                             end = latest = await _latest(model, leader, where, isolation, least)
                             if to_end and offset >= end:
                                 model.read_whole(where, offset)
                                 return
                         # A new leader may learn the high watermark late. A single replica always
                         # knows it.
-                        least = told if scene.has_others else model.end_of(where)
+                        least = told if context.has_others else model.end_of(where)
                         offset, told = await _fetch(
                             model,
                             leader,
@@ -229,23 +229,23 @@ async def read(scene: Scene, where: Where, rng: Random, *, to_end: bool = False)
                             epoch=epoch,
                         )
         except MAY_PASS:
-            await scene.pause(AGAIN_S)
+            await context.pause(AGAIN_S)
 
 
-async def read_followers(scene: Scene, where: Where, rng: Random) -> None:
+async def read_followers(context: Context, where: Where, rng: Random) -> None:
     """Read a partition from random replicas, which may lag but must never differ."""
     offset = 0
-    while not scene.finish.is_set():
+    while not context.finish.is_set():
         try:
-            async with scene.leader(where, rng) as replica:
+            async with context.leader(where, rng) as replica:
                 for _ in range(rng.randint(1, 5)):
                     with trio.fail_after(ANSWER_S):
-                        offset, _ = await _fetch(scene.model, replica, where, offset, rng)
+                        offset, _ = await _fetch(context.model, replica, where, offset, rng)
         except MAY_PASS:
             pass
         except OutOfRange:  # from a replica that has just started
             pass
-        await scene.pause(AGAIN_S)
+        await context.pause(AGAIN_S)
 
 
 async def _latest(
@@ -312,33 +312,33 @@ def _check(code: int, where: Where) -> None:
         raise TryAgain
 
 
-async def consume(scene: Scene, group: str, topic: str, name: str, rng: Random) -> None:
+async def consume(context: Context, group: str, topic: str, name: str, rng: Random) -> None:
     """Run one group member after another, each of which reads and commits."""
     life = 0
-    while not scene.finish.is_set():
+    while not context.finish.is_set():
         life += 1
         failed = False
         try:
-            async with scene.client() as client:
+            async with context.client() as client:
                 with trio.move_on_after(rng.uniform(1, 20)):
                     async with joined(client, group, topic, BEGINNING) as member:
-                        await _consume(scene, group, member, client, f"{name}.{life}")
+                        await _consume(context, group, member, client, f"{name}.{life}")
         except* ClientError:
             failed = True
         if failed:
-            await scene.pause(AGAIN_S)
+            await context.pause(AGAIN_S)
 
 
 async def _consume(
-    scene: Scene, group: str, member: GroupConsumer, client: Cluster, name: str
+    context: Context, group: str, member: GroupConsumer, client: Cluster, name: str
 ) -> None:
-    model = scene.model
-    while not scene.finish.is_set():
+    model = context.model
+    while not context.finish.is_set():
         least = model.commits_of(group)
         positions = await member.join()
         model.joined(group, member._generation, name, positions, least)
         reader = Reader(client, positions)
-        while not (member.must_rejoin or scene.finish.is_set()):
+        while not (member.must_rejoin or context.finish.is_set()):
             for _ in await reader.read(0.5):
                 pass
             await member.commit(reader.positions)
@@ -346,24 +346,25 @@ async def _consume(
                 model.committed(group, reader.positions)
 
 
-async def commit_alone(scene: Scene, group: str, where: Where) -> None:
+async def commit_alone(context: Context, group: str, where: Where) -> None:
     """Commit rising offsets without joining the group, and check that each is stored."""
-    model = scene.model
+    model = context.model
     offset = 0
-    while not scene.finish.is_set():
+    while not context.finish.is_set():
         try:
-            async with scene.client() as client:
-                while not scene.finish.is_set():
+            async with context.client() as client:
+                while not context.finish.is_set():
                     offset += 1
                     await client.refresh([where[0]])
                     await commit_offsets(client, group, {where: offset})
                     model.committed(group, {where: offset})
-                    may_be_old = scene.has_deposed_coordinator
+                    may_be_old = context.has_deposed_coordinator
                     if offset % 3:
-                        await scene.pause(2 * AGAIN_S)  # another coordinator may load it meanwhile
+                        # Another coordinator may load it meanwhile.
+                        await context.pause(2 * AGAIN_S)
                     found = await committed_offsets(client, group)
                     model.count("a committed offset is stored", times=not may_be_old)
                     if found.get(where) != offset and not may_be_old:
                         raise Violation(f"{group}: {found.get(where)} is committed, not {offset}")
         except ClientError:
-            await scene.pause(AGAIN_S)
+            await context.pause(AGAIN_S)

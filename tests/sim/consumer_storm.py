@@ -29,8 +29,8 @@ from kbroker.wire.messages.offset_commit import (
     OffsetCommitRequestTopic,
 )
 
-from .clients import AGAIN_S, MAY_PASS, Scene, TryAgain
-from .group_storm import RETENTION, GroupScene, GroupStorm, call
+from .clients import AGAIN_S, MAY_PASS, Context, TryAgain
+from .group_storm import RETENTION, GroupContext, GroupStorm, call
 from .model import Violation
 from .producer import Producer
 
@@ -67,15 +67,15 @@ class ConsumerStorm(GroupStorm):
             "group.consumer.assignors": "range" if self.seed % 5 == 0 else "uniform",
         }
 
-    async def disturb(self, scene: Scene, clients: trio.Nursery) -> None:
-        await self.create(scene, TOPIC, PARTITIONS, RETENTION)
-        own, where = GroupScene(scene), (TOPIC, 0)
-        clients.start_soon(Producer(own, where, TOPIC, scene.cluster.world.rng(TOPIC), 1.0).run)
+    async def disturb(self, context: Context, clients: trio.Nursery) -> None:
+        await self.create(context, TOPIC, PARTITIONS, RETENTION)
+        own, where = GroupContext(context), (TOPIC, 0)
+        clients.start_soon(Producer(own, where, TOPIC, context.cluster.world.rng(TOPIC), 1.0).run)
         work = [self.new_group(own)]
-        await self.disturb_groups(scene, clients, own=own, work=work, read=[where])
+        await self.disturb_groups(context, clients, own=own, work=work, read=[where])
 
-    def new_group(self, scene: Scene) -> Group:
-        return Group(scene, Member)
+    def new_group(self, context: Context) -> Group:
+        return Group(context, Member)
 
 
 class Removed(Exception):
@@ -85,8 +85,8 @@ class Removed(Exception):
 class Group:
     """The members that are alive, and the checks across them."""
 
-    def __init__(self, scene: Scene, member_class: type[Member]) -> None:
-        self.scene = scene
+    def __init__(self, context: Context, member_class: type[Member]) -> None:
+        self.context = context
         self.name = f"the group {GROUP!r}"
         self.progress_s = 0.0
         self._member_class = member_class
@@ -97,18 +97,18 @@ class Group:
         async with trio.open_nursery() as nursery:
             for slot in range(MEMBERS):
                 nursery.start_soon(self._run_members, slot)
-            await self.scene.finish.wait()
+            await self.context.finish.wait()
             deadline_s = trio.current_time() + ASSIGNED_S
             while not (self._is_assigned() and await self.check_offsets()):
                 if trio.current_time() > deadline_s:
                     owned = [sorted(each.owned) for each in self.members.values()]
                     raise Violation(f"{ASSIGNED_S:g} s after the last fault, members own {owned}")
                 await trio.sleep(HEARTBEAT_S)
-            self.scene.model.count("the final assignment is even")
+            self.context.model.count("the final assignment is even")
             nursery.cancel_scope.cancel()
 
     async def _run_members(self, slot: int) -> None:
-        rng = self.scene.cluster.world.rng(f"consumer {slot}")
+        rng = self.context.cluster.world.rng(f"consumer {slot}")
         for life in count():
             member = self.members[slot] = self._member_class(self, f"m{slot}.{life}", rng)
             await member.run()
@@ -123,7 +123,7 @@ class Group:
     def note_owner(self, index: int) -> None:
         """Mark all owners of a partition but the one that got it in the latest epoch."""
         owners = [each for each in self.members.values() if index in each.owned]
-        self.scene.model.count("a member has its partitions alone")
+        self.context.model.count("a member has its partitions alone")
         *earlier, latest = sorted(owners, key=lambda each: each.owned[index])
         for member in earlier:
             member.conflict = f"partition {index} belongs to {member.name} and {latest.name}"
@@ -132,16 +132,16 @@ class Group:
 
     async def check_offsets(self) -> bool:
         """Check that every accepted commit is stored. Return False if it cannot be checked now."""
-        least = self.scene.model.commits_of(GROUP)
-        if self.scene.has_deposed_coordinator:
+        least = self.context.model.commits_of(GROUP)
+        if self.context.has_deposed_coordinator:
             return False
         try:
-            async with self.scene.client() as client:
+            async with self.context.client() as client:
                 found = await committed_offsets(client, GROUP, is_stable=True)
         except ClientError:
             return False
         for where, offset in least.items():
-            self.scene.model.count("a member's commit is stored")
+            self.context.model.count("a member's commit is stored")
             if found.get(where, -1) < offset:
                 raise Violation(f"{where} is at {found.get(where)}, and {offset} was committed")
         return True
@@ -154,7 +154,7 @@ class Member:
         self.name = name
         self.owned: dict[int, int] = {}  # partition -> the epoch in which it came
         self.conflict = ""
-        self._group, self._scene, self._rng = group, group.scene, rng
+        self._group, self._context, self._rng = group, group.context, rng
         self._epoch = 0
         self._topic_id = bytes(16)
         self._informed: Caller | None = None  # the connection of its last full heartbeat
@@ -163,10 +163,10 @@ class Member:
     async def run(self) -> None:
         while True:
             try:
-                async with self._scene.any_node() as node:
+                async with self._context.any_node() as node:
                     found = await call(node, FindCoordinatorRequest(key=GROUP), 3)
                 self._check(found.error_code)
-                async with self._scene.caller(found.host, found.port) as coordinator:
+                async with self._context.caller(found.host, found.port) as coordinator:
                     await self._live(coordinator)
                     return
             except Removed:
@@ -179,7 +179,7 @@ class Member:
     async def _live(self, coordinator: Caller) -> None:
         if self._epoch:
             await self._group.check_offsets()  # before its next commit hides a loss
-        while trio.current_time() < self._ends_s or self._scene.finish.is_set():
+        while trio.current_time() < self._ends_s or self._context.finish.is_set():
             assigned = await self._heartbeat(coordinator)
             for index in assigned:
                 if index not in self.owned:
@@ -221,7 +221,7 @@ class Member:
         if (
             response.error_code == ErrorCode.FENCED_MEMBER_EPOCH
             and "greater" in response.error_message
-            and not self._scene.has_deposed_coordinator
+            and not self._context.has_deposed_coordinator
         ):
             raise Violation(f"the coordinator has lost epoch {self._epoch} of {self.name}")
         self._check(response.error_code)
@@ -245,7 +245,7 @@ class Member:
         if conflict:
             raise Violation(conflict)
         self._group.progress_s = trio.current_time()
-        self._scene.model.committed(GROUP, {(TOPIC, index): offset for index in self.owned})
+        self._context.model.committed(GROUP, {(TOPIC, index): offset for index in self.owned})
 
     def _check(self, number: int) -> None:
         code = ErrorCode(number)

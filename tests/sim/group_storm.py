@@ -21,7 +21,7 @@ from kbroker.wire.messages import elect_leaders
 
 from . import audit
 from .broker import ConnectionEnded
-from .clients import AGAIN_S, ANSWER_S, MAY_PASS, Scene
+from .clients import AGAIN_S, ANSWER_S, MAY_PASS, Context
 from .faults import heal
 from .model import Violation
 from .record_storm import REPLICAS, WHOLE_S, RecordStorm
@@ -43,11 +43,11 @@ FENCED_S = 30.0  # within which a silent node must be fenced, even if it was the
 PROMPT_S = 15.0  # within which the groups must work after that
 
 
-class GroupScene(Scene):
-    """A scene whose clients leave a silent node when it is fenced, so that only brokers wait."""
+class GroupContext(Context):
+    """A context whose clients leave a silent node when it is fenced, so that only brokers wait."""
 
-    def __init__(self, scene: Scene) -> None:
-        super().__init__(scene.cluster, scene.model, scene.finish)
+    def __init__(self, context: Context) -> None:
+        super().__init__(context.cluster, context.model, context.finish)
         self.is_calm = False  # the random faults are over
         self._shunned: Node | None = None
         self._waiting: dict[trio.CancelScope, str | None] = {}  # with the host, if it is known
@@ -131,10 +131,10 @@ class GroupStorm(RecordStorm):
 
     async def disturb_groups(
         self,
-        scene: Scene,
+        context: Context,
         clients: trio.Nursery,
         *,
-        own: GroupScene,
+        own: GroupContext,
         work: Sequence[Work],
         read: Sequence[Where],
         state: Sequence[Where] = (),
@@ -145,8 +145,8 @@ class GroupStorm(RecordStorm):
         coordinators = [(CONSUMER_OFFSETS, 0), (CONSUMER_OFFSETS, 1), *state]
         clients.start_soon(_move_replicas, own, read, coordinators)
         clients.start_soon(_delete_records, own, read)
-        await super().disturb(scene, clients)
-        cluster = scene.cluster
+        await super().disturb(context, clients)
+        cluster = context.cluster
         await heal(cluster)
         if any(fault.kind == "slow" for fault in self.all_faults):
             # Late heartbeats can still end sessions. The silent node would not be the only one out,
@@ -167,11 +167,11 @@ class GroupStorm(RecordStorm):
                 PROMPT_S,
                 f"{node.name} was replaced",
             )
-        scene.model.count("groups go on without a silent node")
+        context.model.count("groups go on without a silent node")
         own.shun(None)
         node.resume()
 
-    async def during_silence(self, scene: GroupScene) -> None:
+    async def during_silence(self, context: GroupContext) -> None:
         """Run further clients, from the moment at which a node falls silent."""
 
 
@@ -189,22 +189,22 @@ async def _require(lacking: Callable[[], str], within_s: float, since: str) -> N
         await trio.sleep(AGAIN_S)
 
 
-def _unfenced(scene: Scene, silent: Node) -> str:
-    for node in scene.cluster.nodes:
+def _unfenced(context: Context, silent: Node) -> str:
+    for node in context.cluster.nodes:
         if node is not silent and node.image and not node.image.brokers[silent.id].fenced:
             return f"{node.name} does not know that it is fenced"
     return ""
 
 
-async def _move_replicas(scene: Scene, *kinds: Sequence[Where]) -> None:
+async def _move_replicas(context: Context, *kinds: Sequence[Where]) -> None:
     """Give partitions other replicas, and sometimes elect the first. Both steps may be refused."""
-    rng = scene.cluster.world.rng("moves under groups")
-    node_ids = [node.id for node in scene.cluster.nodes]
-    while not scene.finish.is_set():
+    rng = context.cluster.world.rng("moves under groups")
+    node_ids = [node.id for node in context.cluster.nodes]
+    while not context.finish.is_set():
         await trio.sleep(rng.uniform(0, OPERATOR_PAUSE_S))
         name, index = rng.choice(rng.choice(kinds))
         with suppress(*MAY_PASS):
-            async with scene.any_node() as node:
+            async with context.any_node() as node:
                 await call(
                     node, request_for.reassign(name, {index: rng.sample(node_ids, REPLICAS)})
                 )
@@ -213,17 +213,17 @@ async def _move_replicas(scene: Scene, *kinds: Sequence[Where]) -> None:
                     await call(node, elect_leaders.ElectLeadersRequest(topic_partitions=wanted))
 
 
-async def _delete_records(scene: GroupScene, read: Sequence[Where]) -> None:
+async def _delete_records(context: GroupContext, read: Sequence[Where]) -> None:
     """Delete some of the oldest records, whether or not the groups have read them."""
-    rng = scene.cluster.world.rng("deletions under groups")
-    while not scene.finish.is_set():
+    rng = context.cluster.world.rng("deletions under groups")
+    while not context.finish.is_set():
         await trio.sleep(rng.uniform(0, OPERATOR_PAUSE_S))
         where = rng.choice(read)
-        for replica in scene.replicas_of(where)[:1]:
+        for replica in context.replicas_of(where)[:1]:
             start, end = replica.log_start_offset, replica.high_watermark
             offset = rng.randint(start, max(start, (start + end) // 2))
             request = request_for.delete_records(where[0], offset, partition=where[1], timeout_ms=0)
-            scene.model.may_delete(where, offset)
+            context.model.may_delete(where, offset)
             with suppress(*MAY_PASS):
-                async with scene.leader(where) as leader:
+                async with context.leader(where) as leader:
                     await call(leader, request)

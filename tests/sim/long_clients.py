@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from kbroker.storage.record.batch import BatchHeader
 
     from .broker import Caller
-    from .clients import Scene
+    from .clients import Context
     from .history import Replica
     from .replicas import Replicas
     from .stored import Record
@@ -57,12 +57,17 @@ class Client:
     """
 
     def __init__(
-        self, scene: Scene, replicas: Replicas, topic: str, policy: str, features: tuple[str, ...]
+        self,
+        context: Context,
+        replicas: Replicas,
+        topic: str,
+        policy: str,
+        features: tuple[str, ...],
     ) -> None:
-        self._scene = scene
+        self._context = context
         self._replicas = replicas
         self._where = (topic, 0)
-        rng = self._rng = scene.cluster.world.rng(topic)
+        rng = self._rng = context.cluster.world.rng(topic)
         self._deletes = "delete" in policy and rng.random() < 0.3
         if policy == "delete":
             self._is_transactional = rng.random() < 0.5
@@ -73,12 +78,12 @@ class Client:
         self._sequence = 0
 
     async def write(self) -> None:
-        """Write one batch after another with acks=all, until the scene finishes."""
+        """Write one batch after another with acks=all, until the run finishes."""
         records = self._new_records()
-        while not self._scene.finish.is_set():
+        while not self._context.finish.is_set():
             with suppress(*MAY_PASS):
-                async with self._scene.leader(self._where, timeout_s=TIMEOUT_S) as leader:
-                    while not self._scene.finish.is_set():
+                async with self._context.leader(self._where, timeout_s=TIMEOUT_S) as leader:
+                    while not self._context.finish.is_set():
                         with trio.fail_after(TIMEOUT_S):
                             await self._produce(leader, records)
                         records = self._new_records()
@@ -90,7 +95,7 @@ class Client:
 
     def _new_records(self) -> list[NewRecord]:
         rng, records = self._rng, []
-        now_ms = BEGAN_MS + int(self._scene.cluster.world.now_s * 1000)
+        now_ms = BEGAN_MS + int(self._context.cluster.world.now_s * 1000)
         for _ in range(rng.randint(1, 4)):
             value = b"%040d" % next(self._numbers)
             key = value[-6:] if rng.random() < LONE_KEY_SHARE else b"k%d" % rng.randrange(HOT_KEYS)
@@ -122,7 +127,7 @@ class Client:
         if code is not ErrorCode.NONE:
             raise Violation(f"{history.name} refuses sequence {self._sequence}: {code.name}")
         self._sequence += len(records)
-        self._scene.model.count("an acknowledged record is committed", self._where[0])
+        self._context.model.count("an acknowledged record is committed", self._where[0])
         known = history.ever_committed | history.ever_destroyed
         written = offset, records[0].key, records[0].value
         if not any((each.offset, each.key, each.value) == written for each in known):
@@ -140,20 +145,20 @@ class Client:
         await leader.call(WriteTxnMarkersRequest(markers=[marker]), WriteTxnMarkersResponse, 1)
 
     async def read(self) -> None:
-        """Read from random offsets, and sometimes delete old records, until the scene finishes."""
-        while not self._scene.finish.is_set():
+        """Read from random offsets, and sometimes delete old records, until the run finishes."""
+        while not self._context.finish.is_set():
             await trio.sleep(self._rng.uniform(0, READ_PAUSE_S))
             history = self._replicas.history_of(self._where)
             offset = self._rng.randint(history.start_offset, history.end_offset)
             with suppress(*MAY_PASS):
-                async with self._scene.leader(self._where, timeout_s=TIMEOUT_S) as leader:
+                async with self._context.leader(self._where, timeout_s=TIMEOUT_S) as leader:
                     with trio.fail_after(TIMEOUT_S):
                         await self._fetch(leader, offset)
                         if self._deletes and self._rng.random() < 0.3:
                             await self._delete(leader, (history.start_offset + offset) // 2)
 
     async def _delete(self, leader: Caller, offset: int) -> None:
-        self._scene.model.may_delete(self._where, offset)
+        self._context.model.may_delete(self._where, offset)
         request = request_for.delete_records(self._where[0], offset, timeout_ms=0)
         await leader.call(request, DeleteRecordsResponse)
 
@@ -171,7 +176,7 @@ class Client:
         ]
         if any(map(_ends_with_gap, logs)):
             request = request_for.produce(self._where[0], build_batch(self._new_records()), acks=1)
-            async with self._scene.leader(self._where) as leader:
+            async with self._context.leader(self._where) as leader:
                 await leader.call(request, ProduceResponse, PRODUCE)
 
     async def read_whole(self) -> None:
@@ -184,7 +189,7 @@ class Client:
                 return
             offset = asked = min(each for each in offsets if each >= offset)
             with suppress(*MAY_PASS):
-                async with self._scene.leader(self._where) as leader:
+                async with self._context.leader(self._where) as leader:
                     with trio.fail_after(TIMEOUT_S):
                         offset = await self._fetch(leader, offset)
             if offset == asked:
@@ -194,7 +199,7 @@ class Client:
         """Read each replica as a read_committed consumer does. Call it when all are in sync."""
         history = self._replicas.history_of(self._where)
         for replica in history.members if self._is_transactional else ():
-            async with self._scene.caller(replica.node.name, PORT) as caller:
+            async with self._context.caller(replica.node.name, PORT) as caller:
                 asked, offset = -1, replica.start_offset
                 while offset > asked:
                     asked, offset = offset, await self._fetch_committed(caller, replica, offset)
@@ -224,7 +229,7 @@ class Client:
         served = self._records_of(response.responses[0].partitions[0])
         if not served:
             return offset
-        self._scene.model.count("a reader gets the committed records", self._where[0])
+        self._context.model.count("a reader gets the committed records", self._where[0])
         for record in served - history.ever_committed - history.ever_destroyed:
             if not (record.is_corrupt and history.ever_destroyed):
                 raise Violation(f"{history.name} serves {record}, which is not committed")

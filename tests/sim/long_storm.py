@@ -23,7 +23,7 @@ from kbroker.wire.messages.incremental_alter_configs import IncrementalAlterConf
 from . import audit
 from .aimed_faults import CONTROLLER
 from .aimed_storm import AimedStorm, create_on
-from .clients import Scene
+from .clients import Context
 from .cluster import DATA, SYNC_S
 from .damage import DAMAGES, Damages
 from .faults import SLOW_SYNC_S, Fault, befall, end_process
@@ -155,24 +155,24 @@ class LongStorm(AimedStorm):
         return settings
 
     async def happen(self, cluster: SimCluster, model: Model) -> None:
-        scene = Scene(cluster, model, trio.Event())
+        context = Context(cluster, model, trio.Event())
         replicas = Replicas(cluster, model)
         life = _Life(cluster, replicas, model)
         rng = cluster.world.rng("topics")
         await cluster.ready()
         async with trio.open_nursery() as watchers:
             watchers.start_soon(replicas.watch)
-            policies = {topic: await self._create_topic(scene, topic, rng) for topic in TOPICS}
-            await _throttle(scene, rng.choice((500, 5000, 1 << 30)))
+            policies = {topic: await self._create_topic(context, topic, rng) for topic in TOPICS}
+            await _throttle(context, rng.choice((500, 5000, 1 << 30)))
             await until_none(lambda: replicas.missing or replicas.unopened)
-            clients = [Client(scene, replicas, *each, self.features) for each in policies.items()]
+            clients = [Client(context, replicas, *each, self.features) for each in policies.items()]
             async with trio.open_nursery() as work:
                 for client in clients:
                     work.start_soon(client.write)
                     work.start_soon(client.read)
                 if rng.random() < 0.2:
                     moved = cluster.world.rng("moves")
-                    work.start_soon(move_replicas, scene, (TOPICS[0], 0), 2, moved, 15.0)
+                    work.start_soon(move_replicas, context, (TOPICS[0], 0), 2, moved, 15.0)
                 async with trio.open_nursery() as faults:
                     for fault in self.all_faults:
                         faults.start_soon(life.undergo, fault)
@@ -180,8 +180,8 @@ class LongStorm(AimedStorm):
                     await life.recover()
                     for client in clients:
                         await client.write_behind_gap()
-                    await _throttle(scene, 1 << 30)
-                    scene.finish.set()
+                    await _throttle(context, 1 << 30)
+                    context.finish.set()
                     await until_none(lambda: replicas.missing)
                 work.cancel_scope.cancel()
             with trio.move_on_after(WHOLE_S) as reading:
@@ -194,7 +194,7 @@ class LongStorm(AimedStorm):
                 await client.read_committed()
             watchers.cancel_scope.cancel()
 
-    async def _create_topic(self, scene: Scene, topic: str, rng: Random) -> str:
+    async def _create_topic(self, context: Context, topic: str, rng: Random) -> str:
         """Create a topic with one partition, and return its cleanup policy."""
         policy = rng.choice(("delete", "delete", "delete", "compact", "compact", "compact,delete"))
         config = {
@@ -210,15 +210,15 @@ class LongStorm(AimedStorm):
             if rng.random() < 0.4:
                 config[f"{side}.replication.throttled.replicas"] = "*"
         brokers = rng.sample(BROKERS, rng.choice((1, 2, 2, 2, 3, 3)))
-        scene.model.remark(f"{topic} is on {brokers} with {config}")
-        await create_on(scene, topic, [brokers], self.in_release(config))
+        context.model.remark(f"{topic} is on {brokers} with {config}")
+        await create_on(context, topic, [brokers], self.in_release(config))
         return policy
 
 
-async def _throttle(scene: Scene, bytes_a_s: int) -> None:
+async def _throttle(context: Context, bytes_a_s: int) -> None:
     rates = dict.fromkeys((LEADER_RATE, FOLLOWER_RATE), str(bytes_a_s))
     request = request_for.set_configs(ResourceType.BROKER, "", rates)
-    async with scene.cluster.client(CONTROLLER) as client:
+    async with context.cluster.client(CONTROLLER) as client:
         response = await client.ask(CONTROLLER, request, IncrementalAlterConfigsResponse)
     assert not response.responses[0].error_code, response
 

@@ -40,7 +40,7 @@ if TYPE_CHECKING:
     from kbroker.wire.messages.produce import PartitionProduceResponse
 
     from .broker import Caller
-    from .clients import Scene
+    from .clients import Context
     from .model import Where
 
 PRODUCE = 12
@@ -76,10 +76,12 @@ class _Link:
 
 
 class Producer:
-    """Writes to one partition until the scene finishes, and reports to the model."""
+    """Writes to one partition until the context finishes, and reports to the model."""
 
-    def __init__(self, scene: Scene, where: Where, name: str, rng: Random, pause_s: float) -> None:
-        self._scene = scene
+    def __init__(
+        self, context: Context, where: Where, name: str, rng: Random, pause_s: float
+    ) -> None:
+        self._context = context
         self._where = where
         self._name = name
         self._rng = rng
@@ -94,15 +96,15 @@ class Producer:
         self._changed = trio.lowlevel.ParkingLot()
 
     async def run(self) -> None:
-        scene = self._scene
+        context = self._context
         while self._id < 0:
-            if scene.finish.is_set():
+            if context.finish.is_set():
                 return
             try:
-                async with scene.leader(self._where) as leader:
+                async with context.leader(self._where) as leader:
                     self._id, self._epoch = await new_producer(leader)
             except MAY_PASS:
-                await scene.pause(AGAIN_S)
+                await context.pause(AGAIN_S)
         async with trio.open_nursery() as nursery:
             nursery.start_soon(self._follow_leader, nursery)
             nursery.start_soon(self._send_batches)
@@ -110,11 +112,11 @@ class Producer:
             # be stored before the first.
             self._add()
             await self._until(lambda: not self._pending)
-            while not scene.finish.is_set():
+            while not context.finish.is_set():
                 room = PENDING_MAX - len(self._pending)
                 for _ in range(min(self._rng.randint(1, IN_FLIGHT_MAX), room)):
                     self._add()
-                await scene.pause(self._rng.uniform(0, 2 * self._pause_s))
+                await context.pause(self._rng.uniform(0, 2 * self._pause_s))
                 await self._until(lambda: len(self._pending) < PENDING_MAX)
             await self._until(lambda: not self._pending)
             nursery.cancel_scope.cancel()
@@ -136,7 +138,7 @@ class Producer:
             if self._leader is None or self._is_overdue():
                 timeout_s = inf if self._leader is None else LOOKUP_S
                 with suppress(*MAY_PASS), trio.move_on_after(timeout_s):
-                    self._leader = await self._scene.address_of(self._where)
+                    self._leader = await self._context.address_of(self._where)
                     if self._leader not in self._links:
                         self._links[self._leader] = _Link()
                         nursery.start_soon(self._receive, self._leader)
@@ -144,7 +146,7 @@ class Producer:
             with trio.move_on_after(LOOKUP_S):
                 await self._until(lambda: self._leader is None)
             if self._leader is None:
-                await self._scene.pause(AGAIN_S)
+                await self._context.pause(AGAIN_S)
 
     def _is_overdue(self) -> bool:
         due_s = trio.current_time() - AGAIN_S
@@ -194,7 +196,7 @@ class Producer:
         """Connect to a broker, and handle its responses until the connection fails."""
         link = self._links[address]
         with suppress(*MAY_PASS):
-            async with self._scene.caller(*address) as link.caller:
+            async with self._context.caller(*address) as link.caller:
                 self._changed.unpark_all()
                 try:
                     while True:
@@ -224,7 +226,7 @@ class Producer:
             for earlier in self._pending[: self._pending.index(batch)]:
                 earlier.is_overtaken |= is_current
             self._pending.remove(batch)
-            self._scene.model.acknowledged_at(self._where, answer.base_offset, batch.values)
+            self._context.model.acknowledged_at(self._where, answer.base_offset, batch.values)
             return
         self._leader = None  # which also makes the retry wait
         if code is ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER:
@@ -251,12 +253,12 @@ class Producer:
                 f"{self._name}: sequence {batch.sequence} is out of order until it expires"
             )
         self._pending.remove(batch)
-        self._scene.model.stored(self._where, batch.values)
+        self._context.model.stored(self._where, batch.values)
 
     def _bump_epoch(self) -> None:
         sent = [each for each in self._pending if each.sequence is not None]
         if sent[0].later_count >= REMEMBERED and any(each.has_lost_response for each in sent):
-            self._scene.model.may_repeat(self._where, [v for each in sent for v in each.values])
+            self._context.model.may_repeat(self._where, [v for each in sent for v in each.values])
         self._epoch += 1
         self._sequence = 0
         for batch in sent:

@@ -21,7 +21,7 @@ from kbroker.common.releases.release import RELEASES
 from . import audit, table
 from .clients import (
     AGAIN_S,
-    Scene,
+    Context,
     commit_alone,
     consume,
     read,
@@ -157,12 +157,12 @@ class RecordStorm(Storm):
         return settings
 
     async def create(
-        self, scene: Scene, topic: str, partitions: int, configs: dict[str, str]
+        self, context: Context, topic: str, partitions: int, configs: dict[str, str]
     ) -> None:
         """Create a topic and tell the model."""
-        async with scene.client() as client:
+        async with context.client() as client:
             await create_topic(client, topic, partitions, None, self.in_release(configs))
-        scene.model.topic_is(topic, True)
+        context.model.topic_is(topic, True)
 
     def in_release(self, configs: dict[str, str]) -> dict[str, str]:
         """Return topic configs with the names that the release has for them."""
@@ -170,15 +170,15 @@ class RecordStorm(Storm):
             return configs
         return {key.removeprefix("internal."): value for key, value in configs.items()}
 
-    async def disturb(self, scene: Scene, clients: trio.Nursery) -> None:
+    async def disturb(self, context: Context, clients: trio.Nursery) -> None:
         """Run all faults to their end. A subclass may add `clients` that its faults need."""
         async with trio.open_nursery() as faults:
             if self.clients == CROWD:
                 faults.start_soon(trio.sleep, STORM_S)
             else:
-                scene.lulls = Lulls(self.all_faults)
+                context.lulls = Lulls(self.all_faults)
             for fault in self.all_faults:
-                faults.start_soon(befall, scene.cluster, fault)
+                faults.start_soon(befall, context.cluster, fault)
 
     async def happen(self, cluster: SimCluster, model: Model) -> None:
         replicas = Replicas(cluster, model)
@@ -198,33 +198,33 @@ class RecordStorm(Storm):
         rng = cluster.world.rng("storm")
         pause_s = rng.choice((0.1, 0.5, 1.0))
         finish = trio.Event()
-        scene = Scene(cluster, model, finish)
+        context = Context(cluster, model, finish)
         await cluster.ready()
-        await self.create(scene, TOPIC, PARTITIONS, SMALL_SEGMENTS)
+        await self.create(context, TOPIC, PARTITIONS, SMALL_SEGMENTS)
         wheres = [(TOPIC, i) for i in range(PARTITIONS if self.has("more producers") else 1)]
         others: list[Transactor | table.Table] = []
         if self.has("transactions"):
             is_compacted = COMPACTED_TRANSACTIONS in self.features
             configs = table.REPLICATED if is_compacted else SMALL_SEGMENTS
-            await self.create(scene, TRANSFERS, PARTITIONS, configs)
+            await self.create(context, TRANSFERS, PARTITIONS, configs)
             others += [
-                Transactor(scene, TRANSFERS, PARTITIONS, name, has_keys=is_compacted)
+                Transactor(context, TRANSFERS, PARTITIONS, name, has_keys=is_compacted)
                 for name in ("t0", "t1")
             ]
         if self.has("compaction"):
             await self.create(
-                scene, STATE, 1, table.REPLICATED if scene.has_others else table.CONFIG
+                context, STATE, 1, table.REPLICATED if context.has_others else table.CONFIG
             )
-            others.append(table.Table(scene, STATE, cluster.world.rng(STATE)))
-        await _act(scene, self, replicas, wheres, pause_s, others)
+            others.append(table.Table(context, STATE, cluster.world.rng(STATE)))
+        await _act(context, self, replicas, wheres, pause_s, others)
         for where in wheres:
-            await read(scene, where, rng, to_end=True)
+            await read(context, where, rng, to_end=True)
         for each in others:
             await each.check()
         if self.seed % SILENT_SEEDS == 0:
             await _silence(cluster)
             model.count("an idle cluster is quiet")
-        await look_at_topics(scene)
+        await look_at_topics(context)
         await check_settled(replicas)
         _compare(cluster)
         model.count("the metadata logs agree", times=self.nodes > 1)
@@ -238,7 +238,7 @@ async def check_settled(replicas: Replicas) -> None:
 
 
 async def _act(
-    scene: Scene,
+    context: Context,
     storm: RecordStorm,
     replicas: Replicas,
     wheres: list[Where],
@@ -246,12 +246,12 @@ async def _act(
     others: list[Transactor | table.Table],
 ) -> None:
     """Run clients and faults, until the faults are over and the clients have finished."""
-    cluster, finish = scene.cluster, scene.finish
+    cluster, finish = context.cluster, context.finish
     async with trio.open_nursery() as clients:
         for each in others:
             clients.start_soon(each.run)
-        _start_clients(clients, scene, storm, wheres, pause_s)
-        await storm.disturb(scene, clients)
+        _start_clients(clients, context, storm, wheres, pause_s)
+        await storm.disturb(context, clients)
         await _calm(cluster)
         await trio.sleep(AFTERMATH_S)
         finish.set()
@@ -271,28 +271,28 @@ async def until_none(missing: Callable[[], str]) -> None:
 
 
 def _start_clients(
-    clients: trio.Nursery, scene: Scene, storm: RecordStorm, wheres: list[Where], pause_s: float
+    clients: trio.Nursery, context: Context, storm: RecordStorm, wheres: list[Where], pause_s: float
 ) -> None:
     """Start the clients that report their observations to the model."""
-    rng = scene.cluster.world.rng
+    rng = context.cluster.world.rng
     for i, where in enumerate([*wheres, wheres[0]] if storm.has("more producers") else wheres):
-        clients.start_soon(Producer(scene, where, f"p{i}", rng(f"p{i}"), pause_s).run)
+        clients.start_soon(Producer(context, where, f"p{i}", rng(f"p{i}"), pause_s).run)
     for i, where in enumerate(wheres):
-        clients.start_soon(read, scene, where, rng(f"reader of {where}"))
+        clients.start_soon(read, context, where, rng(f"reader of {where}"))
         if storm.has("acks=1"):
-            clients.start_soon(write_carelessly, scene, where, f"c{i}", rng(f"c{i}"))
+            clients.start_soon(write_carelessly, context, where, f"c{i}", rng(f"c{i}"))
         if storm.has("readers of followers"):
-            clients.start_soon(read_followers, scene, where, rng(f"followers of {where}"))
+            clients.start_soon(read_followers, context, where, rng(f"followers of {where}"))
     if storm.has("group"):
         for name in ("m0", "m1"):
-            clients.start_soon(consume, scene, "readers", TOPIC, name, rng(name))
+            clients.start_soon(consume, context, "readers", TOPIC, name, rng(name))
     if storm.has("lone commits"):
-        clients.start_soon(commit_alone, scene, "alone", wheres[0])
+        clients.start_soon(commit_alone, context, "alone", wheres[0])
     if storm.has("topic changes"):
-        change = renew_topics if scene.has_others else change_topics
-        clients.start_soon(change, scene, "passing", rng("topics"))
+        change = renew_topics if context.has_others else change_topics
+        clients.start_soon(change, context, "passing", rng("topics"))
     if storm.has("moves"):
-        clients.start_soon(move_replicas, scene, wheres[0], REPLICAS, rng("moves"))
+        clients.start_soon(move_replicas, context, wheres[0], REPLICAS, rng("moves"))
 
 
 async def _calm(cluster: SimCluster) -> None:

@@ -29,9 +29,9 @@ from kbroker.wire.messages.share_group_heartbeat import (
     ShareGroupHeartbeatRequest,
 )
 
-from .clients import ANSWER_S, MAY_PASS, Scene, TryAgain
+from .clients import ANSWER_S, MAY_PASS, Context, TryAgain
 from .cluster import BEGAN_MS
-from .group_storm import RETENTION, GroupScene, GroupStorm, call
+from .group_storm import RETENTION, GroupContext, GroupStorm, call
 from .model import Violation
 from .producer import Producer
 from .share_session import ACCEPT, REJECT, RELEASE, RENEW, ShareSession
@@ -80,20 +80,20 @@ class ShareStorm(GroupStorm):
             "share.coordinator.snapshot.update.records.per.snapshot": str(self.seed % 4 * 5),
         }
 
-    async def disturb(self, scene: Scene, clients: trio.Nursery) -> None:
+    async def disturb(self, context: Context, clients: trio.Nursery) -> None:
         values = {
             "share.auto.offset.reset": "earliest",
             "share.delivery.count.limit": "25",
             "errors.deadletterqueue.topic.name": DEAD_LETTERS,
         }
-        async with scene.any_node() as node:
+        async with context.any_node() as node:
             response = await call(node, request_for.set_configs(ResourceType.GROUP, GROUP, values))
             assert not response.responses[0].error_code
-        await self.create(scene, TOPIC, PARTITIONS, RETENTION)
-        await self.create(scene, DEAD_LETTERS, 1, {"errors.deadletterqueue.group.enable": "true"})
-        own, indexes = GroupScene(scene), range(PARTITIONS)
+        await self.create(context, TOPIC, PARTITIONS, RETENTION)
+        await self.create(context, DEAD_LETTERS, 1, {"errors.deadletterqueue.group.enable": "true"})
+        own, indexes = GroupContext(context), range(PARTITIONS)
         await self.disturb_groups(
-            scene,
+            context,
             clients,
             own=own,
             work=[Queue(own, index) for index in indexes],
@@ -101,34 +101,34 @@ class ShareStorm(GroupStorm):
             state=[(SHARE_GROUP_STATE, index) for index in indexes],
         )
 
-    async def during_silence(self, scene: GroupScene) -> None:
+    async def during_silence(self, context: GroupContext) -> None:
         async with trio.open_nursery() as nursery:
             for number in range(3):
-                nursery.start_soon(_reset_and_join, scene, f"new{number}")
+                nursery.start_soon(_reset_and_join, context, f"new{number}")
 
 
-async def _ask_coordinator(scene: Scene, group: str, request: Any) -> Any:
+async def _ask_coordinator(context: Context, group: str, request: Any) -> Any:
     """Return the response of a group's coordinator. Raises one of MAY_PASS."""
-    async with scene.any_node() as node:
+    async with context.any_node() as node:
         found = await call(node, FindCoordinatorRequest(key=group), 3)
     if found.error_code:
         raise TryAgain
-    async with scene.caller(found.host, found.port) as coordinator:
+    async with context.caller(found.host, found.port) as coordinator:
         return await call(coordinator, request)
 
 
-async def _join(scene: Scene, group: str, member: str) -> Any:
+async def _join(context: Context, group: str, member: str) -> Any:
     """Return the assigned topic, whose state is then initialized. Raises one of MAY_PASS."""
     request = ShareGroupHeartbeatRequest(
         group_id=group, member_id=member, subscribed_topic_names=[TOPIC]
     )
-    assignment = (await _ask_coordinator(scene, group, request)).assignment
+    assignment = (await _ask_coordinator(context, group, request)).assignment
     if assignment is None or not assignment.topic_partitions:
         raise TryAgain
     return assignment.topic_partitions[0]
 
 
-async def _reset_and_join(scene: Scene, group: str) -> None:
+async def _reset_and_join(context: Context, group: str) -> None:
     """Set the offsets of a new group, repeat those that fail, and check that a join keeps them."""
     unset = set(range(PARTITIONS))
     wanted = describe.DescribeShareGroupOffsetsRequestGroup(group_id=group, topics=None)
@@ -137,12 +137,12 @@ async def _reset_and_join(scene: Scene, group: str) -> None:
         await trio.sleep(PAUSE_S)
         with suppress(*MAY_PASS):
             if unset:
-                unset -= await _reset(scene, group, sorted(unset))
-            elif len((await _join(scene, group, "member")).partitions) == PARTITIONS:
+                unset -= await _reset(context, group, sorted(unset))
+            elif len((await _join(context, group, "member")).partitions) == PARTITIONS:
                 request = describe.DescribeShareGroupOffsetsRequest(groups=[wanted])
-                topics = (await _ask_coordinator(scene, group, request)).groups[0].topics
+                topics = (await _ask_coordinator(context, group, request)).groups[0].topics
                 found = [each.start_offset for topic in topics for each in topic.partitions]
-                scene.model.count("a reset is kept")
+                context.model.count("a reset is kept")
                 if found == [RESET_OFFSET] * PARTITIONS:
                     return
                 if 0 in found and not any(e.error_code for e in topics[0].partitions):
@@ -150,41 +150,41 @@ async def _reset_and_join(scene: Scene, group: str) -> None:
     raise Violation(f"the offsets of {group} are not reset after {FINISHED_S:g} s")
 
 
-async def _reset(scene: Scene, group: str, indexes: list[int]) -> set[int]:
+async def _reset(context: Context, group: str, indexes: list[int]) -> set[int]:
     parts = [
         alter.AlterShareGroupOffsetsRequestPartition(partition_index=e, start_offset=RESET_OFFSET)
         for e in indexes
     ]
     topics = [alter.AlterShareGroupOffsetsRequestTopic(topic_name=TOPIC, partitions=parts)]
     request = alter.AlterShareGroupOffsetsRequest(group_id=group, topics=topics)
-    results = (await _ask_coordinator(scene, group, request)).responses
+    results = (await _ask_coordinator(context, group, request)).responses
     return {e.partition_index for topic in results for e in topic.partitions if not e.error_code}
 
 
 class Queue:
     """One partition with its producers and members, and what they were told."""
 
-    def __init__(self, scene: GroupScene, index: int) -> None:
+    def __init__(self, context: GroupContext, index: int) -> None:
         self.name = f"{TOPIC}-{index}"
         self.progress_s = 0.0
-        self._scene = scene
+        self._context = context
         self._where = (TOPIC, index)
         self._processed: set[int] = set()  # an acceptance or a rejection was sent
         self._accepted: set[int] = set()  # an acceptance was confirmed
         self._deleted_end = 0
 
     async def run(self) -> None:
-        scene, name = self._scene, self.name
+        context, name = self._context, self.name
         async with trio.open_nursery() as members:
             for slot in range(MEMBERS):
                 members.start_soon(self._run_member, f"{name}.{slot}", self._work)
             members.start_soon(self._run_member, f"{name}.hoarder", self._hoard)
             members.start_soon(self._write_bursts)
-            rng = scene.cluster.world.rng(name)
-            await Producer(scene, self._where, name, rng, 2 * PAUSE_S).run()
+            rng = context.cluster.world.rng(name)
+            await Producer(context, self._where, name, rng, 2 * PAUSE_S).run()
             deadline_s = trio.current_time() + FINISHED_S
-            written = set(scene.model.acknowledged_offsets(self._where))
-            scene.model.count("every record is accepted", times=len(written))
+            written = set(context.model.acknowledged_offsets(self._where))
+            context.model.count("every record is accepted", times=len(written))
             while missing := [e for e in written - self._processed if e >= self._log_start()]:
                 if trio.current_time() > deadline_s:
                     raise Violation(f"{name}@{min(missing)} is lost: nobody has accepted it")
@@ -193,23 +193,23 @@ class Queue:
 
     async def _write_bursts(self) -> None:
         """Write enough records to fill the window behind one that a member holds."""
-        rng = self._scene.cluster.world.rng(f"bursts of {self.name}")
+        rng = self._context.cluster.world.rng(f"bursts of {self.name}")
         batch = build_batch([NewRecord(BEGAN_MS, None, b"")] * (LOCKS_MAX // 2))
-        while not self._scene.finish.is_set():
+        while not self._context.finish.is_set():
             with suppress(*MAY_PASS):
-                async with self._scene.leader(self._where) as leader:
+                async with self._context.leader(self._where) as leader:
                     await call(
                         leader, request_for.produce(TOPIC, batch, partition=self._where[1]), 12
                     )
             await trio.sleep(rng.uniform(0, 8 * PAUSE_S))
 
     async def _run_member(self, name: str, work: Callable[..., Awaitable[None]]) -> None:
-        rng = self._scene.cluster.world.rng(name)
+        rng = self._context.cluster.world.rng(name)
         topic_id = b""
         while True:
             try:
-                topic_id = topic_id or (await _join(self._scene, GROUP, name)).topic_id
-                async with self._scene.leader(self._where) as leader:
+                topic_id = topic_id or (await _join(self._context, GROUP, name)).topic_id
+                async with self._context.leader(self._where) as leader:
                     session = ShareSession(leader, GROUP, name, topic_id, self._where[1:])
                     while rng.random() < 0.95:
                         await work(session, rng)
@@ -234,12 +234,14 @@ class Queue:
         verdicts = {}
         for first, last, deliveries in ranges:
             for offset in range(first, last + 1):
-                self._scene.model.count("an accepted record is not delivered", times=bool(finished))
+                self._context.model.count(
+                    "an accepted record is not delivered", times=bool(finished)
+                )
                 if offset in finished:
                     raise Violation(
                         f"{TOPIC}-{self._where[1]}@{offset} is delivered after its acceptance"
                     )
-                is_calm = deliveries > 2 or self._scene.finish.is_set()
+                is_calm = deliveries > 2 or self._context.finish.is_set()
                 if kind := ACCEPT if is_calm else rng.choice([ACCEPT] * 60 + [RELEASE, 0]):
                     verdicts[offset] = kind
         await trio.sleep(rng.uniform(0, PAUSE_S))
@@ -256,17 +258,17 @@ class Queue:
         with trio.fail_after(ANSWER_S):
             ranges = await session.fetch(max_wait_ms=2000, max_records=1, share_acquire_mode=1)
         for offset, _, _ in ranges:
-            is_held = self._scene.is_calm  # or a delay may have let the lock expire unnoticed
+            is_held = self._context.is_calm  # or a delay may have let the lock expire unnoticed
             for _ in range(rng.randint(0, HOARDED_S)):
                 is_deleted = offset < self._log_start()
                 await trio.sleep(1)
                 await self._acknowledge(session, leadership, (offset, offset, RENEW))
-                if (is_deleted and rng.random() < 0.5) or self._scene.finish.is_set():
+                if (is_deleted and rng.random() < 0.5) or self._context.finish.is_set():
                     break
             self._processed.add(offset)
             await self._acknowledge(session, leadership, (offset, offset, REJECT))
             is_checked = is_held and self._has_led(leadership)
-            self._scene.model.count("a rejected record has a dead letter", times=is_checked)
+            self._context.model.count("a rejected record has a dead letter", times=is_checked)
             while is_held and self._has_led(leadership) and not self._has_dead_letter(offset):
                 if all(each.is_settled for each in self._share_partitions()):
                     raise Violation(f"{self.name}@{offset} was rejected, and has no dead letter")
@@ -282,7 +284,7 @@ class Queue:
             if error.code is ErrorCode.UNKNOWN_TOPIC_OR_PARTITION and self._has_led(leadership):
                 raise Violation(f"the leader of {self.name} has forgotten its locks") from error
             raise
-        self._scene.model.count("a leader keeps its locks", times=self._has_led(leadership))
+        self._context.model.count("a leader keeps its locks", times=self._has_led(leadership))
         if runs[0][2] == ACCEPT and runs[0][0] >= self._log_start():
             self.progress_s = trio.current_time()
 
@@ -290,13 +292,13 @@ class Queue:
         """Look for a window that finished records keep full. A later deletion would hide it."""
         for each in self._share_partitions():
             window = each.window
-            self._scene.model.count("finished records leave the window", times=each.is_settled)
+            self._context.model.count("finished records leave the window", times=each.is_settled)
             is_stale = each.is_settled and window.first_unfinished() > window.start_offset
             if is_stale and window.room(each.settings) <= 0:
                 raise Violation(f"{self.name} delivers nothing behind finished records")
 
     def _share_partitions(self) -> Iterator[SharePartition]:
-        for node in self._scene.cluster.nodes:
+        for node in self._context.cluster.nodes:
             service = node._parts and node._parts.services.shares.started
             for each in service.delivery.partitions() if service else ():
                 if (each.key.group_id, each.key.partition) == (GROUP, self._where[1]):
@@ -304,7 +306,7 @@ class Queue:
 
     def _log_start(self) -> int:
         """Return the highest log start offset that a replica has had."""
-        for each in self._scene.replicas_of(self._where):
+        for each in self._context.replicas_of(self._where):
             self._deleted_end = max(self._deleted_end, each.log_start_offset)
         return self._deleted_end
 
@@ -312,7 +314,7 @@ class Queue:
         wanted = {"__dlq.errors.partition": self._where[1], "__dlq.errors.offset": offset}
         return any(
             all(dict(record.headers)[name] == b"%d" % value for name, value in wanted.items())
-            for node in self._scene.cluster.nodes
+            for node in self._context.cluster.nodes
             for replica in node.partitions
             if replica.topic == DEAD_LETTERS
             for content in segments_of(node, replica)
@@ -322,7 +324,7 @@ class Queue:
 
     def _leadership(self) -> object:
         """Return the leadership of the only leader, or None."""
-        leaders = [each for each in self._scene.replicas_of(self._where) if each.is_leader]
+        leaders = [each for each in self._context.replicas_of(self._where) if each.is_leader]
         is_clear = len(leaders) == 1 and not leaders[0].offline and not self._has_deposed_leader()
         return leaders[0].leadership if is_clear else None
 
@@ -330,6 +332,8 @@ class Queue:
         return leadership is not None and leadership is self._leadership()
 
     def _has_deposed_leader(self) -> bool:
-        replicas = self._scene.replicas_of(self._where)
-        latest = max([self._scene.epoch_of(self._where), *(each.leader_epoch for each in replicas)])
+        replicas = self._context.replicas_of(self._where)
+        latest = max(
+            [self._context.epoch_of(self._where), *(each.leader_epoch for each in replicas)]
+        )
         return any(each.is_leader and each.leader_epoch < latest for each in replicas)

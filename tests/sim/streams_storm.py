@@ -22,7 +22,7 @@ from .consumer_storm import GROUP, SESSION_MS, TOPIC, ConsumerStorm, Group, Memb
 
 if TYPE_CHECKING:
     from .broker import Caller
-    from .clients import Scene
+    from .clients import Context
 
 COUNTING = Subtopology(
     subtopology_id="0",
@@ -44,8 +44,8 @@ class StreamsStorm(ConsumerStorm):
             "group.streams.initial.rebalance.delay.ms": str(self.seed % 2 * 500),
         }
 
-    def new_group(self, scene: Scene) -> Group:
-        return Group(scene, Thread)
+    def new_group(self, context: Context) -> Group:
+        return Group(context, Thread)
 
 
 class Thread(Member):

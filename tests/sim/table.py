@@ -17,7 +17,7 @@ from .model import Violation
 if TYPE_CHECKING:
     from random import Random
 
-    from .clients import Scene
+    from .clients import Context
 
 CONFIG: Final = {
     "cleanup.policy": "compact",
@@ -45,8 +45,8 @@ class Table:
     bring back an old value.
     """
 
-    def __init__(self, scene: Scene, topic: str, rng: Random) -> None:
-        self._scene = scene
+    def __init__(self, context: Context, topic: str, rng: Random) -> None:
+        self._context = context
         self._where = (topic, 0)
         self._rng = rng
         self._producer: tuple[int, int] | None = None
@@ -54,17 +54,17 @@ class Table:
         self._values: Values = {}
 
     async def run(self) -> None:
-        while not self._scene.finish.is_set():
+        while not self._context.finish.is_set():
             key = b"k%d" % self._rng.randrange(KEYS)
             value = None if self._rng.random() < 0.2 else b"%d" % self._sequence
             await self._write(key, value)
             keep(self._values, key, value)
-            await self._scene.pause(self._rng.uniform(0, 2 * PAUSE_S))
+            await self._context.pause(self._rng.uniform(0, 2 * PAUSE_S))
 
     async def _write(self, key: bytes, value: bytes | None) -> None:
         while True:
             try:
-                async with self._scene.leader(self._where) as leader:
+                async with self._context.leader(self._where) as leader:
                     if self._producer is None:
                         self._producer = await new_producer(leader)
                     batch = build_batch(
@@ -82,18 +82,18 @@ class Table:
                     raise Violation(f"the table's record {self._sequence} is refused: {code.name}")
             except MAY_PASS:
                 pass
-            await self._scene.pause(AGAIN_S)
+            await self._context.pause(AGAIN_S)
 
     async def check(self) -> None:
         """Read the topic from its start and compare it with the writes. Raises ClientError."""
         found: Values = {}
-        async with self._scene.client() as client:
+        async with self._context.client() as client:
             await client.refresh([self._where[0]])
             reader = Reader(client, {self._where: 0})
             while batches := list(await reader.read(1)):
                 for record in (each for batch in batches for each in batch):
                     assert record.key is not None
                     keep(found, record.key, record.value)
-        self._scene.model.count("a table has its last values", self._where[0], bool(self._values))
+        self._context.model.count("a table has its last values", self._where[0], bool(self._values))
         if found != self._values:
             raise Violation(f"the table has {found}, and {self._values} was written")

@@ -31,54 +31,54 @@ if TYPE_CHECKING:
 
     from kbroker.client.cluster import Cluster
 
-    from .clients import Scene
+    from .clients import Context
     from .cluster import SimCluster
     from .model import Model, Where
 
     ClientOf = Callable[[], AbstractAsyncContextManager[Cluster]]
 
 
-async def change_topics(scene: Scene, name: str, rng: Random) -> None:
+async def change_topics(context: Context, name: str, rng: Random) -> None:
     """Create and delete a topic, again and again. A new one is empty."""
-    model = scene.model
+    model = context.model
     is_wanted = False
-    while not scene.finish.is_set():
+    while not context.finish.is_set():
         is_wanted = not is_wanted
         model.topic_is(name, None)
-        await _change(scene, name, is_wanted)
+        await _change(context, name, is_wanted)
         model.topic_is(name, is_wanted)
         await trio.sleep(rng.uniform(0, 2))
-        await look_at_topics(scene)
+        await look_at_topics(context)
 
 
-async def renew_topics(scene: Scene, name: str, rng: Random) -> None:
+async def renew_topics(context: Context, name: str, rng: Random) -> None:
     """Create topics with new names, and delete some of them.
 
     A lagging node still lists a deleted topic, so the topic list is not checked here.
     """
-    model = scene.model
+    model = context.model
     for number in count():
-        if scene.finish.is_set():
+        if context.finish.is_set():
             return
         each = f"{name}{number}"
         model.topic_is(each, None)
-        is_certain = await _change(scene, each, True)
+        is_certain = await _change(context, each, True)
         is_kept = not is_certain or rng.random() < 0.5
         if not is_kept:
             await trio.sleep(rng.uniform(0, 1))
-            await delete_for_good(scene.cluster, scene.client, each)
+            await delete_for_good(context.cluster, context.client, each)
         model.topic_is(each, is_kept)
         await trio.sleep(rng.uniform(0, 2))
 
 
-async def _change(scene: Scene, name: str, is_wanted: bool) -> bool:
+async def _change(context: Context, name: str, is_wanted: bool) -> bool:
     async def change(client: Cluster) -> None:
         if is_wanted:
-            await _make(client, scene.model, name, scene.cluster.world.rng(name))
+            await _make(client, context.model, name, context.cluster.world.rng(name))
         else:
             await delete_topic(client, name)
 
-    return await see_to(scene.client, name, is_wanted, change)
+    return await see_to(context.client, name, is_wanted, change)
 
 
 async def see_to(
@@ -154,15 +154,15 @@ MOVES = (
 
 
 async def move_replicas(
-    scene: Scene, where: Where, count: int, rng: Random, pause_s_max: float = 3.0
+    context: Context, where: Where, count: int, rng: Random, pause_s_max: float = 3.0
 ) -> None:
     """Reassign a partition to `count` random replicas repeatedly, and sometimes cancel."""
-    nodes = [node.id for node in scene.cluster.nodes]
-    while not scene.finish.is_set():
+    nodes = [node.id for node in context.cluster.nodes]
+    while not context.finish.is_set():
         replicas = None if rng.random() < 0.2 else rng.sample(nodes, count)
         request = request_for.reassign(where[0], {where[1]: replicas})
         try:
-            async with scene.client() as client:
+            async with context.client() as client:
                 response = await client.ask_any(request, AlterPartitionReassignmentsResponse)
             codes = [response.error_code]
             codes += [each.error_code for topic in response.responses for each in topic.partitions]
@@ -175,12 +175,12 @@ async def move_replicas(
         await trio.sleep(rng.uniform(0, pause_s_max))
 
 
-async def look_at_topics(scene: Scene) -> None:
+async def look_at_topics(context: Context) -> None:
     """Check that a broker lists exactly the topics that should exist."""
-    asked = scene.model.topics
+    asked = context.model.topics
     try:
-        async with scene.client() as client:
+        async with context.client() as client:
             response = await client.refresh(None)
-            scene.model.listed([topic.name or "" for topic in response.topics], asked)
+            context.model.listed([topic.name or "" for topic in response.topics], asked)
     except ClientError:
         pass

@@ -51,7 +51,7 @@ if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Awaitable, Callable
 
     from .broker import Caller
-    from .clients import Scene
+    from .clients import Context
     from .model import Where
 
 T = TypeVar("T")
@@ -80,16 +80,16 @@ class Transactor:
     """
 
     def __init__(
-        self, scene: Scene, topic: str, partitions: int, name: str, *, has_keys: bool
+        self, context: Context, topic: str, partitions: int, name: str, *, has_keys: bool
     ) -> None:
-        self._scene = scene
+        self._context = context
         self._wheres = [(topic, i) for i in range(partitions)]
         self._group = f"g{name}"
         self._name = name
         self._has_keys = has_keys
-        rng = self._rng = scene.cluster.world.rng(name)
+        rng = self._rng = context.cluster.world.rng(name)
         # Producers of either kind: since transaction.version 2 partitions add themselves.
-        self._is_implicit = rng.random() < 0.7 and "transaction.version" in scene.release.features
+        self._is_implicit = rng.random() < 0.7 and "transaction.version" in context.release.features
         self._timeout_ms = rng.choice((SHORT_TIMEOUT_MS, LONG_TIMEOUT_MS))
         self._producer = (-1, -1)
         self._sequences: dict[Where, int] = {}
@@ -98,7 +98,7 @@ class Transactor:
 
     async def run(self) -> None:
         number = 0
-        while not self._scene.finish.is_set():
+        while not self._context.finish.is_set():
             try:
                 if self._producer == (-1, -1) or self._rng.random() < 0.1:
                     await self._begin_anew()
@@ -106,7 +106,7 @@ class Transactor:
                 await self._transact(number)
             except Refused:
                 self._producer = (-1, -1)
-            await self._scene.pause(self._rng.uniform(0, 1))
+            await self._context.pause(self._rng.uniform(0, 1))
         # Nothing may stay open.
         await self._begin_anew()
 
@@ -170,7 +170,7 @@ class Transactor:
         """Check that a read_committed reader sees no record of the open transaction."""
         prefix = b"%s:%d:" % (self._name.encode(), number)
         with suppress(ClientError):
-            async with self._scene.client() as client:
+            async with self._context.client() as client:
                 await client.refresh([self._wheres[0][0]])
                 reader = Reader(client, dict.fromkeys(self._wheres, 0))
                 while found := list(await reader.read(1)):
@@ -213,13 +213,13 @@ class Transactor:
         version = 12 if self._is_implicit else 11
         while True:
             try:
-                async with self._scene.leader(where) as leader:
+                async with self._context.leader(where) as leader:
                     with trio.fail_after(ANSWER_S):
                         response = await leader.call(request, ProduceResponse, version)
                 self._check(response.responses[0].partition_responses[0].error_code)
                 break
             except MAY_PASS:
-                await self._scene.pause(AGAIN_S)
+                await self._context.pause(AGAIN_S)
         self._sequences[where] = sequence + 1
 
     async def _commit_position(self, number: int) -> None:
@@ -285,20 +285,20 @@ class Transactor:
                 self._check(code(answer))
                 return answer
             except MAY_PASS:
-                await self._scene.pause(AGAIN_S)
+                await self._context.pause(AGAIN_S)
 
     @asynccontextmanager
     async def _coordinator(self, key_type: int) -> AsyncIterator[Caller]:
         """Connect to the transaction or group coordinator. Raises TryAgain or ConnectionEnded."""
         key = self._name if key_type == TRANSACTION_KEY else self._group
         request = FindCoordinatorRequest(key_type=key_type, coordinator_keys=[key])
-        async with self._scene.any_node() as caller:
+        async with self._context.any_node() as caller:
             with trio.fail_after(ANSWER_S):
                 found = await caller.call(request, FindCoordinatorResponse, 4)
         coordinator = found.coordinators[0]
         if coordinator.error_code:
             raise TryAgain
-        async with self._scene.caller(coordinator.host, coordinator.port or PORT) as caller:
+        async with self._context.caller(coordinator.host, coordinator.port or PORT) as caller:
             yield caller
 
     def _check(self, code: int) -> None:
@@ -309,7 +309,7 @@ class Transactor:
         raise Refused(ErrorCode(code).name)
 
     def _count(self, invariant: str, times: int = 1) -> None:
-        self._scene.model.count(invariant, times=times)
+        self._context.model.count(invariant, times=times)
 
     # Final checks
 
@@ -332,12 +332,12 @@ class Transactor:
 
     async def check(self) -> None:
         """Read all committed records, and compare them with the outcomes that the producer saw."""
-        for node in self._scene.cluster.nodes:
+        for node in self._context.cluster.nodes:
             for partition in node.partitions:
                 if partition.is_leader and (partition.topic, partition.index) in self._wheres:
                     self._check_markers(b"".join(segments_of(node, partition)))
         seen: dict[bytes, int] = {}
-        async with self._scene.client() as client:
+        async with self._context.client() as client:
             await client.refresh([self._wheres[0][0]])
             reader = Reader(client, dict.fromkeys(self._wheres, 0))
             while found := list(await reader.read(1)):

@@ -220,7 +220,7 @@ def _state(peer: Peer, step: str, group: str) -> None:
     peer.probe(step, DescribeGroupsRequest(groups=[group]), version)
 
 
-def _scene(peer: Peer, state: str) -> None:
+def _context(peer: Peer, state: str) -> None:
     topic = make_topic(peer, "committed", 2)
     one, _ = _in(peer, "asked", state)
     _asked(peer, state, one, topic)
@@ -229,24 +229,24 @@ def _scene(peer: Peer, state: str) -> None:
 
 @scenario(*NEEDED)
 def in_dead(peer: Peer) -> None:
-    _scene(peer, "dead")
+    _context(peer, "dead")
 
 
 @scenario(*NEEDED)
 def in_empty(peer: Peer) -> None:
-    _scene(peer, "empty")
+    _context(peer, "empty")
 
 
 @scenario(*NEEDED)
 def in_preparing_rebalance(peer: Peer) -> None:
-    _scene(peer, "preparing")
+    _context(peer, "preparing")
 
 
 @scenario(*NEEDED)
 def in_completing_rebalance(peer: Peer) -> None:
-    _scene(peer, "completing")
+    _context(peer, "completing")
 
 
 @scenario(*NEEDED)
 def in_stable(peer: Peer) -> None:
-    _scene(peer, "stable")
+    _context(peer, "stable")

@@ -30,14 +30,14 @@ if TYPE_CHECKING:
     from kbroker.harness.control.triggers.steps import Do, Trigger
 
     from .conditions import Condition
+    from .context import Context
     from .events import Event
     from .moments import Callee, CallMoment
     from .profile import Profile
-    from .scene import Scene
 
 E = TypeVar("E")
 Question: TypeAlias = Literal["availability", "duplicates", "loss", "order", "backlog", "speed"]
-Action: TypeAlias = "Callable[[Scene], Awaitable[None]]"
+Action: TypeAlias = "Callable[[Context], Awaitable[None]]"
 EffectOf: TypeAlias = "Callable[[Facts], Effect]"
 # Chooses the effect on any request at a time in seconds. `Effect()` leaves the request alone.
 RequestFilter: TypeAlias = "Callable[[Facts, float], Effect]"

@@ -18,7 +18,7 @@ from kbroker.wire.messages.produce import (
 )
 from tests.sim.broker import Machine
 
-from .scene import COMPACTED, NOW_MS, SETTINGS, TrioClock, pass_time
+from .context import COMPACTED, NOW_MS, SETTINGS, TrioClock, pass_time
 
 KEY = "kbroker.max.decompressed.batch.bytes"
 

@@ -30,16 +30,16 @@ from kbroker.wire.messages.describe_log_dirs import (
 from kbroker.wire.messages.incremental_alter_configs import (
     IncrementalAlterConfigsResponse,
 )
-from tests.kbroker.broker.scene import Case, first_offset, producers
+from tests.kbroker.broker.context import Case, first_offset, producers
 from tests.sim.broker import Client, ConnectionEnded, Machine
 
-from .scene import (
+from .context import (
     COMPACTED,
     HOUR_S,
     NODE,
     SETTINGS,
     TOPIC,
-    Scene,
+    Context,
     TrioClock,
     pass_time,
     records_left,
@@ -47,108 +47,108 @@ from .scene import (
 from .transactional import Producer
 
 
-async def codec(scene: Scene) -> object:
-    await scene.produce(1000, value=b"x" * 1000)
-    return (await scene.stored()).codec.name
+async def codec(context: Context) -> object:
+    await context.produce(1000, value=b"x" * 1000)
+    return (await context.stored()).codec.name
 
 
-async def compressed_size(scene: Scene) -> object:
+async def compressed_size(context: Context) -> object:
     words = random.Random(1).choices([b"alpha", b"beta", b"gamma", b"delta", b"eps"], k=20_000)
-    await scene.produce(value=b" ".join(words))
-    return (await scene.stored()).size_bytes
+    await context.produce(value=b" ".join(words))
+    return (await context.stored()).size_bytes
 
 
-async def without_key(scene: Scene) -> object:
-    return (await scene.produce(key=None)).name
+async def without_key(context: Context) -> object:
+    return (await context.produce(key=None)).name
 
 
-async def large(scene: Scene) -> object:
-    return (await scene.produce(500)).name
+async def large(context: Context) -> object:
+    return (await context.produce(500)).name
 
 
-async def large_compressed(scene: Scene) -> object:
-    assert await scene.produce(500) == ErrorCode.NONE
-    return (await scene.produce(500, codec=Codec.GZIP)).name
+async def large_compressed(context: Context) -> object:
+    assert await context.produce(500) == ErrorCode.NONE
+    return (await context.produce(500, codec=Codec.GZIP)).name
 
 
-async def early(scene: Scene) -> object:
-    return (await scene.produce(ago_s=HOUR_S)).name
+async def early(context: Context) -> object:
+    return (await context.produce(ago_s=HOUR_S)).name
 
 
-async def ahead(scene: Scene) -> object:
-    return (await scene.produce(ago_s=-HOUR_S / 2)).name
+async def ahead(context: Context) -> object:
+    return (await context.produce(ago_s=-HOUR_S / 2)).name
 
 
-async def small(scene: Scene) -> object:
-    return (await scene.produce()).name
+async def small(context: Context) -> object:
+    return (await context.produce()).name
 
 
-async def whose_time(scene: Scene) -> object:
-    await scene.produce()
-    return (await scene.stored()).timestamp_type.name
+async def whose_time(context: Context) -> object:
+    await context.produce()
+    return (await context.stored()).timestamp_type.name
 
 
-async def segments(scene: Scene) -> object:
+async def segments(context: Context) -> object:
     for _ in range(8):
-        assert await scene.produce(400_000) == ErrorCode.NONE
-    return len(scene.files())
+        assert await context.produce(400_000) == ErrorCode.NONE
+    return len(context.files())
 
 
-async def segments_over_time(scene: Scene) -> object:
+async def segments_over_time(context: Context) -> object:
     for pause_s in (30, 30, 15, 0):
-        await scene.produce()
+        await context.produce()
         await trio.sleep(pause_s)
-    return len(scene.files())
+    return len(context.files())
 
 
-async def segments_before_time(scene: Scene) -> object:
+async def segments_before_time(context: Context) -> object:
     """Count the segments after appends just before segment.ms: only jitter makes them roll."""
     for _ in range(8):
-        await scene.produce()
+        await context.produce()
         await trio.sleep(24)
-    return len(scene.files())
+    return len(context.files())
 
 
-async def index_entries(scene: Scene) -> object:
+async def index_entries(context: Context) -> object:
     """Count the index entries of the second segment, which is trimmed when the third begins."""
     for _ in range(6):
-        await scene.produce(400_000)
-    return scene.machine.disk.size(scene.files(".index")[1]) // 8
+        await context.produce(400_000)
+    return context.machine.disk.size(context.files(".index")[1]) // 8
 
 
-async def reserved(scene: Scene) -> object:
+async def reserved(context: Context) -> object:
     for _ in range(3):
-        await scene.produce(400_000)
-    return scene.machine.disk.size(scene.files()[-1]) > 500_000
+        await context.produce(400_000)
+    return context.machine.disk.size(context.files()[-1]) > 500_000
 
 
-async def deleted_files(scene: Scene) -> object:
+async def deleted_files(context: Context) -> object:
     for _ in range(4):
-        await scene.produce(400_000)
+        await context.produce(400_000)
     await pass_time(30)
-    assert await scene.earliest() > 0
-    return bool(scene.files(".deleted"))
+    assert await context.earliest() > 0
+    return bool(context.files(".deleted"))
 
 
-async def tombstones(scene: Scene) -> object:
+async def tombstones(context: Context) -> object:
     """Write one tombstone and count those that remain after two compactions."""
     for key, value in ((b"a", None), (b"b", b""), (b"b", b""), (b"b", b""), (b"b", b"")):
         batch = build_batch([NewRecord(TrioClock().wall_ms(), key, value)])
-        assert (await scene.client.produce(TOPIC, batch))[0] is ErrorCode.NONE
+        assert (await context.client.produce(TOPIC, batch))[0] is ErrorCode.NONE
         await pass_time(10)
-    content = memoryview(await scene.client.fetch(TOPIC, 0))
+    content = memoryview(await context.client.fetch(TOPIC, 0))
     return sum(record.value is None for _, batch in batches(content) for record in records(batch))
 
 
-async def syncs(scene: Scene) -> object:
-    before = scene.syncs()
-    await scene.produce()
+async def syncs(context: Context) -> object:
+    before = context.syncs()
+    await context.produce()
     await pass_time(30)
-    return scene.syncs() > before
+    return context.syncs() > before
 
 
-async def second_connection(scene: Scene) -> object:
-    client = Client(await scene.machine.network.connect(*scene.address))
+async def second_connection(context: Context) -> object:
+    client = Client(await context.machine.network.connect(*context.address))
     with trio.move_on_after(10):
         try:
             await client.call(ApiVersionsRequest(), ApiVersionsResponse, 0)
@@ -158,24 +158,24 @@ async def second_connection(scene: Scene) -> object:
     return "waits"
 
 
-async def not_added(scene: Scene) -> object:
+async def not_added(context: Context) -> object:
     """Produce to a partition that was not added to the transaction, and return the error name."""
-    producer = Producer(scene.client, "tx")
+    producer = Producer(context.client, "tx")
     assert await producer.init() is ErrorCode.NONE
     answer = await producer.send(TOPIC, b"value", version=11)
     return ErrorCode(answer.error_code).name
 
 
-async def cordoned(scene: Scene) -> object:
+async def cordoned(context: Context) -> object:
     await pass_time(10)  # a heartbeat tells the controller
     request = DescribeLogDirsRequest(topics=None)
-    answer = await scene.client.call(request, DescribeLogDirsResponse)
+    answer = await context.client.call(request, DescribeLogDirsResponse)
     return answer.results[0].is_cordoned
 
 
-async def connections(scene: Scene) -> object:
+async def connections(context: Context) -> object:
     """Open twenty connections and count those that are served within a second."""
-    clients = [Client(await scene.machine.network.connect(*scene.address)) for _ in range(20)]
+    clients = [Client(await context.machine.network.connect(*context.address)) for _ in range(20)]
     served: list[Client] = []
 
     async def ask(client: Client) -> None:
@@ -284,7 +284,7 @@ async def seen(case: Case, resource: ResourceType | None, name: str, key: str) -
             )
             assert answer.responses[0].error_code == 0, answer.responses[0].error_message
         address = client.stream.transport.peer_address
-        return await case.look(Scene(machine, client, address))
+        return await case.look(Context(machine, client, address))
 
 
 def ways(case: Case) -> list[tuple[ResourceType, str, str]]:

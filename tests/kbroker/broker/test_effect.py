@@ -61,12 +61,12 @@ from kbroker.wire.messages.offset_fetch import (
     OffsetFetchRequestTopic,
     OffsetFetchResponse,
 )
-from tests.kbroker.broker.scene import Case, first_offset, producers
+from tests.kbroker.broker.context import Case, first_offset, producers
 from tests.sim.broker import DATA, Client, ConnectionEnded, Machine
 from tests.sim.disk import simulated_path
 
 from .broker_requests import metadata
-from .scene import COMPACTED, SETTINGS, TOPIC, Scene, TrioClock, pass_time, records_left
+from .context import COMPACTED, SETTINGS, TOPIC, Context, TrioClock, pass_time, records_left
 from .transactional import Producer
 
 GROUP = "g"
@@ -77,11 +77,11 @@ METADATA_LOG = "__cluster_metadata-0"
 # Observations of groups.
 
 
-async def coordinate(scene: Scene) -> None:
+async def coordinate(context: Context) -> None:
     """Find the group's coordinator, and retry while the offsets topic is being created."""
     request = FindCoordinatorRequest(key=GROUP, key_type=0)
     for _ in range(20):
-        found = await scene.client.call(request, FindCoordinatorResponse, 3)
+        found = await context.client.call(request, FindCoordinatorResponse, 3)
         if found.error_code != ErrorCode.COORDINATOR_NOT_AVAILABLE:
             break
         await pass_time(1)
@@ -99,72 +99,72 @@ async def join(client: Client) -> str:
     return ErrorCode(answer.error_code).name
 
 
-async def joining(scene: Scene) -> object:
-    await coordinate(scene)
-    return await join(scene.client)
+async def joining(context: Context) -> object:
+    await coordinate(context)
+    return await join(context.client)
 
 
-async def joining_s(scene: Scene) -> object:
-    await coordinate(scene)
+async def joining_s(context: Context) -> object:
+    await coordinate(context)
     begin = trio.current_time()
-    await join(scene.client)
+    await join(context.client)
     return round(trio.current_time() - begin)
 
 
-async def two_joining(scene: Scene) -> object:
-    await coordinate(scene)
+async def two_joining(context: Context) -> object:
+    await coordinate(context)
     found: list[str] = []
 
     async def one_more(client: Client) -> None:
         found.append(await join(client))
 
     async with trio.open_nursery() as nursery:
-        for client in (scene.client, await another(scene)):
+        for client in (context.client, await another(context)):
             nursery.start_soon(one_more, client)
     return sorted(found)
 
 
-async def committing(scene: Scene) -> object:
-    await coordinate(scene)
-    answer = await scene.client.call(
+async def committing(context: Context) -> object:
+    await coordinate(context)
+    answer = await context.client.call(
         request_for.commit(GROUP, TOPIC, {0: 5}, metadata="metadata"), OffsetCommitResponse, 8
     )
     return ErrorCode(answer.topics[0].partitions[0].error_code).name
 
 
-async def committed_later(scene: Scene) -> object:
-    assert await committing(scene) == "NONE"
+async def committed_later(context: Context) -> object:
+    assert await committing(context) == "NONE"
     await pass_time(200)
     topic = OffsetFetchRequestTopic(name=TOPIC, partition_indexes=[0])
-    answer = await scene.client.call(
+    answer = await context.client.call(
         OffsetFetchRequest(group_id=GROUP, topics=[topic]), OffsetFetchResponse, 7
     )
     return answer.topics[0].partitions[0].committed_offset
 
 
-async def offsets_partitions(scene: Scene) -> object:
-    await coordinate(scene)
-    return len((await metadata(scene.client, CONSUMER_OFFSETS)).topics[0].partitions)
+async def offsets_partitions(context: Context) -> object:
+    await coordinate(context)
+    return len((await metadata(context.client, CONSUMER_OFFSETS)).topics[0].partitions)
 
 
-async def offsets_segment_bytes(scene: Scene) -> object:
-    await coordinate(scene)
-    return await topic_config(scene, CONSUMER_OFFSETS, "segment.bytes")
+async def offsets_segment_bytes(context: Context) -> object:
+    await coordinate(context)
+    return await topic_config(context, CONSUMER_OFFSETS, "segment.bytes")
 
 
-async def topic_config(scene: Scene, topic: str, key: str) -> str | None:
+async def topic_config(context: Context, topic: str, key: str) -> str | None:
     resource = DescribeConfigsResource(
         resource_type=2, resource_name=topic, configuration_keys=[key]
     )
-    answer = await scene.client.call(
+    answer = await context.client.call(
         DescribeConfigsRequest(resources=[resource]), DescribeConfigsResponse
     )
     return answer.results[0].configs[0].value
 
 
-async def offsets_codec(scene: Scene) -> object:
-    assert await committing(scene) == "NONE"
-    contents = [await scene.client.fetch(CONSUMER_OFFSETS, 0, index=index) for index in range(3)]
+async def offsets_codec(context: Context) -> object:
+    assert await committing(context) == "NONE"
+    contents = [await context.client.fetch(CONSUMER_OFFSETS, 0, index=index) for index in range(3)]
     (commit,) = [content for content in contents if content]
     return BatchHeader(commit).codec.name
 
@@ -172,35 +172,35 @@ async def offsets_codec(scene: Scene) -> object:
 # Observations of transactions.
 
 
-async def init_producer(scene: Scene) -> object:
-    return (await Producer(scene.client, "tx").init()).name
+async def init_producer(context: Context) -> object:
+    return (await Producer(context.client, "tx").init()).name
 
 
-async def transactions_partitions(scene: Scene) -> object:
-    await init_producer(scene)
-    return len((await metadata(scene.client, TRANSACTION_STATE)).topics[0].partitions)
+async def transactions_partitions(context: Context) -> object:
+    await init_producer(context)
+    return len((await metadata(context.client, TRANSACTION_STATE)).topics[0].partitions)
 
 
-async def transactions_segment_bytes(scene: Scene) -> object:
-    await init_producer(scene)
-    return await topic_config(scene, TRANSACTION_STATE, "segment.bytes")
+async def transactions_segment_bytes(context: Context) -> object:
+    await init_producer(context)
+    return await topic_config(context, TRANSACTION_STATE, "segment.bytes")
 
 
-async def transactions_min_isr(scene: Scene) -> object:
-    await init_producer(scene)
-    return await topic_config(scene, TRANSACTION_STATE, "min.insync.replicas")
+async def transactions_min_isr(context: Context) -> object:
+    await init_producer(context)
+    return await topic_config(context, TRANSACTION_STATE, "min.insync.replicas")
 
 
-async def left_open(scene: Scene) -> object:
-    producer = Producer(scene.client, "tx", timeout_ms=1000)
+async def left_open(context: Context) -> object:
+    producer = Producer(context.client, "tx", timeout_ms=1000)
     await producer.init()
     assert (await producer.send(TOPIC, b"value")).error_code == ErrorCode.NONE
     await pass_time(5)
     return (await producer.state()).transaction_state
 
 
-async def left_for_long(scene: Scene) -> object:
-    producer = Producer(scene.client, "tx")
+async def left_for_long(context: Context) -> object:
+    producer = Producer(context.client, "tx")
     await producer.init()
     await pass_time(30)
     return ErrorCode((await producer.state()).error_code).name
@@ -209,61 +209,61 @@ async def left_for_long(scene: Scene) -> object:
 # Observations of topics and records.
 
 
-async def another(scene: Scene) -> Client:
-    return Client(await scene.machine.network.connect(*scene.address))
+async def another(context: Context) -> Client:
+    return Client(await context.machine.network.connect(*context.address))
 
 
-async def created(scene: Scene) -> object:
+async def created(context: Context) -> object:
     """Create a topic with defaults, and return its partition count or the error name."""
     request = request_for.create_topic("new", -1, -1, timeout_ms=5000)
-    (topic,) = (await scene.client.call(request, CreateTopicsResponse)).topics
+    (topic,) = (await context.client.call(request, CreateTopicsResponse)).topics
     return topic.num_partitions if not topic.error_code else ErrorCode(topic.error_code).name
 
 
-async def deleted(scene: Scene) -> object:
+async def deleted(context: Context) -> object:
     request = DeleteTopicsRequest(topics=[DeleteTopicState(name=TOPIC)], timeout_ms=5000)
-    (topic,) = (await scene.client.call(request, DeleteTopicsResponse)).responses
+    (topic,) = (await context.client.call(request, DeleteTopicsResponse)).responses
     return ErrorCode(topic.error_code).name
 
 
-async def asked_for(scene: Scene) -> object:
-    topic = (await metadata(scene.client, "unknown", create=True)).topics[0]
+async def asked_for(context: Context) -> object:
+    topic = (await metadata(context.client, "unknown", create=True)).topics[0]
     return ErrorCode(topic.error_code).name
 
 
-async def listed(scene: Scene) -> object:
-    assert await created(scene) == 1
+async def listed(context: Context) -> object:
+    assert await created(context) == 1
     request = DescribeTopicPartitionsRequest(
         topics=[ListedTopic(name="new"), ListedTopic(name=TOPIC)]
     )
-    answer = await scene.client.call(request, DescribeTopicPartitionsResponse)
+    answer = await context.client.call(request, DescribeTopicPartitionsResponse)
     return sum(len(topic.partitions) for topic in answer.topics)
 
 
-async def fetched_batches(scene: Scene) -> object:
+async def fetched_batches(context: Context) -> object:
     for _ in range(3):
-        await scene.produce(2000)
-    return len(await scene.client.fetch(TOPIC, 0)) // 2000
+        await context.produce(2000)
+    return len(await context.client.fetch(TOPIC, 0)) // 2000
 
 
-async def session(scene: Scene) -> object:
+async def session(context: Context) -> object:
     request = request_for.fetch(TOPIC, 0, partition_max_bytes=1000, session_epoch=0, max_bytes=1000)
-    return (await scene.client.call(request, FetchResponse, 12)).session_id > 0
+    return (await context.client.call(request, FetchResponse, 12)).session_id > 0
 
 
-async def large_request(scene: Scene) -> object:
+async def large_request(context: Context) -> object:
     try:
-        return (await scene.produce(5000)).name
+        return (await context.produce(5000)).name
     except ConnectionEnded:
         return "closed"
 
 
-async def request_behind_a_partial_one(scene: Scene) -> object:
+async def request_behind_a_partial_one(context: Context) -> object:
     """Send a request in two parts while another connection has begun one of 1000 bytes."""
-    other = await scene.machine.network.connect(*scene.address)
+    other = await context.machine.network.connect(*context.address)
     await other.send_all((1000).to_bytes(4) + bytes(10))
     request = sized(request_frame(ApiVersionsRequest(), 0, 1, "sim"))
-    stream = await scene.machine.network.connect(*scene.address)
+    stream = await context.machine.network.connect(*context.address)
     for part in (request[:8], request[8:]):
         await pass_time(1)
         await stream.send_all(part)
@@ -272,79 +272,79 @@ async def request_behind_a_partial_one(scene: Scene) -> object:
     return "waits"
 
 
-async def idle_connection(scene: Scene) -> object:
+async def idle_connection(context: Context) -> object:
     await pass_time(60)
     try:
-        await scene.client.call(ApiVersionsRequest(), ApiVersionsResponse, 0)
+        await context.client.call(ApiVersionsRequest(), ApiVersionsResponse, 0)
     except ConnectionEnded:
         return "closed"
     return "served"
 
 
-async def largest_push(scene: Scene) -> object:
+async def largest_push(context: Context) -> object:
     request = GetTelemetrySubscriptionsRequest(client_instance_id=bytes(16))
-    answer = await scene.client.call(request, GetTelemetrySubscriptionsResponse)
+    answer = await context.client.call(request, GetTelemetrySubscriptionsResponse)
     return answer.telemetry_max_bytes
 
 
 # Observations of the broker and its disk.
 
 
-async def broker_row(scene: Scene) -> object:
-    (broker,) = (await metadata(scene.client, TOPIC)).brokers
+async def broker_row(context: Context) -> object:
+    (broker,) = (await metadata(context.client, TOPIC)).brokers
     return (broker.node_id, broker.host, broker.rack)
 
 
-async def port(scene: Scene) -> object:
-    return scene.address[1]
+async def port(context: Context) -> object:
+    return context.address[1]
 
 
-async def log_dirs(scene: Scene) -> object:
-    answer = await scene.client.call(DescribeLogDirsRequest(topics=None), DescribeLogDirsResponse)
+async def log_dirs(context: Context) -> object:
+    answer = await context.client.call(DescribeLogDirsRequest(topics=None), DescribeLogDirsResponse)
     return [simulated_path(result.log_dir) for result in answer.results]
 
 
-async def metadata_dirs(scene: Scene) -> object:
+async def metadata_dirs(context: Context) -> object:
     paths = (f"{folder}/{METADATA_LOG}" for folder in (DATA, "/elsewhere"))
-    return [path for path in paths if scene.machine.disk.exists(path)]
+    return [path for path in paths if context.machine.disk.exists(path)]
 
 
-async def metadata_files(scene: Scene, suffix: str) -> int:
+async def metadata_files(context: Context, suffix: str) -> int:
     """Create three topics and count the new metadata files with this suffix."""
     for number in range(3):
-        await metadata(scene.client, f"topic{number}", create=True)
+        await metadata(context.client, f"topic{number}", create=True)
         await pass_time(20)
-    names = scene.machine.disk.list_dir(f"{DATA}/{METADATA_LOG}")
+    names = context.machine.disk.list_dir(f"{DATA}/{METADATA_LOG}")
     return sum(name.endswith(suffix) and not name.startswith(f"{0:020}-") for name in names)
 
 
-async def snapshots(scene: Scene) -> object:
-    return await metadata_files(scene, ".checkpoint") > 0
+async def snapshots(context: Context) -> object:
+    return await metadata_files(context, ".checkpoint") > 0
 
 
-async def metadata_segments(scene: Scene) -> object:
-    return await metadata_files(scene, ".log") > 1
+async def metadata_segments(context: Context) -> object:
+    return await metadata_files(context, ".log") > 1
 
 
-async def recovery_point(scene: Scene) -> object:
-    return await checkpointed(scene, "recovery-point-offset-checkpoint") > 0
+async def recovery_point(context: Context) -> object:
+    return await checkpointed(context, "recovery-point-offset-checkpoint") > 0
 
 
-async def start_offsets(scene: Scene) -> object:
+async def start_offsets(context: Context) -> object:
     await pass_time(20)
-    return scene.machine.disk.exists(f"{DATA}/log-start-offset-checkpoint")
+    return context.machine.disk.exists(f"{DATA}/log-start-offset-checkpoint")
 
 
-async def high_watermark(scene: Scene) -> object:
-    return await checkpointed(scene, "replication-offset-checkpoint") > 0
+async def high_watermark(context: Context) -> object:
+    return await checkpointed(context, "replication-offset-checkpoint") > 0
 
 
-async def checkpointed(scene: Scene, name: str) -> int:
+async def checkpointed(context: Context, name: str) -> int:
     for _ in range(4):
-        await scene.produce(400_000)
+        await context.produce(400_000)
     await pass_time(20)
     path = f"{DATA}/{name}"
-    found = read_offsets(scene.machine.disk, path) if scene.machine.disk.exists(path) else {}
+    found = read_offsets(context.machine.disk, path) if context.machine.disk.exists(path) else {}
     return found.get((TOPIC, 0), 0)
 
 
@@ -515,7 +515,7 @@ async def seen(case: Case, *, is_set: bool) -> object:
     found: object = "no start"
     try:
         async with machine.broker(topic, settings=settings, clock=TrioClock()) as client:
-            found = await case.look(Scene(machine, client, client.stream.transport.peer_address))
+            found = await case.look(Context(machine, client, client.stream.transport.peer_address))
     except StartupError:
         pass
     return found
@@ -586,9 +586,9 @@ async def test_the_broker_reads_no_config_that_is_documented_as_having_no_effect
     async with broker:
         read = config.watch()
         client = Client(await machine.network.connect(*broker.addresses[0]))
-        scene = Scene(machine, client, broker.addresses[0])
+        context = Context(machine, client, broker.addresses[0])
         for look in (session, joining, committing, created, asked_for, producers, first_offset):
-            await look(scene)
+            await look(context)
     assert {"fetch.max.bytes", "group.max.size", "num.partitions"} <= read
     of_topics = {synonym.name for key in TOPIC_KEYS.values() for synonym in key.synonyms}
     assert {name for name in read if not BROKER_KEYS[name].has_effect} <= of_topics

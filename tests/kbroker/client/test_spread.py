@@ -28,7 +28,7 @@ from kbroker.config.topic_spec import TopicSpec
 from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.storage.record.compression import Codec
 from kbroker.wire.codes import ConfigOperation, ResourceType
-from tests.kbroker.broker.scene import COMPACTED, NOW_MS, SETTINGS, TrioClock, pass_time
+from tests.kbroker.broker.context import COMPACTED, NOW_MS, SETTINGS, TrioClock, pass_time
 from tests.sim.broker import Machine
 
 from .simulated_cluster import ADDRESS, cluster_of

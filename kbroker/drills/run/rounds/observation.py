@@ -17,7 +17,7 @@ from kbroker.harness.control.reports import incident_text
 
 if TYPE_CHECKING:
     from kbroker.drills.events.played import End
-    from kbroker.drills.run.scene.processes import RoundProcesses
+    from kbroker.drills.run.context.processes import RoundProcesses
     from kbroker.drills.run.services.live_service import LiveService
     from kbroker.drills.run.system.live_system import LiveSystem
     from kbroker.harness.check.incidents import Incident

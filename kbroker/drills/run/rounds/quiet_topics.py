@@ -22,14 +22,14 @@ import trio
 
 from kbroker.drills.events.played import Waited
 from kbroker.drills.plan.waiting import given_up, has_paused, round_end
-from kbroker.drills.run.scene.feed import RoundFeed
-from kbroker.drills.run.scene.scene import RoundScene
+from kbroker.drills.run.context.feed import RoundFeed
+from kbroker.drills.run.context.round_context import RoundContext
 from kbroker.drills.run.system.counting import follow_results
 from kbroker.drills.seed.inputs import Portions
+from kbroker.drills.troubles.context import Unreached
 from kbroker.drills.troubles.events import Remarked, UnusualInputWritten
 from kbroker.drills.troubles.moments import Phase
 from kbroker.drills.troubles.profile import TIMER_S
-from kbroker.drills.troubles.scene import Unreached
 
 from .observation import with_stop
 from .readiness import wait_ready_for_more
@@ -113,9 +113,9 @@ class QuietTurns:
         With input, their waits would take a rightful wait for the quiet topic for a hang.
         """
         live = self._live
-        scene = RoundScene(live, self._cell, RoundFeed(live, page, Portions([], [], [], [])))
-        reason = await scene.play()
-        played = with_stop(self._played, scene.processes)
+        context = RoundContext(live, self._cell, RoundFeed(live, page, Portions([], [], [], [])))
+        reason = await context.play()
+        played = with_stop(self._played, context.processes)
         self._played = replace(played, unreached=played.unreached or reason)
         await wait_ready_for_more(live)
 

@@ -11,16 +11,16 @@ import trio
 from kbroker.client.errors import ClientError
 from kbroker.drills.events.proof import INHERITED, why_not_happened
 from kbroker.drills.plan.waiting import WARNED_STUCK_S, Limits, last_end, round_end
-from kbroker.drills.run.scene.feed import RoundFeed
-from kbroker.drills.run.scene.load import RoundLoad
-from kbroker.drills.run.scene.scene import RoundScene
+from kbroker.drills.run.context.feed import RoundFeed
+from kbroker.drills.run.context.load import RoundLoad
+from kbroker.drills.run.context.round_context import RoundContext
 from kbroker.drills.run.system.backlog import records_per_second, wait_drained, write_backlog
 from kbroker.drills.run.system.counting import Counting, follow_results
 from kbroker.drills.seed.inputs import Portions, portions_of
+from kbroker.drills.troubles.context import Unreached
 from kbroker.drills.troubles.events import Remarked, StrictModeRefused
 from kbroker.drills.troubles.moments import Phase, Site
 from kbroker.drills.troubles.profile import TIMER_S
-from kbroker.drills.troubles.scene import Unreached
 from kbroker.drills.troubles.trouble import Does, Exemption
 from kbroker.harness.control.errors import ControlError
 
@@ -118,10 +118,10 @@ async def _play_copy(live: LiveSystem, played: Played) -> Played:
     if progress.end is not None:
         live.round.has_withheld = True
         return replace(with_end(live, played, progress.end), unreached=INHERITED)
-    scene = RoundScene(live, cell, feed)
+    context = RoundContext(live, cell, feed)
     try:
-        async with streamed(scene, pages):
-            given_up = await scene.play()
+        async with streamed(context, pages):
+            given_up = await context.play()
     except (ClientError, ControlError) as error:
         return _void(played, f"a step of the drill failed: {error}")
     if cell.exempts(Exemption.LOSS) or cell.exempts(Exemption.REPLAYS):
@@ -142,7 +142,7 @@ async def _play_copy(live: LiveSystem, played: Played) -> Played:
         end = await _probe(live)
     if end == "finished" and not progress.is_cut:
         played = replace(played, violation=await violation_of(live))
-    played = with_stop(with_end(live, played, end), scene.processes)
+    played = with_stop(with_end(live, played, end), context.processes)
     return replace(with_rate(played, rate), unreached=given_up)
 
 

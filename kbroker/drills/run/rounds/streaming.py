@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
-from kbroker.drills.run.scene.feed import TRICKLE_S
+from kbroker.drills.run.context.feed import TRICKLE_S
 from kbroker.drills.seed.inputs import in_batches
 from kbroker.drills.troubles.moments import Site
 from kbroker.drills.troubles.profile import TIMER_S
@@ -21,8 +21,8 @@ if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Sequence
 
     from kbroker.drills.judge.compare.ledger import Page
-    from kbroker.drills.run.scene.load import RoundLoad
-    from kbroker.drills.run.scene.scene import RoundScene
+    from kbroker.drills.run.context.load import RoundLoad
+    from kbroker.drills.run.context.round_context import RoundContext
     from kbroker.drills.run.system.live_system import LiveSystem
     from kbroker.drills.seed.inputs import Input
 
@@ -34,21 +34,21 @@ AHEAD_COPIES: Final = 2  # that come at once, so that records wait even if the s
 
 
 @asynccontextmanager
-async def streamed(scene: RoundScene, pages: list[Page]) -> AsyncIterator[None]:
+async def streamed(context: RoundContext, pages: list[Page]) -> AsyncIterator[None]:
     """Keep writing copies of the seed during the block if the cell's moment is `busy`.
 
     Their ledger pages are appended to `pages`.
     """
-    live, cell = scene.live, scene.cell
+    live, cell = context.live, context.cell
     if cell.moment.callee is not Site.BUSY:
         yield
         return
-    own = scene.feed.take_during()
+    own = context.feed.take_during()
     live.round.is_streaming = True
     try:
-        with scene.filtering():
+        with context.filtering():
             async with plain_nursery() as nursery:
-                nursery.start_soon(_stream, live, pages, own, scene.feed.load)
+                nursery.start_soon(_stream, live, pages, own, context.feed.load)
                 await trio.sleep(LEAD_S if cell.has_action else cell.lasts_s)
                 yield
                 await live.progress.allow(

@@ -24,16 +24,16 @@ from .inputs import FROM_A_TOPIC
 from .nodes import NEW_ADDRESS, lead_everything
 
 if TYPE_CHECKING:
-    from kbroker.drills.troubles.scene import Scene
+    from kbroker.drills.troubles.context import Context
 
 
-async def _swap(scene: Scene) -> None:
-    await scene.reach()
-    *_, other, node = scene.brokers.nodes
-    await scene.brokers.check_dispensable(node)
-    await scene.brokers.perform("swap_addresses", node=node, other=other)
-    scene.remark(f"nodes {other} and {node} came back, each at the other's address")
-    await lead_everything(scene, node)
+async def _swap(context: Context) -> None:
+    await context.reach()
+    *_, other, node = context.brokers.nodes
+    await context.brokers.check_dispensable(node)
+    await context.brokers.perform("swap_addresses", node=node, other=other)
+    context.remark(f"nodes {other} and {node} came back, each at the other's address")
+    await lead_everything(context, node)
 
 
 SWAPPED_ADDRESSES: Final = replace(
@@ -49,14 +49,14 @@ SWAPPED_ADDRESSES: Final = replace(
 )
 
 
-async def _fail_over(scene: Scene) -> None:
-    await scene.reach()
-    await scene.brokers.wait_consumed()
-    await scene.brokers.perform("fail_over")
-    for topic in (*inputs_of(scene), *scene.brokers.outputs):
-        await scene.brokers.note_truncation(topic)
-    scene.remark("a mirror with another cluster id took over the addresses")
-    await scene.feed.write()
+async def _fail_over(context: Context) -> None:
+    await context.reach()
+    await context.brokers.wait_consumed()
+    await context.brokers.perform("fail_over")
+    for topic in (*inputs_of(context), *context.brokers.outputs):
+        await context.brokers.note_truncation(topic)
+    context.remark("a mirror with another cluster id took over the addresses")
+    await context.feed.write()
 
 
 # "Geo-Replication". Kafka promises nothing to a client that is not restarted after a failover.

@@ -6,16 +6,16 @@ from contextlib import asynccontextmanager
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
+from kbroker.drills.troubles.context import Unreached
 from kbroker.drills.troubles.events import ChangeMet, SecondInstanceJoined
 from kbroker.drills.troubles.moments import Phase, Site
-from kbroker.drills.troubles.scene import Unreached
 from kbroker.drills.troubles.trouble import Need, Target, Trouble, performed, proof
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Iterable, Mapping, Sequence
 
+    from kbroker.drills.troubles.context import Context
     from kbroker.drills.troubles.profile import Trait
-    from kbroker.drills.troubles.scene import Scene
     from kbroker.drills.troubles.trouble import CellView
     from kbroker.harness.control.chaos.facts import Facts
 
@@ -75,43 +75,43 @@ idle_trouble: Final = partial(
 )
 
 
-async def reach_request(scene: Scene) -> Facts:
+async def reach_request(context: Context) -> Facts:
     """Reach the moment of a trouble that applies only to requests, and return the held one."""
-    await scene.reach()
-    assert scene.request is not None, "a request is held"
-    return scene.request
+    await context.reach()
+    assert context.request is not None, "a request is held"
+    return context.request
 
 
-def groups_of(scene: Scene) -> Sequence[str]:
+def groups_of(context: Context) -> Sequence[str]:
     """Return the groups that have members. Raises Unreached if there are none."""
-    if not (groups := scene.brokers.groups):
+    if not (groups := context.brokers.groups):
         raise Unreached("no group had members")
     return groups
 
 
-def inputs_of(scene: Scene) -> list[str]:
-    return list(dict.fromkeys(topic for topic, _ in scene.feed.partitions))
+def inputs_of(context: Context) -> list[str]:
+    return list(dict.fromkeys(topic for topic, _ in context.feed.partitions))
 
 
-def outputs_of(scene: Scene) -> list[str]:
+def outputs_of(context: Context) -> list[str]:
     """Return the topics of the results. Raises Unreached if there are none."""
-    if not (topics := list(scene.brokers.outputs)):
+    if not (topics := list(context.brokers.outputs)):
         raise Unreached("no topic has only the service's results")
     return topics
 
 
-async def counted(scene: Scene, operation: str, otherwise: str, **arguments: object) -> None:
+async def counted(context: Context, operation: str, otherwise: str, **arguments: object) -> None:
     """Carry out an operation. Raises Unreached with `otherwise` if it has changed nothing."""
-    if not (await scene.brokers.perform(operation, **arguments))["count"]:
+    if not (await context.brokers.perform(operation, **arguments))["count"]:
         raise Unreached(otherwise)
 
 
 @asynccontextmanager
 async def configured(
-    scene: Scene, names: Iterable[str], configs: Mapping[str, str], kind: str = "topic"
+    context: Context, names: Iterable[str], configs: Mapping[str, str], kind: str = "topic"
 ) -> AsyncIterator[None]:
     """Give topics or groups other configs during the block."""
-    perform, before = scene.brokers.perform, {}
+    perform, before = context.brokers.perform, {}
     for name in names:
         found = (await perform("configs.get", **{kind: name}))["configs"]
         before[name] = {key: found[key] for key in configs if key in found}

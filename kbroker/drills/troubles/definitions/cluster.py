@@ -34,8 +34,8 @@ from . import calls
 from .changes import ALL_ACKS, WAS_KILLED, all_acks_unless_at, has_no_fault, reach_request
 
 if TYPE_CHECKING:
+    from kbroker.drills.troubles.context import Context
     from kbroker.drills.troubles.moments import CallMoment
-    from kbroker.drills.troubles.scene import Scene
     from kbroker.drills.troubles.trouble import CellView
     from kbroker.harness.control.chaos.facts import Facts
     from kbroker.harness.control.triggers.steps import Trigger
@@ -66,11 +66,11 @@ def _has_writes_to_reject(cell: CellView) -> bool:
     return fault is not None and (fault.timing, fault.spread) == (Timing.OUTAGE, Spread.ALL)
 
 
-async def _reject(scene: Scene) -> None:
-    await scene.reach()
-    await scene.release()
-    await scene.feed.write()
-    await scene.sleep(0 if scene.moment.is_on_link else scene.size(_REJECTING))
+async def _reject(context: Context) -> None:
+    await context.reach()
+    await context.release()
+    await context.feed.write()
+    await context.sleep(0 if context.moment.is_on_link else context.size(_REJECTING))
 
 
 REJECTION: Final = Trouble(
@@ -96,17 +96,17 @@ REJECTION: Final = Trouble(
 )
 
 
-async def _black_out(scene: Scene) -> None:
-    await scene.reach()
-    lasts_s = scene.size(calls.LONG_OUTAGE)
-    scene.remark(f"all brokers were gone for {lasts_s:g} s")
-    for node in scene.brokers.nodes:
-        await scene.brokers.perform("kill", node=node)
-    await scene.release()
-    if scene.profile.is_fed:
-        await scene.feed.write()
-    await scene.sleep(lasts_s)
-    await scene.brokers.start_all()
+async def _black_out(context: Context) -> None:
+    await context.reach()
+    lasts_s = context.size(calls.LONG_OUTAGE)
+    context.remark(f"all brokers were gone for {lasts_s:g} s")
+    for node in context.brokers.nodes:
+        await context.brokers.perform("kill", node=node)
+    await context.release()
+    if context.profile.is_fed:
+        await context.feed.write()
+    await context.sleep(lasts_s)
+    await context.brokers.start_all()
 
 
 BLACKOUT: Final = Trouble(
@@ -125,20 +125,20 @@ BLACKOUT: Final = Trouble(
 )
 
 
-async def _restart_in_turn(scene: Scene) -> None:
-    await scene.reach()
+async def _restart_in_turn(context: Context) -> None:
+    await context.reach()
     # A coordinator that went first could return to its node, and then a repeat would end otherwise.
-    nodes = scene.brokers.nodes
+    nodes = context.brokers.nodes
     for left, node in zip(range(len(nodes), 0, -1), nodes, strict=True):
-        await scene.feed.write(1 / (2 * left))
-        scene.remark(f"node {node} was restarted")
-        await scene.brokers.perform("stop", node=node)
-        if len(nodes) > 1 and await scene.brokers.wait_for_leaders():
-            await scene.feed.write(1 / (2 * left - 1))
-        await scene.wait_paused(TIMER_S)
-        await scene.brokers.perform("start", node=node)
-        await scene.brokers.perform("wait.isr", timeout=SETTLE_S)
-    await scene.release()
+        await context.feed.write(1 / (2 * left))
+        context.remark(f"node {node} was restarted")
+        await context.brokers.perform("stop", node=node)
+        if len(nodes) > 1 and await context.brokers.wait_for_leaders():
+            await context.feed.write(1 / (2 * left - 1))
+        await context.wait_paused(TIMER_S)
+        await context.brokers.perform("start", node=node)
+        await context.brokers.perform("wait.isr", timeout=SETTLE_S)
+    await context.release()
 
 
 ROLLING_RESTART: Final = Trouble(
@@ -164,16 +164,16 @@ def _role_of(api: str) -> str:
     return "leader" if "topic" in MOVED_BY[api] else "coordinator"
 
 
-async def _move(scene: Scene) -> None:
-    request = await reach_request(scene)
+async def _move(context: Context) -> None:
+    request = await reach_request(context)
     arguments = {name: arguments_of(request)[name] for name in MOVED_BY[request.api]}
     if arguments.get("topic", "") is None:  # a fetch session need not name its partitions
-        arguments["topic"], arguments["partition"] = scene.feed.partitions[0]
+        arguments["topic"], arguments["partition"] = context.feed.partitions[0]
     role = _role_of(request.api)
-    moved = await scene.brokers.perform(f"move_{role}", **arguments)
-    scene.remark(f"the {role} moved to node {moved['node']}")
-    await scene.feed.write()
-    await scene.release()
+    moved = await context.brokers.perform(f"move_{role}", **arguments)
+    context.remark(f"the {role} moved to node {moved['node']}")
+    await context.feed.write()
+    await context.release()
 
 
 def _arm_move(trigger: Trigger) -> list[Trigger]:
@@ -200,16 +200,16 @@ MOVE: Final = Trouble(
 )
 
 
-async def _crash(scene: Scene) -> None:
-    node = (await reach_request(scene)).node
-    scene.remark(f"node {node} crashed")
-    await scene.brokers.perform("kill", node=node)
-    await scene.release()
-    await scene.brokers.wait_for_leaders()
-    await scene.feed.write()
-    await scene.sleep(scene.size(calls.OUTAGE), since_moment=True)
-    await scene.brokers.perform("start", node=node)
-    await scene.brokers.perform("wait.isr", timeout=SETTLE_S)
+async def _crash(context: Context) -> None:
+    node = (await reach_request(context)).node
+    context.remark(f"node {node} crashed")
+    await context.brokers.perform("kill", node=node)
+    await context.release()
+    await context.brokers.wait_for_leaders()
+    await context.feed.write()
+    await context.sleep(context.size(calls.OUTAGE), since_moment=True)
+    await context.brokers.perform("start", node=node)
+    await context.brokers.perform("wait.isr", timeout=SETTLE_S)
 
 
 def _arm_crash(trigger: Trigger) -> list[Trigger]:

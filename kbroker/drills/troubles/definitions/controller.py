@@ -31,7 +31,7 @@ from .changes import WAS_MET, has_trait, is_alone, reach_request
 from .responses import is_planned
 
 if TYPE_CHECKING:
-    from kbroker.drills.troubles.scene import Scene
+    from kbroker.drills.troubles.context import Context
     from kbroker.harness.control.chaos.facts import Facts
 
 EXHAUSTED: Final = lasting(OUTAGE_S, around(10, 30, 60))  # admin clients wait for 30 or 60 s
@@ -89,16 +89,16 @@ CREATED_MEANWHILE: Final = replace(
 )
 
 
-async def _exhaust_quota(scene: Scene) -> None:
-    request = await reach_request(scene)
-    client_id, lasts_s = request.client_id, scene.size(EXHAUSTED)
-    await scene.brokers.perform("quotas.exhaust", client_id=client_id, seconds=lasts_s)
-    scene.remark(f"{client_id} had used up its quota of new partitions")
-    await scene.release()
-    await scene.sleep(lasts_s, since_moment=True)
-    await scene.brokers.perform("quotas.remove", client_id=client_id)
+async def _exhaust_quota(context: Context) -> None:
+    request = await reach_request(context)
+    client_id, lasts_s = request.client_id, context.size(EXHAUSTED)
+    await context.brokers.perform("quotas.exhaust", client_id=client_id, seconds=lasts_s)
+    context.remark(f"{client_id} had used up its quota of new partitions")
+    await context.release()
+    await context.sleep(lasts_s, since_moment=True)
+    await context.brokers.perform("quotas.remove", client_id=client_id)
     # A topic that exists is refused before it is charged.
-    await scene.brokers.wait_met(errors=("THROTTLING_QUOTA_EXCEEDED",), limit_s=TIMER_S)
+    await context.brokers.wait_met(errors=("THROTTLING_QUOTA_EXCEEDED",), limit_s=TIMER_S)
 
 
 # KIP-599: StrictControllerMutationQuota

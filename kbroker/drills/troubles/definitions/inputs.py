@@ -22,8 +22,8 @@ from kbroker.drills.troubles.trouble import (
 )
 
 if TYPE_CHECKING:
+    from kbroker.drills.troubles.context import Context
     from kbroker.drills.troubles.moments import CallMoment
-    from kbroker.drills.troubles.scene import Scene
 
 GAP_OFFSETS: Final = Size("offsets", Unit.OFFSETS, 5, (1, 100, 10_000, 1_000_000))
 BAD_RECORDS_MAX: Final = 1000  # in a backlog: more than most pools and queues have room for
@@ -71,21 +71,21 @@ def _bad_record(name: str, value: bytes | None, what: str, *needs: Need, noun: s
         bad_record=what,
         backlog_copies_max=BAD_RECORDS_MAX,
         needs=(FROM_A_TOPIC, *needs),
-        prepare=lambda scene: scene.feed.insert_record(value),
+        prepare=lambda context: context.feed.insert_record(value),
         exemptions=OF_BAD_RECORD,
     )
 
 
-async def _insert_gaps(scene: Scene) -> None:
-    scene.feed.insert_gaps(int(scene.size(GAP_OFFSETS)))
+async def _insert_gaps(context: Context) -> None:
+    context.feed.insert_gaps(int(context.size(GAP_OFFSETS)))
 
 
-async def _end_with_transaction(scene: Scene) -> None:
-    scene.feed.end_with_transaction()
+async def _end_with_transaction(context: Context) -> None:
+    context.feed.end_with_transaction()
 
 
-async def _insert_aborted_copy(scene: Scene) -> None:
-    scene.feed.insert_aborted_copy()
+async def _insert_aborted_copy(context: Context) -> None:
+    context.feed.insert_aborted_copy()
 
 
 EMPTY_VALUE: Final = _bad_record("empty-value", b"", "an empty value")

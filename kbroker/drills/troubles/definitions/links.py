@@ -30,7 +30,7 @@ from kbroker.drills.troubles.trouble import (
 from . import calls
 
 if TYPE_CHECKING:
-    from kbroker.drills.troubles.scene import Scene
+    from kbroker.drills.troubles.context import Context
 
 SLOW_RESPONSE_S: Final = 1.0
 NOTICE_S: Final = 0.1  # for a close to reach a pool that watches its connections
@@ -194,11 +194,11 @@ POISON_RECORD: Final = link_trouble(
 )
 
 
-async def _close_idle(scene: Scene) -> None:
-    await scene.reach()
-    scene.close_idle_links()
-    await scene.sleep(NOTICE_S)
-    await scene.release()
+async def _close_idle(context: Context) -> None:
+    await context.reach()
+    context.close_idle_links()
+    await context.sleep(NOTICE_S)
+    await context.release()
 
 
 # RFC 9112, section 9.5. Databases do the same, as MySQL does after wait_timeout.

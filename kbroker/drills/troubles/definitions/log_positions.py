@@ -6,9 +6,9 @@ import signal
 from math import ulp
 from typing import TYPE_CHECKING, Final
 
+from kbroker.drills.troubles.context import Unreached
 from kbroker.drills.troubles.moments import Phase, Site
 from kbroker.drills.troubles.profile import TIMER_S
-from kbroker.drills.troubles.scene import Unreached
 from kbroker.drills.troubles.sizes import Size, Unit
 from kbroker.drills.troubles.trouble import Does, Exemption, Need, performed, signalled
 from kbroker.harness.control.batches import Batch, encode
@@ -21,7 +21,7 @@ from .logs import REMOVED
 
 if TYPE_CHECKING:
     from kbroker.client.json_records import GivenRecord
-    from kbroker.drills.troubles.scene import Scene
+    from kbroker.drills.troubles.context import Context
 
 # They end within a batch's offset, its length, its header, and its first record.
 PARTIAL_BYTES: Final = Size("bytes", Unit.BYTES, 70, (5, 10, 12, 20, 60, 61, 62))
@@ -36,22 +36,22 @@ def _check_neighbours(records: list[GivenRecord]) -> None:
         raise Unreached("the seed has too few records in each partition")
 
 
-async def _end_within_batches(scene: Scene) -> None:
-    await scene.reach()
-    run = scene.feed.reshape(lambda run: (Batch([each]) for each in run.records))
+async def _end_within_batches(context: Context) -> None:
+    await context.reach()
+    run = context.feed.reshape(lambda run: (Batch([each]) for each in run.records))
     others = run.records[1:]
     _check_neighbours(others)
-    size = len(encode(Batch([others[0]]), 0)) + int(scene.size(PARTIAL_BYTES))
-    rule = await scene.brokers.perform("faults.add", api="Fetch", max_bytes=size)
+    size = len(encode(Batch([others[0]]), 0)) + int(context.size(PARTIAL_BYTES))
+    rule = await context.brokers.perform("faults.add", api="Fetch", max_bytes=size)
     try:
-        scene.remark(f"fetches were limited to {size} bytes")
-        await scene.feed.write(ulp(1))  # one record ends the fetch that waits without that limit
-        await scene.wait_paused(TIMER_S)
-        await scene.feed.write_at_once()
-        await scene.wait_paused(COMMIT_S)
+        context.remark(f"fetches were limited to {size} bytes")
+        await context.feed.write(ulp(1))  # one record ends the fetch that waits without that limit
+        await context.wait_paused(TIMER_S)
+        await context.feed.write_at_once()
+        await context.wait_paused(COMMIT_S)
     finally:
-        await scene.brokers.perform("faults.remove", rule=rule["id"])
-    await scene.release()
+        await context.brokers.perform("faults.remove", rule=rule["id"])
+    await context.release()
 
 
 # FileRecords.slice cuts by bytes, and a client must drop the rest and fetch it again.
@@ -71,23 +71,23 @@ PARTIAL_BATCH: Final = idle_trouble(
 )
 
 
-async def _resume_within_batch(scene: Scene) -> None:
-    await scene.reach()
-    groups = scene.brokers.groups
+async def _resume_within_batch(context: Context) -> None:
+    await context.reach()
+    groups = context.brokers.groups
     try:
         for each in groups:  # or the new offset would skip work
-            await scene.brokers.perform("wait.group", group=each, lag=0, timeout=COMMIT_S)
+            await context.brokers.perform("wait.group", group=each, lag=0, timeout=COMMIT_S)
     except WaitTimeout:
         raise Unreached("the service did not commit all its input") from None
-    await scene.processes.stop(system.SIGKILL)
-    run = scene.feed.reshape(lambda run: [Batch(run.records, removed_first=CONSUMED_OFFSETS)])
+    await context.processes.stop(system.SIGKILL)
+    run = context.feed.reshape(lambda run: [Batch(run.records, removed_first=CONSUMED_OFFSETS)])
     if not run.is_next:
         raise Unreached("other records would come before the batch")
-    await scene.feed.write_at_once()  # or a trickle could leave the new offsets beyond the end
+    await context.feed.write_at_once()  # or a trickle could leave the new offsets beyond the end
     partitions = [(run.topic, each) for each in run.partitions]
-    await scene.brokers.advance_commits(groups, partitions, CONSUMED_OFFSETS)
-    scene.remark("the group's offsets lay within a batch")
-    await scene.release()
+    await context.brokers.advance_commits(groups, partitions, CONSUMED_OFFSETS)
+    context.remark("the group's offsets lay within a batch")
+    await context.release()
 
 
 # A broker returns the whole batch that holds the offset of a fetch (LogSegment.read).
@@ -110,15 +110,15 @@ MID_BATCH: Final = idle_trouble(
 )
 
 
-async def _resume_after_gaps(scene: Scene) -> None:
-    await scene.reach()
-    count = int(scene.size(REMOVED))
-    run = scene.feed.reshape(lambda run: [Batch(run.records, removed_between=count)])
+async def _resume_after_gaps(context: Context) -> None:
+    await context.reach()
+    count = int(context.size(REMOVED))
+    run = context.feed.reshape(lambda run: [Batch(run.records, removed_between=count)])
     _check_neighbours(run.records)
-    await scene.feed.write_at_once()
-    scene.remark("compaction had removed records from the middle of batches")
-    await scene.wait_settled()
-    await scene.processes.shut_down()
+    await context.feed.write_at_once()
+    context.remark("compaction had removed records from the middle of batches")
+    await context.wait_settled()
+    await context.processes.shut_down()
 
 
 # A commit that was counted up by records falls short of offsets with gaps. The commit of the next
@@ -140,18 +140,18 @@ RESTART_AFTER_GAPS: Final = idle_trouble(
 )
 
 
-async def _start_late(scene: Scene) -> None:
+async def _start_late(context: Context) -> None:
     # Earlier input would be deleted, and a service that starts at the end would skip later input.
-    scene.feed.keep_back_all()
-    await scene.reach()
-    await scene.processes.stop(system.SIGKILL)
-    offset = int(scene.size(START_OFFSET))
-    for topic, partition in scene.feed.partitions:
+    context.feed.keep_back_all()
+    await context.reach()
+    await context.processes.stop(system.SIGKILL)
+    offset = int(context.size(START_OFFSET))
+    for topic, partition in context.feed.partitions:
         where = {"topic": topic, "partition": partition}
-        await scene.brokers.perform("produce", records=[{"gap": offset}], **where)
-        await scene.brokers.perform("delete_records", **where)
-    scene.remark(f"the input began at offset {offset}")
-    await scene.release()
+        await context.brokers.perform("produce", records=[{"gap": offset}], **where)
+        await context.brokers.perform("delete_records", **where)
+    context.remark(f"the input began at offset {offset}")
+    await context.release()
 
 
 LATE_START: Final = idle_trouble(

@@ -9,8 +9,8 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
+from kbroker.drills.troubles.context import Extra
 from kbroker.drills.troubles.moments import Site
-from kbroker.drills.troubles.scene import Extra
 from kbroker.drills.troubles.sizes import Size, Unit, around, lasting
 from kbroker.drills.troubles.trouble import OUTAGE_S, Does, Nodes, Pairing, Trouble
 from kbroker.harness.control.entries import Transaction
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from kbroker.client.json_records import GivenRecord
-    from kbroker.drills.troubles.scene import Run, Scene
+    from kbroker.drills.troubles.context import Context, Run
     from kbroker.harness.control.entries import Entry
 
     from .logs import Shape
@@ -63,10 +63,10 @@ def _with_aborted(trouble: Trouble) -> Trouble:
     return replace(trouble, needs=needs, does=trouble.does | Does.ABORT_INPUT)
 
 
-def _with_lone_markers(scene: Scene, run: Run) -> Iterator[Entry]:
+def _with_lone_markers(context: Context, run: Run) -> Iterator[Entry]:
     for at, piece in enumerate(pieces(run.records)):
         yield from [Transaction(True, piece, 0)] if at == 1 else piece
-        for number in range(int(scene.size(MARKERS))):
+        for number in range(int(context.size(MARKERS))):
             yield from (Transaction(number % 2 == 1, [], each) for each in run.partitions)
 
 
@@ -80,7 +80,7 @@ LONE_MARKERS: Final = _of_transactions(
 )
 
 
-def _interleaved(_: Scene, run: Run) -> Iterator[Entry]:
+def _interleaved(_: Context, run: Run) -> Iterator[Entry]:
     names = []
     for name, piece in zip("aba", pieces(run.records), strict=False):
         names.append(name)
@@ -97,7 +97,7 @@ INTERLEAVED: Final = _of_transactions(
 )
 
 
-def _interleaved_with_aborts(_: Scene, run: Run) -> Iterator[Entry]:
+def _interleaved_with_aborts(_: Context, run: Run) -> Iterator[Entry]:
     """Let each of two producers commit and abort, while the other's transaction is open."""
     aborted = run.aborted()
     for aborting, committing, piece in zip("aba", "bab", pieces(run.records), strict=False):
@@ -118,9 +118,9 @@ INTERLEAVED_ABORTS: Final = _with_aborted(
 )
 
 
-def _between_aborted(scene: Scene, run: Run) -> Iterator[Entry]:
+def _between_aborted(context: Context, run: Run) -> Iterator[Entry]:
     aborted = run.aborted()
-    many = [aborted[at % len(aborted)] for at in range(int(scene.size(ABORTED)))]
+    many = [aborted[at % len(aborted)] for at in range(int(context.size(ABORTED)))]
     for piece in pieces(run.records):
         yield from piece
         yield Transaction(False, many, 0)
@@ -137,7 +137,7 @@ ONLY_ABORTED: Final = _with_aborted(
 )
 
 
-def _behind_open(_: Scene, run: Run) -> Iterator[Entry | Extra]:
+def _behind_open(_: Context, run: Run) -> Iterator[Entry | Extra]:
     first, *others = pieces(run.records)
     yield _part("open", first)
     yield from (each for piece in others for each in piece)

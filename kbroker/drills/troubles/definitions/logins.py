@@ -27,31 +27,31 @@ from .changes import WAS_MET, is_alone, reach_request
 from .timers import EXPIRED_LOGIN, LOGIN_S
 
 if TYPE_CHECKING:
-    from kbroker.drills.troubles.scene import Scene
+    from kbroker.drills.troubles.context import Context
 
 _REFUSE_LOGINS: Final = "faults.refuse_logins"
 _REPLACE_CERTIFICATE: Final = "faults.untrusted_certificate"
 
 
-async def _outlast(scene: Scene, rules: list[int]) -> None:
+async def _outlast(context: Context, rules: list[int]) -> None:
     """Keep rules in force for the trouble's time, from the first hit of the first of them."""
-    await scene.feed.write(0.5)
-    if await scene.brokers.wait_hit(rules[0]):
-        await scene.feed.write()
-        await scene.sleep(scene.size(calls.OUTAGE))
+    await context.feed.write(0.5)
+    if await context.brokers.wait_hit(rules[0]):
+        await context.feed.write()
+        await context.sleep(context.size(calls.OUTAGE))
     for each in reversed(rules):
-        await scene.brokers.perform("faults.remove", rule=each)
-    scene.remark("the cause was removed")
+        await context.brokers.perform("faults.remove", rule=each)
+    context.remark("the cause was removed")
 
 
-async def _lock_out(operation: str, what: str, scene: Scene) -> None:
+async def _lock_out(operation: str, what: str, context: Context) -> None:
     """Break only the connections of the moment's API, so that the rest of the service goes on."""
-    request = await reach_request(scene)
-    perform, api = scene.brokers.perform, request.api
+    request = await reach_request(context)
+    perform, api = context.brokers.perform, request.api
     rules = [await perform(operation), await perform("faults.add", api=api, disconnect="before")]
-    scene.remark(f"{what}, and the connections of {api} requests broke")
-    await scene.release()
-    await _outlast(scene, [each["id"] for each in rules])
+    context.remark(f"{what}, and the connections of {api} requests broke")
+    await context.release()
+    await _outlast(context, [each["id"] for each in rules])
 
 
 # SaslServerAuthenticator sends SASL_AUTHENTICATION_FAILED for a wrong or removed password, and for
@@ -77,12 +77,12 @@ REFUSED_LOGIN: Final = Trouble(
 )
 
 
-async def _refuse_renewal(scene: Scene) -> None:
-    await scene.reach()
-    rule = await scene.brokers.perform(_REFUSE_LOGINS)
-    scene.remark("logins began to fail")
-    await scene.sleep(LOGIN_S)
-    await _outlast(scene, [rule["id"]])
+async def _refuse_renewal(context: Context) -> None:
+    await context.reach()
+    rule = await context.brokers.perform(_REFUSE_LOGINS)
+    context.remark("logins began to fail")
+    await context.sleep(LOGIN_S)
+    await _outlast(context, [rule["id"]])
 
 
 # KIP-368: a session ends with its token, and the client then logs in again on its connection.

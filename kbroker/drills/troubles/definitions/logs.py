@@ -9,8 +9,8 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final, TypeAlias
 
+from kbroker.drills.troubles.context import Extra, Unreached
 from kbroker.drills.troubles.moments import Phase, Site
-from kbroker.drills.troubles.scene import Extra, Unreached
 from kbroker.drills.troubles.sizes import Size, Unit
 from kbroker.drills.troubles.trouble import (
     CALL_WAS_HIT,
@@ -40,12 +40,12 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
 
     from kbroker.client.json_records import GivenRecord
+    from kbroker.drills.troubles.context import Context, Run
     from kbroker.drills.troubles.moments import CallMoment
-    from kbroker.drills.troubles.scene import Run, Scene
     from kbroker.drills.troubles.trouble import CellView
     from kbroker.harness.control.entries import Entry
 
-Shape: TypeAlias = "Callable[[Scene, Run], Iterable[Entry | Extra]]"
+Shape: TypeAlias = "Callable[[Context, Run], Iterable[Entry | Extra]]"
 
 PIECES: Final = 3
 BATCH_BYTES_MAX: Final = 1_048_588  # the default of message.max.bytes
@@ -102,8 +102,8 @@ def shaped(
 ) -> Trouble:
     """Return the trouble of input with a shape. By default, every consumer must handle it."""
 
-    async def prepare(scene: Scene) -> None:
-        scene.feed.reshape(lambda run: shape(scene, run))
+    async def prepare(context: Context) -> None:
+        context.feed.reshape(lambda run: shape(context, run))
 
     return unusual_input(
         name=name,
@@ -141,7 +141,7 @@ ZSTD: Final = _compressed("zstd")
 
 
 def _in_old_format(magic: int) -> Trouble:
-    def shape(_: Scene, run: Run) -> Iterator[Entry]:
+    def shape(_: Context, run: Run) -> Iterator[Entry]:
         if any(each.headers for each in run.records):
             raise Unreached(f"the input has headers, which format {magic} lacks")
         for at, each in enumerate(pieces(run.records)):
@@ -185,7 +185,7 @@ DAMAGED_BATCH: Final = Trouble(
 )
 
 
-def _with_large_batch(_: Scene, run: Run) -> Iterator[Entry]:
+def _with_large_batch(_: Context, run: Run) -> Iterator[Entry]:
     *earlier, last = pieces(run.records)
     yield from map(Batch, earlier)
     yield Batch(last, compression="gzip", padded_bytes=BATCH_BYTES_MAX)
@@ -206,11 +206,11 @@ LARGE_BATCH: Final = replace(
 
 
 def _compacted(name: str, clause: str, form: Callable[[Batch, int], Batch], size: Size) -> Trouble:
-    def shape(scene: Scene, run: Run) -> Iterator[Entry]:
+    def shape(context: Context, run: Run) -> Iterator[Entry]:
         for at, each in enumerate(pieces(run.records)):
             # Clients often have other code for the offsets within a compressed batch.
             batch = Batch(each, compression="gzip" if at == 1 else "none")
-            yield form(batch, int(scene.size(size)))
+            yield form(batch, int(context.size(size)))
 
     trouble = shaped(name, clause, _COMPACTED, shape, size)
     return replace(trouble, pairing=Pairing(at_fetches(calls.DELAYED)), promise=2, is_absorbed=True)
@@ -247,10 +247,10 @@ COMPACTED_BATCHES: Final = _compacted(
 
 
 def _emptied(name: str, clause: str, empty: Batch) -> Trouble:
-    def shape(scene: Scene, run: Run) -> Iterator[Entry]:
+    def shape(context: Context, run: Run) -> Iterator[Entry]:
         for piece in pieces(run.records):
             yield Batch(piece)
-            for _ in range(int(scene.size(IN_A_ROW))):
+            for _ in range(int(context.size(IN_A_ROW))):
                 yield from (empty._replace(partition=each) for each in run.partitions)
 
     trouble = shaped(name, clause, _COMPACTED, shape, IN_A_ROW)
@@ -357,7 +357,7 @@ HEADERS: Final = shaped(
 def _odd_record(
     name: str, what: str, change: Callable[[GivenRecord], GivenRecord], *needs: Need
 ) -> Trouble:
-    def shape(_: Scene, run: Run) -> Iterator[Entry | Extra]:
+    def shape(_: Context, run: Run) -> Iterator[Entry | Extra]:
         odd = change(run.unjudged()[0])._replace(partition=run.records[0].partition)
         yield Extra(Batch([odd]))
         yield from run.records
@@ -383,7 +383,7 @@ NULL_HEADERS: Final = _odd_record(
 )
 
 
-def _twice(_: Scene, run: Run) -> Iterator[Entry | Extra]:
+def _twice(_: Context, run: Run) -> Iterator[Entry | Extra]:
     first, *others = pieces(run.records)
     yield Batch(first)
     yield Extra(Batch(first))
@@ -402,8 +402,8 @@ UPSTREAM_DUPLICATES: Final = replace(
 )
 
 
-def _across_boundary(scene: Scene, run: Run) -> Iterator[Entry]:
-    boundary = int(scene.size(BOUNDARY))
+def _across_boundary(context: Context, run: Run) -> Iterator[Entry]:
+    boundary = int(context.size(BOUNDARY))
     # The shortest partition then has its next record just below it.
     yield Batch(run.records, skipped=boundary - 1 - min(run.ends.values()) % boundary)
 

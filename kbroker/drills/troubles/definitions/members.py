@@ -40,7 +40,7 @@ from .changes import (
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from kbroker.drills.troubles.scene import Scene
+    from kbroker.drills.troubles.context import Context
 
 OCCUPIED: Final = lasting(OUTAGE_S, (*around(10, 30), 43))  # the occupant's session lasts 45 s
 INTERVAL: Final = lasting(7, (15,))  # brokers allow from 5 to 15 s by default
@@ -52,21 +52,21 @@ _HEARTBEATS: Final = apis_at(Site.HEARTBEAT)
 _WAS_CONFIGURED: Final = performed("no group was changed", "configs.set")
 
 
-async def _occupy(assignor: str | None, errors: Sequence[str], scene: Scene) -> None:
+async def _occupy(assignor: str | None, errors: Sequence[str], context: Context) -> None:
     """Give the group to a member with another assignor, or else with the service's instance id."""
-    request, perform = await reach_request(scene), scene.brokers.perform
+    request, perform = await reach_request(context), context.brokers.perform
     group, name = request.groups[0], None if assignor else request.instance_id
     joined = await perform("occupy_group", group=group, instance_id=name, assignor=assignor)
     has = "another assignor" if assignor else f"the group.instance.id {name}"
-    scene.remark(f"the only member of {group} was another one, with {has}")
-    await scene.release()
-    await scene.feed.write(0.5)
-    await scene.brokers.wait_met(errors=errors)
-    await scene.sleep(scene.size(OCCUPIED), since_moment=True)
+    context.remark(f"the only member of {group} was another one, with {has}")
+    await context.release()
+    await context.feed.write(0.5)
+    await context.brokers.wait_met(errors=errors)
+    await context.sleep(context.size(OCCUPIED), since_moment=True)
     with suppress(InvalidArgument):  # it was cleared away at an exit, or has been fenced in turn
         await perform("evict", group=group, member=joined["member"])
-        scene.remark("that member left")
-    await scene.wait_settled()
+        context.remark("that member left")
+    await context.wait_settled()
 
 
 # ClassicGroup.validateMember, and GroupMetadataManager.throwIfInstanceIdIsFenced
@@ -130,18 +130,18 @@ INCONSISTENT_ASSIGNOR: Final = replace(
 )
 
 
-async def _slow_heartbeats(scene: Scene) -> None:
-    await scene.reach()
-    interval_s = scene.size(INTERVAL)
-    kind = "share" if scene.profile.has_share_group else "consumer"
-    kind = "streams" if scene.profile.has_streams_group else kind
+async def _slow_heartbeats(context: Context) -> None:
+    await context.reach()
+    interval_s = context.size(INTERVAL)
+    kind = "share" if context.profile.has_share_group else "consumer"
+    kind = "streams" if context.profile.has_streams_group else kind
     wanted = {f"{kind}.heartbeat.interval.ms": f"{interval_s * 1000:.0f}"}
-    async with configured(scene, groups_of(scene), wanted, kind="group"):
-        scene.remark(f"the group's heartbeat interval became {interval_s:g} s")
-        await scene.brokers.wait_met(*_HEARTBEATS)
-        await scene.feed.write(0.5)
+    async with configured(context, groups_of(context), wanted, kind="group"):
+        context.remark(f"the group's heartbeat interval became {interval_s:g} s")
+        await context.brokers.wait_met(*_HEARTBEATS)
+        await context.feed.write(0.5)
     # Only that one brings back the usual interval, on which later rounds rely.
-    await scene.brokers.wait_met(*_HEARTBEATS, limit_s=2 * interval_s)
+    await context.brokers.wait_met(*_HEARTBEATS, limit_s=2 * interval_s)
 
 
 # kafka-configs.sh --entity-type groups: GroupConfigManager. Each response has the interval.
@@ -172,23 +172,23 @@ OF_STANDBYS: Final = {
 }
 
 
-async def _add_standbys(scene: Scene) -> None:
-    await scene.reach()
+async def _add_standbys(context: Context) -> None:
+    await context.reach()
     async with AsyncExitStack() as stack:
-        groups = groups_of(scene)
-        await stack.enter_async_context(configured(scene, groups, STANDBYS, kind="group"))
+        groups = groups_of(context)
+        await stack.enter_async_context(configured(context, groups, STANDBYS, kind="group"))
         with suppress(InvalidArgument):  # older releases lack these
-            await stack.enter_async_context(configured(scene, groups, OF_STANDBYS, kind="group"))
-        scene.remark("the group got standby tasks")
-        await scene.processes.add_second()  # no process is its own standby
-        await scene.wait_settled()
-        await scene.feed.write(0.5)
-        scene.brokers.note_change()
-        await scene.brokers.wait_met("StreamsGroupHeartbeat")
-    scene.remark("the group lost its standby tasks")
-    await scene.brokers.wait_met("StreamsGroupHeartbeat")
-    await scene.wait_settled()
-    await scene.processes.keep_both_busy()
+            await stack.enter_async_context(configured(context, groups, OF_STANDBYS, kind="group"))
+        context.remark("the group got standby tasks")
+        await context.processes.add_second()  # no process is its own standby
+        await context.wait_settled()
+        await context.feed.write(0.5)
+        context.brokers.note_change()
+        await context.brokers.wait_met("StreamsGroupHeartbeat")
+    context.remark("the group lost its standby tasks")
+    await context.brokers.wait_met("StreamsGroupHeartbeat")
+    await context.wait_settled()
+    await context.processes.keep_both_busy()
 
 
 # KIP-1071: a change of these configs raises the group's epoch, and so brings a new assignment.

@@ -51,7 +51,7 @@ from .changes import (
 from .inputs import FROM_A_TOPIC
 
 if TYPE_CHECKING:
-    from kbroker.drills.troubles.scene import Scene
+    from kbroker.drills.troubles.context import Context
 
 # For clients to give up on a silent connection. librdkafka's socket.timeout.ms is the longest.
 SILENCE_S: Final = 65.0
@@ -60,19 +60,19 @@ OF_LOST_NODES: Final = Exemption.REPEATS | Exemption.RESTARTS | Exemption.COMMIT
 _WAS_MOVED: Final = performed("no node got another address", "change_address")
 
 
-async def _reach_node(scene: Scene) -> int:
+async def _reach_node(context: Context) -> int:
     """Return the node that serves the call of the moment, if the service can do without it."""
-    node = (await reach_request(scene)).node
-    await scene.brokers.check_dispensable(node)
+    node = (await reach_request(context)).node
+    await context.brokers.check_dispensable(node)
     return node
 
 
-async def _lose_node(scene: Scene) -> None:
-    node = await _reach_node(scene)
-    await scene.brokers.perform("kill", node=node)
-    scene.remark(f"node {node} crashed, and never returned")
-    await scene.release()
-    await scene.brokers.wait_for_leaders()
+async def _lose_node(context: Context) -> None:
+    node = await _reach_node(context)
+    await context.brokers.perform("kill", node=node)
+    context.remark(f"node {node} crashed, and never returned")
+    await context.release()
+    await context.brokers.wait_for_leaders()
 
 
 # "Decommissioning brokers". Clients cannot tell a fenced broker from one that is unregistered.
@@ -98,12 +98,12 @@ NODE_GONE: Final = Trouble(
 )
 
 
-async def _silence_node(scene: Scene) -> None:
-    node = await _reach_node(scene)
-    await scene.brokers.perform("pause", node=node)
-    scene.remark(f"node {node} fell silent without closing its connections")
-    await scene.release()
-    await scene.brokers.wait_for_leaders()
+async def _silence_node(context: Context) -> None:
+    node = await _reach_node(context)
+    await context.brokers.perform("pause", node=node)
+    context.remark(f"node {node} fell silent without closing its connections")
+    await context.release()
+    await context.brokers.wait_for_leaders()
 
 
 # broker.session.timeout.ms: BrokerHeartbeatManager
@@ -127,17 +127,17 @@ SILENT_NODE: Final = replace(
 )
 
 
-async def _isolate_node(scene: Scene) -> None:
-    node = await _reach_node(scene)
-    rule = await scene.brokers.perform("faults.isolate", node=node)
-    scene.remark(f"node {node} was cut off from the other nodes")
-    await scene.release()
-    await scene.brokers.wait_for_leaders()
-    await scene.feed.write()
-    await scene.sleep(scene.size(ISOLATION), since_moment=True)
-    await scene.brokers.perform("faults.remove", rule=rule["id"])
-    await scene.brokers.wait_for_leaders()
-    await scene.brokers.perform("wait.isr", timeout=SETTLE_S)
+async def _isolate_node(context: Context) -> None:
+    node = await _reach_node(context)
+    rule = await context.brokers.perform("faults.isolate", node=node)
+    context.remark(f"node {node} was cut off from the other nodes")
+    await context.release()
+    await context.brokers.wait_for_leaders()
+    await context.feed.write()
+    await context.sleep(context.size(ISOLATION), since_moment=True)
+    await context.brokers.perform("faults.remove", rule=rule["id"])
+    await context.brokers.wait_for_leaders()
+    await context.brokers.perform("wait.isr", timeout=SETTLE_S)
 
 
 # broker.session.timeout.ms and replica.lag.time.max.ms: a fenced broker keeps serving clients.
@@ -162,22 +162,22 @@ ISOLATED_NODE: Final = replace(
 )
 
 
-async def _reach_first_node(scene: Scene) -> int:
+async def _reach_first_node(context: Context) -> int:
     """Return the first of the bootstrap servers, if the service can do without it."""
-    await scene.reach()
-    node = min(scene.brokers.nodes)
-    await scene.brokers.check_dispensable(node)
+    await context.reach()
+    node = min(context.brokers.nodes)
+    await context.brokers.check_dispensable(node)
     return node
 
 
-async def _lose_first_node(scene: Scene) -> None:
-    node = await _reach_first_node(scene)
-    await scene.brokers.perform("kill", node=node)
-    scene.remark(f"node {node}, the first of the bootstrap servers, crashed and never returned")
-    await scene.brokers.wait_for_leaders()
-    await scene.feed.write(0.5)
-    await scene.wait_paused(LONG_OUTAGE_S)
-    await scene.processes.shut_down()
+async def _lose_first_node(context: Context) -> None:
+    node = await _reach_first_node(context)
+    await context.brokers.perform("kill", node=node)
+    context.remark(f"node {node}, the first of the bootstrap servers, crashed and never returned")
+    await context.brokers.wait_for_leaders()
+    await context.feed.write(0.5)
+    await context.wait_paused(LONG_OUTAGE_S)
+    await context.processes.shut_down()
 
 
 FIRST_NODE_GONE: Final = replace(
@@ -193,12 +193,12 @@ FIRST_NODE_GONE: Final = replace(
 )
 
 
-async def _silence_first_node(scene: Scene) -> None:
-    node = await _reach_first_node(scene)
-    await scene.processes.shut_down()
-    await scene.brokers.perform("pause", node=node)
-    scene.remark(f"node {node}, the first of the bootstrap servers, fell silent")
-    await scene.brokers.wait_for_leaders()
+async def _silence_first_node(context: Context) -> None:
+    node = await _reach_first_node(context)
+    await context.processes.shut_down()
+    await context.brokers.perform("pause", node=node)
+    context.remark(f"node {node}, the first of the bootstrap servers, fell silent")
+    await context.brokers.wait_for_leaders()
 
 
 # A silent node accepts the connection, so only a timeout leads a client to the next address.
@@ -223,24 +223,24 @@ FIRST_NODE_SILENT: Final = replace(
 )
 
 
-async def lead_everything(scene: Scene, node: int) -> None:
+async def lead_everything(context: Context, node: int) -> None:
     """Move to a node the coordinators of the service's groups, and a partition of each topic."""
-    perform = scene.brokers.perform
-    for topic in (*inputs_of(scene), *scene.brokers.outputs):
+    perform = context.brokers.perform
+    for topic in (*inputs_of(context), *context.brokers.outputs):
         await perform("move_leader", topic=topic, to=node)
-    for group in scene.brokers.groups:
+    for group in context.brokers.groups:
         await perform("move_coordinator", group=group, to=node)
-    await scene.feed.write()
-    await scene.brokers.wait_met("Fetch", "Produce", node=node)
+    await context.feed.write()
+    await context.brokers.wait_met("Fetch", "Produce", node=node)
 
 
-async def _readdress(scene: Scene) -> None:
-    await scene.reach()
-    node = scene.brokers.nodes[-1]
-    await scene.brokers.check_dispensable(node)
-    moved = await scene.brokers.perform("change_address", node=node)
-    scene.remark(f"node {node} came back at {moved['address']}")
-    await lead_everything(scene, node)
+async def _readdress(context: Context) -> None:
+    await context.reach()
+    node = context.brokers.nodes[-1]
+    await context.brokers.check_dispensable(node)
+    moved = await context.brokers.perform("change_address", node=node)
+    context.remark(f"node {node} came back at {moved['address']}")
+    await lead_everything(context, node)
 
 
 # advertised.listeners: a broker registers its endpoints at each start (BrokerLifecycleManager).
@@ -256,20 +256,20 @@ NEW_ADDRESS: Final = replace(
 )
 
 
-async def _add_node(scene: Scene) -> None:
+async def _add_node(context: Context) -> None:
     """Let the service start without one node, which then comes at an address that nobody knows."""
-    await scene.reach()
-    node = max(scene.brokers.nodes)
-    await scene.brokers.check_dispensable(node)
-    await scene.processes.shut_down()
-    await scene.brokers.perform("stop", node=node)
-    await scene.brokers.wait_for_leaders()
-    await scene.processes.start()
-    await scene.feed.write(0.5)
-    await scene.wait_settled()
-    added = await scene.brokers.perform("change_address", node=node)
-    scene.remark(f"node {node} was added at {added['address']}")
-    await lead_everything(scene, node)
+    await context.reach()
+    node = max(context.brokers.nodes)
+    await context.brokers.check_dispensable(node)
+    await context.processes.shut_down()
+    await context.brokers.perform("stop", node=node)
+    await context.brokers.wait_for_leaders()
+    await context.processes.start()
+    await context.feed.write(0.5)
+    await context.wait_settled()
+    added = await context.brokers.perform("change_address", node=node)
+    context.remark(f"node {node} was added at {added['address']}")
+    await lead_everything(context, node)
 
 
 # "Expanding your cluster"
@@ -285,18 +285,18 @@ NEW_NODE: Final = replace(
 )
 
 
-async def _reassign(scene: Scene) -> None:
-    request, perform = await reach_request(scene), scene.brokers.perform
-    places = request.places or scene.feed.partitions  # a fetch session need not name them
-    others = [each for each in scene.brokers.nodes if each != request.node]
+async def _reassign(context: Context) -> None:
+    request, perform = await reach_request(context), context.brokers.perform
+    places = request.places or context.feed.partitions  # a fetch session need not name them
+    others = [each for each in context.brokers.nodes if each != request.node]
     previous = {
         at: (await perform("reassign", topic=at[0], partition=at[1], replicas=others))["previous"]
         for at in places
     }
-    scene.remark(f"node {request.node} lost its replicas")
-    await scene.release()
-    await scene.feed.write(0.5)
-    await scene.brokers.wait_met("Fetch", "Produce", has_failed=True)
+    context.remark(f"node {request.node} lost its replicas")
+    await context.release()
+    await context.feed.write(0.5)
+    await context.brokers.wait_met("Fetch", "Produce", has_failed=True)
     for (topic, index), replicas in previous.items():
         await perform("reassign", topic=topic, partition=index, replicas=replicas)
 
@@ -317,19 +317,19 @@ REASSIGNMENT: Final = replace(
 )
 
 
-async def _elect_preferred(scene: Scene) -> None:
-    perform, node = scene.brokers.perform, scene.brokers.nodes[-1]
+async def _elect_preferred(context: Context) -> None:
+    perform, node = context.brokers.perform, context.brokers.nodes[-1]
     await perform("elect_leaders")
     await perform("stop", node=node)
     await perform("start", node=node)
     await perform("wait.isr", timeout=SETTLE_S)
-    await scene.wait_settled()
-    await scene.reach()
-    await counted(scene, "elect_leaders", "all partitions had their preferred leaders")
-    scene.remark(f"node {node} got back all that it had led before its restart")
-    await scene.release()
-    await scene.feed.write()
-    await scene.brokers.wait_met(node=node)
+    await context.wait_settled()
+    await context.reach()
+    await counted(context, "elect_leaders", "all partitions had their preferred leaders")
+    context.remark(f"node {node} got back all that it had led before its restart")
+    await context.release()
+    await context.feed.write()
+    await context.brokers.wait_met(node=node)
 
 
 # "Balancing leadership", and leader.imbalance.check.interval.seconds
@@ -345,29 +345,29 @@ PREFERRED_ELECTION: Final = replace(
 )
 
 
-async def _elect_unclean(scene: Scene) -> None:
-    await scene.reach()
-    perform, topic = scene.brokers.perform, inputs_of(scene)[0]
-    stale, old, *_ = scene.brokers.nodes
-    await scene.brokers.check_dispensable(old)
-    for index in (index for name, index in scene.feed.partitions if name == topic):
+async def _elect_unclean(context: Context) -> None:
+    await context.reach()
+    perform, topic = context.brokers.perform, inputs_of(context)[0]
+    stale, old, *_ = context.brokers.nodes
+    await context.brokers.check_dispensable(old)
+    for index in (index for name, index in context.feed.partitions if name == topic):
         await perform("reassign", topic=topic, partition=index, replicas=[old, stale])
     await perform("configs.set", topic=topic, configs={"min.insync.replicas": "1"})
     await perform("stop", node=stale)
-    await scene.brokers.wait_for_leaders()
-    await scene.feed.write(0.3)
-    await scene.brokers.wait_consumed()
+    await context.brokers.wait_for_leaders()
+    await context.feed.write(0.3)
+    await context.brokers.wait_consumed()
     fetches = {"api": "Fetch", "topic": topic, "internal": True}  # so that it cannot catch up
     rule = await perform("faults.add", error="KAFKA_STORAGE_ERROR", **fetches)
     await perform("start", node=stale)
     await perform("stop", node=old)
     await perform("faults.remove", rule=rule["id"])
-    await counted(scene, "elect_leaders", "no partition was without a leader", unclean=True)
-    await scene.brokers.note_truncation(topic)
-    scene.remark(f"node {stale} became the leader of {topic}, without its last records")
-    await scene.feed.write()
+    await counted(context, "elect_leaders", "no partition was without a leader", unclean=True)
+    await context.brokers.note_truncation(topic)
+    context.remark(f"node {stale} became the leader of {topic}, without its last records")
+    await context.feed.write()
     await perform("start", node=old)
-    await scene.brokers.wait_met("Fetch", "OffsetForLeaderEpoch", node=stale)
+    await context.brokers.wait_met("Fetch", "OffsetForLeaderEpoch", node=stale)
 
 
 # unclean.leader.election.enable, and kafka-leader-election.sh. KIP-320 lets clients notice it.
@@ -389,19 +389,21 @@ UNCLEAN_ELECTION: Final = replace(
 )
 
 
-async def _lack_replicas(scene: Scene) -> None:
-    node = await _reach_node(scene)
-    follower = next(each for each in scene.brokers.nodes if each != node)
-    async with configured(scene, outputs_of(scene), {"min.insync.replicas": "3"}):
-        await scene.brokers.perform("stop", node=follower)
-        await scene.brokers.wait_for_leaders()
-        scene.remark(f"node {follower} stopped, which left too few replicas in sync")
-        await scene.release()
-        await scene.feed.write()
-        await scene.sleep(scene.size(calls.OUTAGE))
-        await scene.brokers.perform("start", node=follower)
-        await scene.brokers.perform("wait.isr", timeout=SETTLE_S)
-    await scene.brokers.wait_met(errors=("NOT_ENOUGH_REPLICAS", "NOT_ENOUGH_REPLICAS_AFTER_APPEND"))
+async def _lack_replicas(context: Context) -> None:
+    node = await _reach_node(context)
+    follower = next(each for each in context.brokers.nodes if each != node)
+    async with configured(context, outputs_of(context), {"min.insync.replicas": "3"}):
+        await context.brokers.perform("stop", node=follower)
+        await context.brokers.wait_for_leaders()
+        context.remark(f"node {follower} stopped, which left too few replicas in sync")
+        await context.release()
+        await context.feed.write()
+        await context.sleep(context.size(calls.OUTAGE))
+        await context.brokers.perform("start", node=follower)
+        await context.brokers.perform("wait.isr", timeout=SETTLE_S)
+    await context.brokers.wait_met(
+        errors=("NOT_ENOUGH_REPLICAS", "NOT_ENOUGH_REPLICAS_AFTER_APPEND")
+    )
 
 
 # min.insync.replicas: Partition.appendRecordsToLeader
@@ -423,14 +425,14 @@ TOO_FEW_REPLICAS: Final = replace(
 )
 
 
-async def _fill_disk(scene: Scene) -> None:
-    await scene.reach()
-    rule = await scene.brokers.perform("faults.fill_disk")
-    scene.remark("the brokers' disks were full")
-    await scene.release()
-    await scene.sleep(scene.size(calls.OUTAGE))
-    await scene.brokers.perform("faults.remove", rule=rule["id"])
-    await scene.brokers.wait_met(has_failed=True)
+async def _fill_disk(context: Context) -> None:
+    await context.reach()
+    rule = await context.brokers.perform("faults.fill_disk")
+    context.remark("the brokers' disks were full")
+    await context.release()
+    await context.sleep(context.size(calls.OUTAGE))
+    await context.brokers.perform("faults.remove", rule=rule["id"])
+    await context.brokers.wait_met(has_failed=True)
 
 
 # LogDirFailureChannel: the partitions of a directory that cannot be written fail until it is back.

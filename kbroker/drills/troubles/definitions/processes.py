@@ -6,9 +6,9 @@ import signal
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
+from kbroker.drills.troubles.context import Unreached
 from kbroker.drills.troubles.moments import ANY_LINK, ANY_PHASE, ANYWHERE, Phase, Site
 from kbroker.drills.troubles.profile import HEARTBEAT_S, TIMER_S
-from kbroker.drills.troubles.scene import Unreached
 from kbroker.drills.troubles.sizes import DURATIONS_S, lasting
 from kbroker.drills.troubles.trouble import (
     Does,
@@ -34,9 +34,9 @@ from .inputs import LEADING_INPUTS, with_unusual_input
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from kbroker.drills.troubles.context import Context
     from kbroker.drills.troubles.moments import Callee, CallMoment
     from kbroker.drills.troubles.profile import Profile
-    from kbroker.drills.troubles.scene import Scene
     from kbroker.drills.troubles.trouble import CellView
 
 SIGNAL_S: Final = 0.1  # for a runtime to call its handler; nothing tells when it has
@@ -76,11 +76,11 @@ _SAFE_REBALANCE: Final = Need(
 )
 
 
-async def _terminate(scene: Scene) -> None:
-    await scene.reach()
-    await scene.processes.stop(signal.SIGTERM)
-    await scene.sleep(SIGNAL_S if scene.request or scene.moment.is_on_link else 0)
-    await scene.release()
+async def _terminate(context: Context) -> None:
+    await context.reach()
+    await context.processes.stop(signal.SIGTERM)
+    await context.sleep(SIGNAL_S if context.request or context.moment.is_on_link else 0)
+    await context.release()
 
 
 SIGTERM: Final = Trouble(
@@ -103,10 +103,10 @@ SIGTERM: Final = Trouble(
 )
 
 
-async def _kill(scene: Scene) -> None:
-    await scene.reach()
-    await scene.processes.stop(system.SIGKILL)
-    await scene.release()
+async def _kill(context: Context) -> None:
+    await context.reach()
+    await context.processes.stop(system.SIGKILL)
+    await context.release()
 
 
 def _is_kill_planned(moment: CallMoment) -> bool:
@@ -141,17 +141,17 @@ SIGKILL: Final = Trouble(
 )
 
 
-async def _freeze(scene: Scene) -> None:
+async def _freeze(context: Context) -> None:
     """Let the second instance do all the work, and then let the first go on as a zombie."""
-    await scene.reach()
-    await scene.processes.send(system.SIGSTOP)
+    await context.reach()
+    await context.processes.send(system.SIGSTOP)
     try:
-        await scene.processes.replace_first()
-        await scene.sleep(scene.size(_AT_LEAST), since_moment=True)
+        await context.processes.replace_first()
+        await context.sleep(context.size(_AT_LEAST), since_moment=True)
     finally:
-        await scene.processes.send(system.SIGCONT)
-    await scene.release()
-    await scene.processes.wait_first_back()
+        await context.processes.send(system.SIGCONT)
+    await context.release()
+    await context.processes.wait_first_back()
 
 
 FREEZE: Final = Trouble(
@@ -172,16 +172,16 @@ FREEZE: Final = Trouble(
 )
 
 
-async def _stand_still(scene: Scene) -> None:
-    await scene.reach()
-    await scene.processes.send(system.SIGSTOP)
+async def _stand_still(context: Context) -> None:
+    await context.reach()
+    await context.processes.send(system.SIGSTOP)
     try:
-        await scene.release()
-        await scene.feed.write(0.5)
-        await scene.sleep(scene.size(calls.OUTAGE), since_moment=True)
+        await context.release()
+        await context.feed.write(0.5)
+        await context.sleep(context.size(calls.OUTAGE), since_moment=True)
     finally:
-        await scene.processes.send(system.SIGCONT)
-    await scene.wait_settled()
+        await context.processes.send(system.SIGCONT)
+    await context.wait_settled()
 
 
 # Unlike in a freeze, no session is cut short: the timers of the client and the broker expire.
@@ -203,19 +203,19 @@ STANDSTILL: Final = Trouble(
 )
 
 
-async def _evict(scene: Scene) -> None:
-    await scene.reach()
-    groups = (scene.request.groups if scene.request else ()) or scene.brokers.groups
-    if not await scene.brokers.evict(groups, scene.remark):
+async def _evict(context: Context) -> None:
+    await context.reach()
+    groups = (context.request.groups if context.request else ()) or context.brokers.groups
+    if not await context.brokers.evict(groups, context.remark):
         raise Unreached(_NOBODY_EVICTED)
-    await scene.feed.write(0.5)
+    await context.feed.write(0.5)
     # Without a commit, input is skipped only if it comes between the last fetch and the rejoin.
-    is_first = scene.moment.phase is Phase.FIRST
-    with scene.holding(Site.JOIN if is_first else None) as rejoin:
-        await scene.release()
+    is_first = context.moment.phase is Phase.FIRST
+    with context.holding(Site.JOIN if is_first else None) as rejoin:
+        await context.release()
         await rejoin.wait(HEARTBEAT_S + TIMER_S if is_first else 0)
-        await scene.feed.write()
-    await scene.wait_settled()
+        await context.feed.write()
+    await context.wait_settled()
 
 
 def _evicting(_: str, moment: CallMoment) -> list[Provocation]:
@@ -241,26 +241,26 @@ EVICTION: Final = Trouble(
 )
 
 
-async def _add_instance(scene: Scene) -> None:
-    scene.feed.keep_back_half()
-    is_timed = scene.moment.is_timed
+async def _add_instance(context: Context) -> None:
+    context.feed.keep_back_half()
+    is_timed = context.moment.is_timed
     if not is_timed:
-        await scene.reach()
-    await scene.processes.add_second()
+        await context.reach()
+    await context.processes.add_second()
     # A member learns of the rebalance from its next heartbeat. With KIP-848 that is not held, since
     # librdkafka would give up on the response after one interval, and miss its assignment.
-    with scene.holding(None if scene.profile.is_assigned_by_heartbeats else Site.HEARTBEAT):
-        await scene.processes.wait_heartbeat()
+    with context.holding(None if context.profile.is_assigned_by_heartbeats else Site.HEARTBEAT):
+        await context.processes.wait_heartbeat()
         if is_timed:  # some clients fetch nothing while a heartbeat is unanswered
-            await scene.reach(needs_fetch=False)
-    await scene.sleep(0 if is_timed else SIGNAL_S)
-    await scene.release()
-    await scene.wait_settled()
-    if lasts_s := scene.size(_AT_LEAST):
+            await context.reach(needs_fetch=False)
+    await context.sleep(0 if is_timed else SIGNAL_S)
+    await context.release()
+    await context.wait_settled()
+    if lasts_s := context.size(_AT_LEAST):
         # Both work, then both are idle while their timers run, and then both work again.
-        await scene.feed.write(0.5)
-        await scene.sleep(lasts_s)
-    await scene.processes.keep_both_busy()
+        await context.feed.write(0.5)
+        await context.sleep(lasts_s)
+    await context.processes.keep_both_busy()
 
 
 SECOND_INSTANCE: Final = Trouble(
@@ -286,13 +286,13 @@ SECOND_INSTANCE: Final = Trouble(
 )
 
 
-async def _fence(scene: Scene) -> None:
-    await scene.reach()
-    name = scene.request and scene.request.transactional_id
+async def _fence(context: Context) -> None:
+    await context.reach()
+    name = context.request and context.request.transactional_id
     assert name, "it fits only the requests of a transaction"
-    await scene.brokers.fence(name)
-    scene.remark(f"the producer {name} was fenced")
-    await scene.release()
+    await context.brokers.fence(name)
+    context.remark(f"the producer {name} was fenced")
+    await context.release()
 
 
 def _is_in_transaction(cell: CellView, profile: Profile) -> bool:

@@ -8,8 +8,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from kbroker.drills.troubles.conditions import Condition
+from kbroker.drills.troubles.context import Unreached
 from kbroker.drills.troubles.moments import ANY_LINK, Phase, Site
-from kbroker.drills.troubles.scene import Unreached
 from kbroker.drills.troubles.sizes import lasting
 from kbroker.drills.troubles.trouble import (
     AFTER_FATAL,
@@ -30,23 +30,23 @@ from . import calls
 from .changes import has_no_fault
 
 if TYPE_CHECKING:
-    from kbroker.drills.troubles.scene import Scene
+    from kbroker.drills.troubles.context import Context
     from kbroker.harness.control.chaos.facts import Facts
 
 _IN_SHARE_GROUP: Final = Need("the service has no share group", lambda _, p: p.has_share_group)
 _NOTHING_LOCKED: Final = "no record was locked"
 
 
-async def _expire_locks(scene: Scene) -> None:
-    await scene.reach()
-    groups = scene.brokers.share_groups
-    found = [await scene.brokers.perform("expire.locks", group=each) for each in groups]
+async def _expire_locks(context: Context) -> None:
+    await context.reach()
+    groups = context.brokers.share_groups
+    found = [await context.brokers.perform("expire.locks", group=each) for each in groups]
     if not any(each["count"] for each in found):
         raise Unreached(_NOTHING_LOCKED)
-    scene.remark("the locks of the records in hand expired")
-    await scene.release()
-    await scene.feed.write()
-    await scene.wait_settled()
+    context.remark("the locks of the records in hand expired")
+    await context.release()
+    await context.feed.write()
+    await context.wait_settled()
 
 
 # share.record.lock.duration.ms: SharePartition.releaseAcquisitionLockOnTimeout. The late

@@ -40,7 +40,7 @@ from .inputs import FROM_A_TOPIC
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from kbroker.drills.troubles.scene import Scene
+    from kbroker.drills.troubles.context import Context
 
 THROTTLED: Final = lasting(OUTAGE_S, around(10, 45))
 REVOKED: Final = lasting(OUTAGE_S, (0.3, 1, *around(10, 30, 45)))  # up to a member's session
@@ -53,16 +53,16 @@ _WITH_ACLS: Final = {
 }
 
 
-async def _throttle(scene: Scene) -> None:
-    await scene.reach()
+async def _throttle(context: Context) -> None:
+    await context.reach()
     # Any request exceeds it, and is throttled for one window. A byte rate has no such bound.
     limits = {"request_percentage": 1e-6}
-    await scene.brokers.perform("quotas.set", quotas=limits, client_id=_EACH_CLIENT)
-    scene.remark("a quota began to throttle each request")
-    await scene.feed.write()
-    await scene.brokers.wait_met("Fetch", "Produce")
-    await scene.sleep(scene.size(THROTTLED), since_moment=True)
-    await scene.brokers.perform("quotas.remove", client_id=_EACH_CLIENT)
+    await context.brokers.perform("quotas.set", quotas=limits, client_id=_EACH_CLIENT)
+    context.remark("a quota began to throttle each request")
+    await context.feed.write()
+    await context.brokers.wait_met("Fetch", "Produce")
+    await context.sleep(context.size(THROTTLED), since_moment=True)
+    await context.brokers.perform("quotas.remove", client_id=_EACH_CLIENT)
 
 
 # "Setting quotas" in Kafka's guide: ClientRequestQuotaManager
@@ -83,29 +83,29 @@ QUOTA: Final = idle_trouble(
 
 
 async def _revoke(
-    kind: str, right: str, names_of: Callable[[Scene], Sequence[str]], scene: Scene
+    kind: str, right: str, names_of: Callable[[Context], Sequence[str]], context: Context
 ) -> None:
-    await scene.reach()
-    perform, names = scene.brokers.perform, names_of(scene)
+    await context.reach()
+    perform, names = context.brokers.perform, names_of(context)
     for name in names:
         await perform("acls.add", principal="*", operations=["all"], **{kind: name})
         await perform("acls.add", principal="*", operations=[right], deny=True, **{kind: name})
-    scene.remark(f"the right to {right} {', '.join(names)} was revoked")
-    await scene.release()
-    await scene.feed.write(0.5)
-    await scene.sleep(scene.size(REVOKED))
+    context.remark(f"the right to {right} {', '.join(names)} was revoked")
+    await context.release()
+    await context.feed.write(0.5)
+    await context.sleep(context.size(REVOKED))
     for name in names:
         await perform("acls.remove", principal="*", **{kind: name})
-    scene.remark("the right was restored")
-    await scene.brokers.wait_met(errors=(f"{kind.upper()}_AUTHORIZATION_FAILED",))
+    context.remark("the right was restored")
+    await context.brokers.wait_met(errors=(f"{kind.upper()}_AUTHORIZATION_FAILED",))
 
 
-def _groups(scene: Scene) -> list[str]:
-    return [] if scene.request is None else scene.request.groups
+def _groups(context: Context) -> list[str]:
+    return [] if context.request is None else context.request.groups
 
 
-def _transactional_ids(scene: Scene) -> list[str]:
-    name = scene.request and scene.request.transactional_id
+def _transactional_ids(context: Context) -> list[str]:
+    name = context.request and context.request.transactional_id
     return [name] if name else []
 
 
@@ -157,15 +157,15 @@ REVOKED_TRANSACTIONAL_ID: Final = replace(
 )
 
 
-async def _change_groups(operation: str, done: str, scene: Scene, **arguments: object) -> None:
-    await scene.reach()
-    await scene.brokers.wait_consumed()
-    for group in groups_of(scene):
-        await scene.brokers.perform(operation, group=group, **arguments)
-        scene.remark(f"the group {group} {done}")
-    await scene.feed.write(0.5)
-    await scene.brokers.wait_met("OffsetFetch")
-    await scene.wait_settled()
+async def _change_groups(operation: str, done: str, context: Context, **arguments: object) -> None:
+    await context.reach()
+    await context.brokers.wait_consumed()
+    for group in groups_of(context):
+        await context.brokers.perform(operation, group=group, **arguments)
+        context.remark(f"the group {group} {done}")
+    await context.feed.write(0.5)
+    await context.brokers.wait_met("OffsetFetch")
+    await context.wait_settled()
 
 
 # "Managing Consumer Groups": kafka-consumer-groups.sh --reset-offsets

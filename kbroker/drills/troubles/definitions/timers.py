@@ -9,9 +9,9 @@ import signal
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
+from kbroker.drills.troubles.context import Unreached
 from kbroker.drills.troubles.moments import Site
 from kbroker.drills.troubles.profile import HEARTBEAT_S, TIMER_S
-from kbroker.drills.troubles.scene import Unreached
 from kbroker.drills.troubles.sizes import Size, Unit, around, lasting
 from kbroker.drills.troubles.trouble import (
     AFTER_FATAL,
@@ -47,7 +47,7 @@ from .changes import (
 from .inputs import FROM_A_TOPIC
 
 if TYPE_CHECKING:
-    from kbroker.drills.troubles.scene import Scene
+    from kbroker.drills.troubles.context import Context
 
 LOGIN_S: Final = 3.0  # a broker refuses a renewal within a second of the last
 DELETED: Final = Size("deleted", Unit.OFFSETS, 100, (1, 100_000, 1_000_000_000))
@@ -58,12 +58,12 @@ _NO_TRANSACTION: Final = "no transaction was open"
 _NO_PRODUCER: Final = "no partition knew the service's producer"
 
 
-async def _close_connections(scene: Scene) -> None:
-    await scene.reach()
-    await counted(scene, "expire.connections", "no connection was idle")
-    scene.remark("the brokers closed the idle connections")
-    await scene.sleep(TIMER_S / 4)  # or the next request would mostly cross the close
-    await scene.feed.write()
+async def _close_connections(context: Context) -> None:
+    await context.reach()
+    await counted(context, "expire.connections", "no connection was idle")
+    context.remark("the brokers closed the idle connections")
+    await context.sleep(TIMER_S / 4)  # or the next request would mostly cross the close
+    await context.feed.write()
 
 
 # connections.max.idle.ms: Selector.maybeCloseOldestConnection
@@ -91,13 +91,13 @@ LOGIN: Final = applied(
 )
 
 
-async def _outlast_login(scene: Scene) -> None:
-    await scene.reach()
-    await scene.sleep(scene.size(LOGIN) + TIMER_S)
-    scene.brokers.note_change()
-    scene.remark("the first logins had expired")
-    await scene.feed.write()
-    await scene.brokers.wait_met("Fetch", "Produce")
+async def _outlast_login(context: Context) -> None:
+    await context.reach()
+    await context.sleep(context.size(LOGIN) + TIMER_S)
+    context.brokers.note_change()
+    context.remark("the first logins had expired")
+    await context.feed.write()
+    await context.brokers.wait_met("Fetch", "Produce")
 
 
 # connections.max.reauth.ms (KIP-368): KafkaChannel.serverAuthenticationSessionExpired
@@ -119,14 +119,16 @@ EXPIRED_LOGIN: Final = idle_trouble(
 )
 
 
-async def _forget_producers(scene: Scene) -> None:
-    await scene.reach()
-    found = [await scene.brokers.perform("expire.producers", topic=e) for e in outputs_of(scene)]
+async def _forget_producers(context: Context) -> None:
+    await context.reach()
+    found = [
+        await context.brokers.perform("expire.producers", topic=e) for e in outputs_of(context)
+    ]
     if not any(each["count"] for each in found):
         raise Unreached(_NO_PRODUCER)
-    scene.remark("the partitions forgot the service's producer")
-    await scene.feed.write()
-    await scene.brokers.wait_met("Produce")
+    context.remark("the partitions forgot the service's producer")
+    await context.feed.write()
+    await context.brokers.wait_met("Produce")
 
 
 # producer.id.expiration.ms: ProducerStateManager.removeExpiredProducers
@@ -151,12 +153,12 @@ EXPIRED_PRODUCER: Final = idle_trouble(
 )
 
 
-async def _time_out(scene: Scene) -> None:
-    await scene.reach()
-    await counted(scene, "expire.transactions", _NO_TRANSACTION)
-    scene.remark("the transaction timed out, and was aborted")
-    await scene.release()
-    await scene.brokers.wait_met(errors=_OF_TIMEOUTS)
+async def _time_out(context: Context) -> None:
+    await context.reach()
+    await counted(context, "expire.transactions", _NO_TRANSACTION)
+    context.remark("the transaction timed out, and was aborted")
+    await context.release()
+    await context.brokers.wait_met(errors=_OF_TIMEOUTS)
 
 
 # transaction.timeout.ms: TransactionCoordinator.abortTimedOutTransactions
@@ -183,13 +185,13 @@ TRANSACTION_TIMEOUT: Final = Trouble(
 )
 
 
-async def _forget_transactional_ids(scene: Scene) -> None:
-    await scene.reach()
-    await scene.brokers.wait_consumed()
-    await counted(scene, "expire.transactional_ids", "no transactional id was known")
-    scene.remark("the coordinator forgot the transactional id")
-    await scene.feed.write()
-    await scene.brokers.wait_met(errors=("INVALID_PRODUCER_ID_MAPPING", *_OF_TIMEOUTS))
+async def _forget_transactional_ids(context: Context) -> None:
+    await context.reach()
+    await context.brokers.wait_consumed()
+    await counted(context, "expire.transactional_ids", "no transactional id was known")
+    context.remark("the coordinator forgot the transactional id")
+    await context.feed.write()
+    await context.brokers.wait_met(errors=("INVALID_PRODUCER_ID_MAPPING", *_OF_TIMEOUTS))
 
 
 # transactional.id.expiration.ms: TransactionStateManager.removeExpiredTransactionalIds
@@ -208,46 +210,46 @@ EXPIRED_TRANSACTIONAL_ID: Final = idle_trouble(
 )
 
 
-async def _delete_unread(scene: Scene) -> None:
+async def _delete_unread(context: Context) -> None:
     """Let retention pass the service's position, and write input behind that.
 
     The service cannot tell what the deleted offsets held, so they hold nothing that is judged.
     """
-    perform, count = scene.brokers.perform, int(scene.size(DELETED))
-    for topic, index in scene.feed.partitions:
+    perform, count = context.brokers.perform, int(context.size(DELETED))
+    for topic, index in context.feed.partitions:
         await perform("produce", topic=topic, records=[{"gap": count}], partition=index)
-    for topic in inputs_of(scene):
+    for topic in inputs_of(context):
         await perform("expire.records", topic=topic)
-    scene.remark(f"retention deleted {count} unread offsets of each partition")
-    await scene.feed.write()
+    context.remark(f"retention deleted {count} unread offsets of each partition")
+    await context.feed.write()
 
 
-async def _check_retention(scene: Scene) -> None:
-    for topic in inputs_of(scene):
-        found = (await scene.brokers.perform("configs.get", topic=topic))["configs"]
+async def _check_retention(context: Context) -> None:
+    for topic in inputs_of(context):
+        found = (await context.brokers.perform("configs.get", topic=topic))["configs"]
         if int(found["retention.ms"]) < 0 or "delete" not in found["cleanup.policy"]:
             raise Unreached(f"{topic} has no retention by time")
 
 
-async def _overtake_reader(scene: Scene) -> None:
-    await scene.reach()
-    await _check_retention(scene)
-    await scene.brokers.wait_consumed()
-    async with scene.brokers.holding_fetches():
-        await _delete_unread(scene)
+async def _overtake_reader(context: Context) -> None:
+    await context.reach()
+    await _check_retention(context)
+    await context.brokers.wait_consumed()
+    async with context.brokers.holding_fetches():
+        await _delete_unread(context)
     # A share group goes on at the first offset that is left, without an error.
-    errors = () if scene.profile.has_share_group else ("OFFSET_OUT_OF_RANGE",)
-    await scene.brokers.wait_met(errors=errors)
+    errors = () if context.profile.has_share_group else ("OFFSET_OUT_OF_RANGE",)
+    await context.brokers.wait_met(errors=errors)
 
 
-async def _overtake_stopped_reader(scene: Scene) -> None:
-    await scene.reach()
-    await _check_retention(scene)
-    await scene.brokers.wait_consumed()
-    await scene.processes.shut_down()
-    await _delete_unread(scene)
-    await scene.processes.start()
-    await scene.brokers.wait_met("Fetch", "ListOffsets")  # some clients check their offset first
+async def _overtake_stopped_reader(context: Context) -> None:
+    await context.reach()
+    await _check_retention(context)
+    await context.brokers.wait_consumed()
+    await context.processes.shut_down()
+    await _delete_unread(context)
+    await context.processes.start()
+    await context.brokers.wait_met("Fetch", "ListOffsets")  # some clients check their offset first
 
 
 _RETENTION_RAN: Final = performed("retention deleted nothing", "expire.records")
@@ -278,20 +280,22 @@ RETENTION_WHILE_STOPPED: Final = replace(
 )
 
 
-async def _compact_unread(scene: Scene) -> None:
-    await scene.reach()
-    await scene.brokers.wait_consumed()
-    if (following := scene.feed.next_key()) is None:
+async def _compact_unread(context: Context) -> None:
+    await context.reach()
+    await context.brokers.wait_consumed()
+    if (following := context.feed.next_key()) is None:
         raise Unreached("the input has no keys")
     (topic, index), key = following
     policy = {"cleanup.policy": "compact", "min.compaction.lag.ms": "0"}
-    async with scene.brokers.holding_fetches(), configured(scene, [topic], policy):
+    async with context.brokers.holding_fetches(), configured(context, [topic], policy):
         older = [{"key": key, "value": b"superseded"}] * 3
-        await scene.brokers.perform("produce", topic=topic, records=older, partition=index)
-        await scene.feed.write_one()
-        await scene.brokers.perform("compact", topic=topic)
-        scene.remark(f"compaction removed the record at the service's position in {topic}-{index}")
-    await scene.brokers.wait_met("Fetch")
+        await context.brokers.perform("produce", topic=topic, records=older, partition=index)
+        await context.feed.write_one()
+        await context.brokers.perform("compact", topic=topic)
+        context.remark(
+            f"compaction removed the record at the service's position in {topic}-{index}"
+        )
+    await context.brokers.wait_met("Fetch")
 
 
 # min.compaction.lag.ms and max.compaction.lag.ms: LogCleaner
@@ -310,15 +314,15 @@ COMPACTION: Final = idle_trouble(
 )
 
 
-async def _forget_offsets(scene: Scene) -> None:
-    await scene.reach()
-    await scene.brokers.wait_consumed()
-    await scene.processes.shut_down()
-    await counted(scene, "expire.offsets", "no offset was committed")
-    scene.remark("the group's offsets expired")
-    await scene.feed.write()
-    await scene.processes.start()
-    await scene.brokers.wait_met("OffsetFetch")
+async def _forget_offsets(context: Context) -> None:
+    await context.reach()
+    await context.brokers.wait_consumed()
+    await context.processes.shut_down()
+    await counted(context, "expire.offsets", "no offset was committed")
+    context.remark("the group's offsets expired")
+    await context.feed.write()
+    await context.processes.start()
+    await context.brokers.wait_met("OffsetFetch")
 
 
 # offsets.retention.minutes: OffsetMetadataManager.cleanupExpiredOffsets
@@ -338,21 +342,21 @@ EXPIRED_OFFSETS: Final = idle_trouble(
 )
 
 
-async def _miss_rebalance(scene: Scene) -> None:
-    await scene.reach()
-    with scene.holding(Site.HEARTBEAT):  # from which the first would learn of the rebalance
-        await scene.processes.add_second()
-    with scene.holding(Site.JOIN) as rejoin:
-        await scene.feed.write(0.5)
+async def _miss_rebalance(context: Context) -> None:
+    await context.reach()
+    with context.holding(Site.HEARTBEAT):  # from which the first would learn of the rebalance
+        await context.processes.add_second()
+    with context.holding(Site.JOIN) as rejoin:
+        await context.feed.write(0.5)
         await rejoin.wait(2 * HEARTBEAT_S + TIMER_S)
-        groups = scene.brokers.groups
-        found = [await scene.brokers.perform("expire.rebalance", group=each) for each in groups]
+        groups = context.brokers.groups
+        found = [await context.brokers.perform("expire.rebalance", group=each) for each in groups]
     if not any(each["count"] for each in found):
         raise Unreached("the rebalance was over too soon")
-    scene.remark("the rebalance timed out, and went on without instance 1")
-    await scene.brokers.wait_met(errors=("UNKNOWN_MEMBER_ID",))
-    await scene.wait_settled()
-    await scene.processes.keep_both_busy()
+    context.remark("the rebalance timed out, and went on without instance 1")
+    await context.brokers.wait_met(errors=("UNKNOWN_MEMBER_ID",))
+    await context.wait_settled()
+    await context.processes.keep_both_busy()
 
 
 # The rebalance timeout of JoinGroup: GroupMetadataManager.completeClassicGroupJoin

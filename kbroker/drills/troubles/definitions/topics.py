@@ -7,8 +7,8 @@ from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from kbroker.common.patterns import Pattern
+from kbroker.drills.troubles.context import Unreached
 from kbroker.drills.troubles.moments import Site
-from kbroker.drills.troubles.scene import Unreached
 from kbroker.drills.troubles.sizes import around, lasting
 from kbroker.drills.troubles.trouble import (
     MAY_DROP,
@@ -42,7 +42,7 @@ from .inputs import FROM_A_TOPIC
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
-    from kbroker.drills.troubles.scene import Scene
+    from kbroker.drills.troubles.context import Context
 
 # Most clients look for new partitions every 5 minutes, and sarama every 10. One that has not found
 # them in a shorter wait is restarted.
@@ -56,21 +56,21 @@ _LEADER_MOVED: Final = {"error": "NOT_LEADER_OR_FOLLOWER", "count": 1}
 _WAS_CONFIGURED: Final = performed("no topic was changed", "configs.set")
 
 
-async def _grow_input(scene: Scene) -> None:
-    await scene.reach()
-    await scene.wait_settled()  # so that no record of a key is overtaken in the new partition
-    perform, (topic,) = scene.brokers.perform, inputs_of(scene)
+async def _grow_input(context: Context) -> None:
+    await context.reach()
+    await context.wait_settled()  # so that no record of a key is overtaken in the new partition
+    perform, (topic,) = context.brokers.perform, inputs_of(context)
     await perform("add_partitions", topic=topic)
-    new = scene.feed.use_new_partition(topic)
-    scene.remark(f"{topic} got the partition {new[1]}, and some keys moved there")
-    await scene.feed.write()
+    new = context.feed.use_new_partition(topic)
+    context.remark(f"{topic} got the partition {new[1]}, and some keys moved there")
+    await context.feed.write()
     rule = await perform("faults.add", api="Fetch", **_LEADER_MOVED)
-    wait_s = scene.size(DISCOVERY)
-    is_found = await scene.brokers.wait_met("Fetch", where=new, limit_s=wait_s)
+    wait_s = context.size(DISCOVERY)
+    is_found = await context.brokers.wait_met("Fetch", where=new, limit_s=wait_s)
     await perform("faults.remove", rule=rule["id"])
     if not is_found and wait_s < SLOWEST_REFRESH_S:
-        await scene.processes.restart_to_find(new)
-        await scene.brokers.wait_met("Fetch", where=new)
+        await context.processes.restart_to_find(new)
+        await context.brokers.wait_met("Fetch", where=new)
 
 
 MORE_PARTITIONS: Final = idle_trouble(
@@ -105,11 +105,11 @@ def _names_like(topic: str) -> Iterator[str]:
     yield from (f"{each}{topic[1:]}" for each in "xzXZ98")
 
 
-async def _add_matching_topic(scene: Scene) -> None:
-    await scene.reach()
-    await scene.wait_settled()
-    patterns, inputs = [Pattern(each) for each in scene.profile.patterns], inputs_of(scene)
-    taken = {*inputs, *scene.brokers.outputs}
+async def _add_matching_topic(context: Context) -> None:
+    await context.reach()
+    await context.wait_settled()
+    patterns, inputs = [Pattern(each) for each in context.profile.patterns], inputs_of(context)
+    taken = {*inputs, *context.brokers.outputs}
     matching = (
         (topic, name)
         for topic in inputs
@@ -119,11 +119,11 @@ async def _add_matching_topic(scene: Scene) -> None:
     if (found := next(matching, None)) is None:
         raise Unreached("no name like that of an input topic matches the service's pattern")
     topic, name = found
-    await scene.brokers.perform("create_topics", topics=[f"{name}:1"])
-    new = scene.feed.use_new_partition(topic, of_topic=name)
-    scene.remark(f"{name} was created, and got the further input of {topic}")
-    await scene.feed.write_at_once()
-    await scene.brokers.wait_met("Fetch", where=new, limit_s=MATCHING_S)
+    await context.brokers.perform("create_topics", topics=[f"{name}:1"])
+    new = context.feed.use_new_partition(topic, of_topic=name)
+    context.remark(f"{name} was created, and got the further input of {topic}")
+    await context.feed.write_at_once()
+    await context.brokers.wait_met("Fetch", where=new, limit_s=MATCHING_S)
 
 
 # KIP-848: GroupMetadataManager.refreshRegularExpressions
@@ -149,17 +149,17 @@ MATCHING_TOPIC: Final = replace(
 )
 
 
-async def _grow_outputs(scene: Scene) -> None:
-    await scene.reach()
-    topics = outputs_of(scene)
+async def _grow_outputs(context: Context) -> None:
+    await context.reach()
+    topics = outputs_of(context)
     for topic in topics:
-        await scene.brokers.perform("add_partitions", topic=topic)
-    scene.remark(f"{', '.join(topics)} got another partition")
+        await context.brokers.perform("add_partitions", topic=topic)
+    context.remark(f"{', '.join(topics)} got another partition")
     # The batch is stored, or a later one could overtake its retry.
-    rule = await scene.brokers.perform("faults.add", api="Produce", after=True, **_LEADER_MOVED)
-    await scene.feed.write(0.5)
-    await scene.brokers.wait_met("Metadata")
-    await scene.brokers.perform("faults.remove", rule=rule["id"])
+    rule = await context.brokers.perform("faults.add", api="Produce", after=True, **_LEADER_MOVED)
+    await context.feed.write(0.5)
+    await context.brokers.wait_met("Metadata")
+    await context.brokers.perform("faults.remove", rule=rule["id"])
 
 
 MORE_OUTPUT_PARTITIONS: Final = replace(
@@ -178,26 +178,26 @@ MORE_OUTPUT_PARTITIONS: Final = replace(
 )
 
 
-async def _recreate(scene: Scene, topics: list[str]) -> None:
-    await scene.reach()
-    await scene.brokers.wait_consumed()
+async def _recreate(context: Context, topics: list[str]) -> None:
+    await context.reach()
+    await context.brokers.wait_consumed()
     for topic in topics:
-        await scene.brokers.perform("recreate_topic", topic=topic)
-        await scene.brokers.note_truncation(topic)
-    scene.remark(f"{', '.join(topics)} was deleted and created again")
+        await context.brokers.perform("recreate_topic", topic=topic)
+        await context.brokers.note_truncation(topic)
+    context.remark(f"{', '.join(topics)} was deleted and created again")
 
 
-async def _recreate_outputs(scene: Scene) -> None:
-    await _recreate(scene, outputs_of(scene))
-    await scene.feed.write()
-    await scene.brokers.wait_met("Produce")
+async def _recreate_outputs(context: Context) -> None:
+    await _recreate(context, outputs_of(context))
+    await context.feed.write()
+    await context.brokers.wait_met("Produce")
 
 
-async def _recreate_input(scene: Scene) -> None:
-    await _recreate(scene, inputs_of(scene))
+async def _recreate_input(context: Context) -> None:
+    await _recreate(context, inputs_of(context))
     # A consumer that finds new records at its old offset cannot know that it has skipped some.
-    await scene.brokers.wait_met("Fetch")
-    await scene.sleep(OUTAGE_S)
+    await context.brokers.wait_met("Fetch")
+    await context.sleep(OUTAGE_S)
 
 
 # "Adding and removing topics". KIP-516 gives the new topic another id.
@@ -227,16 +227,16 @@ RECREATED_INPUT: Final = replace(
 )
 
 
-async def _purge(scene: Scene) -> None:
-    await scene.reach()
-    await scene.brokers.wait_consumed()
-    for topic in (*inputs_of(scene), *scene.brokers.outputs):
-        found = (await scene.brokers.perform("configs.get", topic=topic))["configs"]
+async def _purge(context: Context) -> None:
+    await context.reach()
+    await context.brokers.wait_consumed()
+    for topic in (*inputs_of(context), *context.brokers.outputs):
+        found = (await context.brokers.perform("configs.get", topic=topic))["configs"]
         if "delete" in found["cleanup.policy"]:
-            await scene.brokers.perform("delete_records", topic=topic)
-    scene.remark("all records that the service had handled or written were deleted")
-    await scene.feed.write()
-    await scene.brokers.wait_met("Fetch", "Produce")
+            await context.brokers.perform("delete_records", topic=topic)
+    context.remark("all records that the service had handled or written were deleted")
+    await context.feed.write()
+    await context.brokers.wait_met("Fetch", "Produce")
 
 
 # kafka-delete-records.sh. The deletion of unread records is the trouble of retention.
@@ -255,14 +255,14 @@ DELETED_RECORDS: Final = replace(
 )
 
 
-async def _refuse_writes(configs: Mapping[str, str], error: str, scene: Scene) -> None:
-    await scene.reach()
-    async with configured(scene, outputs_of(scene), configs):
-        scene.remark(f"the topics of the results got {', '.join(map('='.join, configs.items()))}")
-        await scene.release()
-        await scene.feed.write(0.5)
-        await scene.sleep(scene.size(REFUSING))
-    await scene.brokers.wait_met(errors=(error,))
+async def _refuse_writes(configs: Mapping[str, str], error: str, context: Context) -> None:
+    await context.reach()
+    async with configured(context, outputs_of(context), configs):
+        context.remark(f"the topics of the results got {', '.join(map('='.join, configs.items()))}")
+        await context.release()
+        await context.feed.write(0.5)
+        await context.sleep(context.size(REFUSING))
+    await context.brokers.wait_met(errors=(error,))
 
 
 # With less, a transaction's marker is refused too, and Apache Kafka never ends that transaction.
@@ -294,13 +294,13 @@ TIMESTAMP_LIMIT: Final = replace(
 )
 
 
-async def _rewrite_batches(configs: Mapping[str, str], scene: Scene) -> None:
-    await scene.reach()
-    async with configured(scene, [*inputs_of(scene), *scene.brokers.outputs], configs):
-        scene.remark(f"the topics got {', '.join(map('='.join, configs.items()))}")
-        await scene.feed.write()
-        await scene.brokers.wait_met("Fetch", "Produce")
-        await scene.wait_settled()
+async def _rewrite_batches(configs: Mapping[str, str], context: Context) -> None:
+    await context.reach()
+    async with configured(context, [*inputs_of(context), *context.brokers.outputs], configs):
+        context.remark(f"the topics got {', '.join(map('='.join, configs.items()))}")
+        await context.feed.write()
+        await context.brokers.wait_met("Fetch", "Produce")
+        await context.wait_settled()
 
 
 # LogValidator.validateMessagesAndAssignOffsets. Some clients need a plugin for the other codecs.

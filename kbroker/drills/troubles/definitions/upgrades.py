@@ -12,8 +12,8 @@ from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from kbroker.common.releases.release import NAMES, NEWEST
+from kbroker.drills.troubles.context import Unreached
 from kbroker.drills.troubles.profile import TIMER_S
-from kbroker.drills.troubles.scene import Unreached
 from kbroker.drills.troubles.sizes import around, lasting
 from kbroker.drills.troubles.trouble import (
     AFTER_FATAL,
@@ -31,7 +31,7 @@ from .changes import IN_CLASSIC_GROUP, IN_TRANSACTIONS, WAS_MET, counted, idle_t
 from .nodes import OF_LOST_NODES
 
 if TYPE_CHECKING:
-    from kbroker.drills.troubles.scene import Scene
+    from kbroker.drills.troubles.context import Context
 
 # For how long the nodes have different releases. Clients refresh their metadata after 300 s.
 MIXED: Final = lasting(TIMER_S, around(10, 45, 300))
@@ -46,38 +46,38 @@ _IS_CLASSIC: Final = IN_CLASSIC_GROUP._replace(
 )
 
 
-async def _work(scene: Scene, share: float) -> None:
-    await scene.feed.write(share)
-    await scene.wait_paused(TIMER_S)
+async def _work(context: Context, share: float) -> None:
+    await context.feed.write(share)
+    await context.wait_paused(TIMER_S)
 
 
-async def _roll(scene: Scene, release: str) -> None:
+async def _roll(context: Context, release: str) -> None:
     """Restart the nodes in turn as a release, with some work between any two."""
-    for at, node in enumerate(scene.brokers.nodes):
+    for at, node in enumerate(context.brokers.nodes):
         otherwise = f"the brokers are {release} from their start: leave out --as"
-        await counted(scene, "change_release", otherwise, release=release, node=node)
-        scene.remark(f"node {node} was restarted as Kafka {release}")
-        await _work(scene, 0.2)
-        if not at and len(scene.brokers.nodes) > 1:
-            await scene.sleep(scene.size(MIXED))
+        await counted(context, "change_release", otherwise, release=release, node=node)
+        context.remark(f"node {node} was restarted as Kafka {release}")
+        await _work(context, 0.2)
+        if not at and len(context.brokers.nodes) > 1:
+            await context.sleep(context.size(MIXED))
 
 
-async def _reconnect(scene: Scene) -> None:
-    for node in scene.brokers.nodes:
-        await scene.brokers.perform("stop", node=node)
-        await scene.brokers.perform("start", node=node)
-        await scene.brokers.perform("wait.isr", timeout=SETTLE_S)
-    scene.remark("the nodes were restarted")
+async def _reconnect(context: Context) -> None:
+    for node in context.brokers.nodes:
+        await context.brokers.perform("stop", node=node)
+        await context.brokers.perform("start", node=node)
+        await context.brokers.perform("wait.isr", timeout=SETTLE_S)
+    context.remark("the nodes were restarted")
 
 
-async def _upgrade(scene: Scene) -> None:
-    await scene.reach()
-    await _roll(scene, NEWEST.name)
-    await counted(scene, "features.upgrade", "the features had their highest levels")
-    scene.remark(f"the features got the levels of Kafka {NEWEST.name}")
-    await _work(scene, 0.3)
-    await _reconnect(scene)
-    await scene.feed.write()
+async def _upgrade(context: Context) -> None:
+    await context.reach()
+    await _roll(context, NEWEST.name)
+    await counted(context, "features.upgrade", "the features had their highest levels")
+    context.remark(f"the features got the levels of Kafka {NEWEST.name}")
+    await _work(context, 0.3)
+    await _reconnect(context)
+    await context.feed.write()
 
 
 # Kafka 4.0 removed the oldest API versions (KIP-896), and has another group coordinator.
@@ -109,17 +109,17 @@ MINOR_UPGRADE: Final = replace(
 )
 
 
-async def _roll_back(scene: Scene) -> None:
-    await scene.reach()
+async def _roll_back(context: Context) -> None:
+    await context.reach()
     otherwise = f"the brokers are {NEWEST.name} from their start: leave out --as"
-    await scene.processes.shut_down()
-    first = scene.brokers.release
-    await counted(scene, "change_release", otherwise, release=NEWEST.name)
-    await scene.processes.start()
-    scene.remark(f"the service was started on Kafka {NEWEST.name}, without its features")
-    await _work(scene, 0.2)
-    await _roll(scene, first)
-    await scene.feed.write()
+    await context.processes.shut_down()
+    first = context.brokers.release
+    await counted(context, "change_release", otherwise, release=NEWEST.name)
+    await context.processes.start()
+    context.remark(f"the service was started on Kafka {NEWEST.name}, without its features")
+    await _work(context, 0.2)
+    await _roll(context, first)
+    await context.feed.write()
 
 
 # A rollback is possible until metadata.version is raised. The versions of a node's APIs go down.
@@ -138,21 +138,21 @@ ROLLBACK: Final = replace(
 )
 
 
-async def _switch_off_and_on(feature: str, scene: Scene, error: str | None = None) -> None:
+async def _switch_off_and_on(feature: str, context: Context, error: str | None = None) -> None:
     """Turn a feature off, until a request has got `error` if there is one, and then on again."""
-    await scene.reach()
-    perform = scene.brokers.perform
+    await context.reach()
+    perform = context.brokers.perform
     if not (level := (await perform("features.get"))["levels"].get(feature)):
         raise Unreached(f"the brokers do not have {feature}")
     for each in (0, level):
         await perform("features.set", levels={feature: each})
-        scene.remark(f"{feature} was set to {each}")
+        context.remark(f"{feature} was set to {each}")
         if error is not None and not each:
-            await scene.brokers.wait_met(errors=(error,))
-        await _work(scene, 0.2)
-        await _reconnect(scene)
-        await _work(scene, 0.3)
-    await scene.feed.write()
+            await context.brokers.wait_met(errors=(error,))
+        await _work(context, 0.2)
+        await _reconnect(context)
+        await _work(context, 0.3)
+    await context.feed.write()
 
 
 # KIP-890: a producer changes its protocol between two transactions, in either direction.

@@ -37,7 +37,7 @@ from kbroker.wire.messages.leave_group import LeaveGroupRequest, LeaveGroupRespo
 from kbroker.wire.messages.offset_fetch import OffsetFetchRequestGroup, OffsetFetchRequestTopics
 from kbroker.wire.records.partition_record import PartitionRecord
 from kbroker.wire.records.topic_record import TopicRecord
-from tests.kbroker.broker.scene import NOW_MS, TrioClock
+from tests.kbroker.broker.context import NOW_MS, TrioClock
 from tests.sim.disk import SimDisk
 
 if TYPE_CHECKING:

@@ -25,7 +25,7 @@ from kbroker.wire.messages.update_features import (
     UpdateFeaturesRequest,
     UpdateFeaturesResponse,
 )
-from tests.kbroker.broker.scene import TrioClock
+from tests.kbroker.broker.context import TrioClock
 from tests.sim.broker import Machine
 
 SAFE_DOWNGRADE = 2

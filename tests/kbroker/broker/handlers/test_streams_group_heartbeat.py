@@ -10,12 +10,12 @@ from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest
 from kbroker.wire.messages.streams_group_describe import StreamsGroupDescribeRequest
 from kbroker.wire.messages.update_features import FeatureUpdateKey, UpdateFeaturesRequest
+from tests.kbroker.broker.context import TrioClock
 from tests.kbroker.broker.coordinators.group.streams.streams_group import (
     join_request,
     stateful,
     tasks,
 )
-from tests.kbroker.broker.scene import TrioClock
 from tests.sim.broker import Machine
 
 SAFE_DOWNGRADE = 2

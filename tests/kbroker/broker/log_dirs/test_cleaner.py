@@ -23,8 +23,8 @@ from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindC
 from kbroker.wire.messages.offset_commit import (
     OffsetCommitResponse,
 )
+from tests.kbroker.broker.context import COMPACTED, NOW_MS, SETTINGS, TrioClock, pass_time
 from tests.kbroker.broker.partitions.topic_logs import new_topic_logs
-from tests.kbroker.broker.scene import COMPACTED, NOW_MS, SETTINGS, TrioClock, pass_time
 from tests.sim.broker import DATA, Machine
 
 if TYPE_CHECKING:

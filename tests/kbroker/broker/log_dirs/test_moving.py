@@ -17,7 +17,7 @@ from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
 from tests.kbroker.broker.broker_requests import one
-from tests.kbroker.broker.scene import NOW_MS, TrioClock, pass_time
+from tests.kbroker.broker.context import NOW_MS, TrioClock, pass_time
 from tests.sim.broker import DATA, ConnectionEnded
 from tests.sim.disk import PowerLoss
 

@@ -9,7 +9,7 @@ import trio
 
 from kbroker.client.cluster_state import ElectionType
 from kbroker.wire.errors import ErrorCode
-from tests.sim.clients import Scene, read
+from tests.sim.clients import Context, read
 from tests.sim.cluster import simulate
 from tests.sim.model import Model
 from tests.sim.producer import Producer
@@ -49,8 +49,8 @@ def test_an_idempotent_producer_writes_once_and_in_order_over_three_failovers(se
         await cluster.ready()
         await create(cluster)
         model, finish = Model(cluster.world.note), trio.Event()
-        scene = Scene(cluster, model, finish)
-        producer = Producer(scene, WHERE, "p", cluster.world.rng("producer"), 0.01)
+        context = Context(cluster, model, finish)
+        producer = Producer(context, WHERE, "p", cluster.world.rng("producer"), 0.01)
         async with trio.open_nursery() as clients:
             clients.start_soon(producer.run)
             for _ in range(3):
@@ -69,7 +69,7 @@ def test_an_idempotent_producer_writes_once_and_in_order_over_three_failovers(se
                 await in_sync(cluster, rest[0], NODES)
             finish.set()
         assert model.acknowledged > 50
-        await read(scene, WHERE, rng, to_end=True)
+        await read(context, WHERE, rng, to_end=True)
         await whole(cluster, 1)
         logs = [log_of(node) for node in cluster.nodes]
         assert logs[1:] == logs[:-1]

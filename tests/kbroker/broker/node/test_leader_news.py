@@ -21,7 +21,7 @@ OTHER, THIRD = 2, 3
 PARTITIONS = 50
 
 
-class Scene:
+class Context:
     """A broker that has replicas of a topic which broker 2 leads."""
 
     def __init__(self, caplog: pytest.LogCaptureFixture) -> None:
@@ -71,31 +71,31 @@ def led_by(
 
 
 @pytest.fixture
-def scene(caplog: pytest.LogCaptureFixture) -> Scene:
-    return Scene(caplog)
+def context(caplog: pytest.LogCaptureFixture) -> Context:
+    return Context(caplog)
 
 
-async def test_leader_changes_with_the_same_cause_are_logged_in_one_line(scene: Scene) -> None:
-    await scene.add_topic(OTHER, NODE_ID, THIRD)
+async def test_leader_changes_with_the_same_cause_are_logged_in_one_line(context: Context) -> None:
+    await context.add_topic(OTHER, NODE_ID, THIRD)
     many = f"and {PARTITIONS - 1} more partitions"
-    assert await scene.told(scene.change(OTHER, fenced=1), *led_by(NODE_ID)) == [
+    assert await context.told(context.change(OTHER, fenced=1), *led_by(NODE_ID)) == [
         ("INFO", f"broker 1 now leads t-0 {many}: broker 2 is fenced")
     ]
-    assert await scene.told(*led_by(NODE_ID)) == []  # another epoch of the same leader
-    assert await scene.told(scene.change(OTHER, fenced=-1), *led_by(OTHER)) == [
+    assert await context.told(*led_by(NODE_ID)) == []  # another epoch of the same leader
+    assert await context.told(context.change(OTHER, fenced=-1), *led_by(OTHER)) == [
         ("INFO", f"broker 2 now leads t-0 {many}: it is the preferred leader")
     ]
-    assert await scene.told(scene.change(OTHER, stops=1), *led_by(THIRD, 1)) == [
+    assert await context.told(context.change(OTHER, stops=1), *led_by(THIRD, 1)) == [
         ("INFO", "broker 3 now leads t-0: broker 2 is shutting down")
     ]
 
 
-async def test_the_log_line_for_a_leader_change_names_its_cause(scene: Scene) -> None:
-    await scene.add_topic(OTHER, NODE_ID, THIRD)
+async def test_the_log_line_for_a_leader_change_names_its_cause(context: Context) -> None:
+    await context.add_topic(OTHER, NODE_ID, THIRD)
     for records, sentence in (
         (led_by(THIRD, 1), "broker 3 now leads t-0: broker 2 cannot lead any more"),
         (
-            [scene.change(THIRD, fenced=1), *led_by(-1, 1)],
+            [context.change(THIRD, fenced=1), *led_by(-1, 1)],
             "no leader for t-0: broker 3 is fenced",
         ),
         (led_by(THIRD, 1), "broker 3 now leads t-0: an in-sync replica is available again"),
@@ -104,16 +104,16 @@ async def test_the_log_line_for_a_leader_change_names_its_cause(scene: Scene) ->
             "broker 1 now leads t-0: broker 3 has no replica any more",
         ),
         (
-            [scene.unregister(NODE_ID), *led_by(OTHER, 1)],
+            [context.unregister(NODE_ID), *led_by(OTHER, 1)],
             "broker 2 now leads t-0: broker 1 is not registered any more",
         ),
     ):
-        assert await scene.told(*records) == [("INFO", sentence)]
+        assert await context.told(*records) == [("INFO", sentence)]
 
 
-async def test_an_unclean_election_is_logged_as_a_warning(scene: Scene) -> None:
-    await scene.add_topic(OTHER, NODE_ID)
-    assert await scene.told(*led_by(NODE_ID, 1, recovery=1)) == [
+async def test_an_unclean_election_is_logged_as_a_warning(context: Context) -> None:
+    await context.add_topic(OTHER, NODE_ID)
+    assert await context.told(*led_by(NODE_ID, 1, recovery=1)) == [
         (
             "WARNING",
             "broker 1 now leads t-0: no in-sync replica was available (unclean election), "
@@ -123,27 +123,27 @@ async def test_an_unclean_election_is_logged_as_a_warning(scene: Scene) -> None:
 
 
 async def test_leader_changes_of_single_replica_partitions_are_not_logged(
-    scene: Scene,
+    context: Context,
 ) -> None:
-    await scene.add_topic(NODE_ID, leader=NODE_ID)
-    assert await scene.told(*led_by(-1)) == []
-    assert await scene.told(*led_by(NODE_ID)) == []
+    await context.add_topic(NODE_ID, leader=NODE_ID)
+    assert await context.told(*led_by(-1)) == []
+    assert await context.told(*led_by(NODE_ID)) == []
 
 
 async def test_partitions_reassigned_away_from_the_broker_are_logged_in_one_line(
-    scene: Scene,
+    context: Context,
 ) -> None:
-    await scene.add_topic(OTHER, NODE_ID)
-    assert await scene.told(*led_by(OTHER, 3, [OTHER, THIRD])) == [
+    await context.add_topic(OTHER, NODE_ID)
+    assert await context.told(*led_by(OTHER, 3, [OTHER, THIRD])) == [
         ("INFO", "reassigned from this broker to others: t-0 and 2 more partitions")
     ]
 
 
-async def test_the_number_of_log_lines_about_leader_changes_is_bounded(scene: Scene) -> None:
+async def test_the_number_of_log_lines_about_leader_changes_is_bounded(context: Context) -> None:
     brokers = list(range(1, 30))
-    await scene.add_topic(*brokers)
+    await context.add_topic(*brokers)
     changes = [led_by(3 + index // 3, index + 1)[index] for index in range(PARTITIONS)]
-    told = await scene.told(*changes)
+    told = await context.told(*changes)
     assert len(told) == LINES_MAX + 1
     assert told[0][1].startswith("broker 3 now leads t-0 and 2 more partitions:")
     left = PARTITIONS - 3 * LINES_MAX

@@ -34,7 +34,7 @@ from kbroker.wire.messages.sync_group import (
     SyncGroupRequestAssignment,
     SyncGroupResponse,
 )
-from tests.sim.clients import Scene, commit_alone, consume
+from tests.sim.clients import Context, commit_alone, consume
 from tests.sim.cluster import simulate
 from tests.sim.model import Model
 from tests.sim.producer import Producer
@@ -348,14 +348,14 @@ def test_a_group_rebalances_and_commits_while_its_coordinator_moves(seed: int) -
         await create(cluster)
         model = Model(cluster.world.note)
         finish = trio.Event()
-        scene = Scene(cluster, model, finish)
+        context = Context(cluster, model, finish)
         where = (TOPIC, 0)
         async with trio.open_nursery() as nursery:
-            producer = Producer(scene, where, "p", cluster.world.rng("p"), 0.1)
+            producer = Producer(context, where, "p", cluster.world.rng("p"), 0.1)
             nursery.start_soon(producer.run)
             for name in ("a", "b", "c"):
-                nursery.start_soon(consume, scene, GROUP, TOPIC, name, cluster.world.rng(name))
-            nursery.start_soon(commit_alone, scene, "alone", where)
+                nursery.start_soon(consume, context, GROUP, TOPIC, name, cluster.world.rng(name))
+            nursery.start_soon(commit_alone, context, "alone", where)
             rng = cluster.world.rng("moves")
             for _ in range(4):
                 await trio.sleep(rng.uniform(0, 3))

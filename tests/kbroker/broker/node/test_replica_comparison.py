@@ -9,7 +9,7 @@ import trio
 from kbroker.storage.log.truncation import increment_log_start_offset, truncate_to
 from kbroker.storage.record.batch import BatchHeader
 from tests.sim.aimed_storm import create_on as create_on_brokers
-from tests.sim.clients import Scene
+from tests.sim.clients import Context
 from tests.sim.cluster import simulate
 from tests.sim.model import Model, Violation
 from tests.sim.replicas import Replicas
@@ -53,12 +53,12 @@ def test_a_follower_that_removes_committed_records_is_reported_even_if_it_fetche
 ):
     async def story(cluster):
         await cluster.ready()
-        scene = Scene(cluster, Model(str), trio.Event())
-        await create_on_brokers(scene, "t", [[1, 2]], {"cleanup.policy": policy})
+        context = Context(cluster, Model(str), trio.Event())
+        await create_on_brokers(context, "t", [[1, 2]], {"cleanup.policy": policy})
         replicas = Replicas(cluster)
         async with trio.open_nursery() as nursery:
             nursery.start_soon(replicas.watch)
-            nursery.start_soon(Table(scene, "t", Random(1)).run)
+            nursery.start_soon(Table(context, "t", Random(1)).run)
             await trio.sleep(2)
             (partition,) = cluster.node(2).partitions
             truncate_to(partition.log, 1, 0)

@@ -15,7 +15,7 @@ from kbroker.wire.messages.list_transactions import (
     ListTransactionsRequest,
     ListTransactionsResponse,
 )
-from tests.kbroker.broker.scene import TrioClock
+from tests.kbroker.broker.context import TrioClock
 from tests.kbroker.broker.transactional import EXPLICIT, Producer, read_committed
 from tests.sim.broker import Machine
 

@@ -51,7 +51,7 @@ def test_a_sender_that_waits_for_the_computed_delay_stays_near_the_throttle_rate
     assert 0.9 * bound * now_s < sent < 1.2 * bound * now_s
 
 
-class Scene:
+class Context:
     """Broker 1's configuration."""
 
     def __init__(self) -> None:
@@ -72,33 +72,33 @@ class Scene:
 def test_throttled_replicas_selects_replicas_by_partition_and_broker(
     replicas: str, covered: list[int]
 ) -> None:
-    scene = Scene()
+    context = Context()
     for key, throttle, other in (
-        (LEADERS, scene.leader, scene.follower),
-        (FOLLOWERS, scene.follower, scene.leader),
+        (LEADERS, context.leader, context.follower),
+        (FOLLOWERS, context.follower, context.leader),
     ):
-        scene.set(ResourceType.TOPIC, "t", key, replicas)
+        context.set(ResourceType.TOPIC, "t", key, replicas)
         assert [index for index in range(3) if throttle.covers("t", index)] == covered
         assert not any(other.covers("t", index) for index in range(3))
         assert not throttle.covers("u", 0)
-        scene.set(ResourceType.TOPIC, "t", key, None)
+        context.set(ResourceType.TOPIC, "t", key, None)
         assert not any(throttle.covers("t", index) for index in range(3))
 
 
 async def test_a_per_broker_throttle_rate_overrides_the_cluster_default(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
-    scene = Scene()
-    scene.set(ResourceType.TOPIC, "t", LEADERS, "0:1")
-    scene.leader.note("t", 0, 1000)
-    scene.leader.note("t", 1, 10**9)  # not covered
-    assert scene.leader.excess_s() == 0
-    scene.set(ResourceType.BROKER, "", LEADER_RATE, "100")
-    assert scene.leader.excess_s() == pytest.approx(9.0)
-    assert scene.follower.excess_s() == 0
-    scene.set(ResourceType.BROKER, "1", LEADER_RATE, "500")
-    assert scene.leader.excess_s() == pytest.approx(1.0)
-    scene.set(ResourceType.BROKER, "1", LEADER_RATE, "0")
-    assert scene.leader.excess_s() == pytest.approx(999.0)
+    context = Context()
+    context.set(ResourceType.TOPIC, "t", LEADERS, "0:1")
+    context.leader.note("t", 0, 1000)
+    context.leader.note("t", 1, 10**9)  # not covered
+    assert context.leader.excess_s() == 0
+    context.set(ResourceType.BROKER, "", LEADER_RATE, "100")
+    assert context.leader.excess_s() == pytest.approx(9.0)
+    assert context.follower.excess_s() == 0
+    context.set(ResourceType.BROKER, "1", LEADER_RATE, "500")
+    assert context.leader.excess_s() == pytest.approx(1.0)
+    context.set(ResourceType.BROKER, "1", LEADER_RATE, "0")
+    assert context.leader.excess_s() == pytest.approx(999.0)
     await trio.sleep(11)
-    assert scene.leader.excess_s() == 0
+    assert context.leader.excess_s() == 0

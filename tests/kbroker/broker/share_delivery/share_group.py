@@ -13,7 +13,7 @@ from kbroker.wire.codes import ResourceType
 from kbroker.wire.messages import describe_share_group_offsets as offsets
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest
 from kbroker.wire.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
-from tests.kbroker.broker.scene import TrioClock
+from tests.kbroker.broker.context import TrioClock
 from tests.sim.broker import Caller, Machine
 from tests.sim.share_session import ShareSession
 

@@ -9,7 +9,7 @@ from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.storage.record.compression import Codec
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.messages.update_features import FeatureUpdateKey, UpdateFeaturesRequest
-from tests.kbroker.broker.scene import NOW_MS
+from tests.kbroker.broker.context import NOW_MS
 from tests.sim.broker import Machine
 from tests.sim.share_session import REJECT, RELEASE
 

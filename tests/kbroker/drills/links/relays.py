@@ -38,7 +38,7 @@ def unopened_relay():
     return Relay((HOST, 5432), NoPort(), None, None)
 
 
-class Scene:
+class Context:
     def __init__(self):
         self.interceptor, self.relay, self.received = Interceptor(EventLog()), None, []
         self.has_disconnected = trio.Event()
@@ -59,23 +59,23 @@ class Scene:
 
 
 @asynccontextmanager
-async def relayed(handle=Scene.echo):
-    """Yield a scene, and a connection through its relay."""
-    scene = Scene()
+async def relayed(handle=Context.echo):
+    """Yield a context, and a connection through its relay."""
+    context = Context()
 
     async def serve(stream):
         with suppress(trio.BrokenResourceError):
-            await handle(scene, stream)
-        scene.has_disconnected.set()
+            await handle(context, stream)
+        context.has_disconnected.set()
 
     with trio.fail_after(HANG_S):
         async with trio.open_nursery() as nursery:
             (listener,) = await nursery.start(partial(trio.serve_tcp, serve, 0, host=HOST))
-            on_call = partial(scene.interceptor.on_link, DB)
-            async with open_relay(listener.socket.getsockname(), on_call, ids_in) as scene.relay:
-                scene.interceptor.relays[DB] = scene.relay
-                async with await scene.connect() as stream:
-                    yield scene, stream
+            on_call = partial(context.interceptor.on_link, DB)
+            async with open_relay(listener.socket.getsockname(), on_call, ids_in) as context.relay:
+                context.interceptor.relays[DB] = context.relay
+                async with await context.connect() as stream:
+                    yield context, stream
             nursery.cancel_scope.cancel()
 
 

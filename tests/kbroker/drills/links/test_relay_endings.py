@@ -45,9 +45,9 @@ async def test_a_413_and_a_close_during_a_large_upload_always_reach_the_client()
             stream.socket.close()
 
     responses = []
-    async with relayed(refuse) as (scene, _):
+    async with relayed(refuse) as (context, _):
         for _ in range(200):
-            async with await scene.connect() as stream:
+            async with await context.connect() as stream:
                 with suppress(trio.BrokenResourceError):
                     await stream.send_all(UPLOAD)
                 responses.append((await read_to_end(stream))[0])
@@ -95,9 +95,9 @@ async def test_a_reset_that_the_relay_meets_while_it_writes_is_no_clean_end():
         await stream.send_all(UPLOAD)
         await stream.receive_some()
 
-    async with relayed(break_off) as (scene, _):
+    async with relayed(break_off) as (context, _):
         for _ in range(50):
-            async with await scene.connect() as stream:
+            async with await context.connect() as stream:
                 with pytest.raises(trio.BrokenResourceError) as caught:
                     await upload(stream)
                 # After a clean end, Linux gives BrokenPipeError.
@@ -106,29 +106,29 @@ async def test_a_reset_that_the_relay_meets_while_it_writes_is_no_clean_end():
 
 @pytest.mark.parametrize("is_reset", [True, False])
 async def test_the_server_learns_whether_the_client_has_closed_or_reset(is_reset):
-    async def listen(scene, stream):
+    async def listen(context, stream):
         await stream.send_all(await stream.receive_some())
-        scene.received.append(await read_to_end(stream))
+        context.received.append(await read_to_end(stream))
 
-    async with relayed(listen) as (scene, stream):
+    async with relayed(listen) as (context, stream):
         await ask(stream, b"hello")
         await stream.send_all(b"last words")
         reset(stream) if is_reset else stream.socket.close()
-        await scene.has_disconnected.wait()
-        assert scene.received == [(b"last words", is_reset)]
+        await context.has_disconnected.wait()
+        assert context.received == [(b"last words", is_reset)]
 
 
 async def test_a_client_can_go_on_sending_after_the_servers_half_close():
-    async def only_listen(scene, stream):
+    async def only_listen(context, stream):
         await stream.send_eof()
-        scene.received.append(await read_to_end(stream))
+        context.received.append(await read_to_end(stream))
 
-    async with relayed(only_listen) as (scene, stream):
+    async with relayed(only_listen) as (context, stream):
         assert await read_all(stream) == b""
         await stream.send_all(UPLOAD)
         await stream.send_eof()
-        await scene.has_disconnected.wait()
-        assert scene.received == [(UPLOAD, False)]
+        await context.has_disconnected.wait()
+        assert context.received == [(UPLOAD, False)]
 
 
 async def test_a_client_that_writes_after_the_servers_close_gets_an_error():

@@ -26,9 +26,9 @@ QUIET_S = 0.05
 STATUSES = [each for each in TROUBLES.values() if each.name.startswith("status-")]
 
 
-async def serve_http(scene, stream):
+async def serve_http(context, stream):
     async for chunk in stream:
-        scene.received.append(bytes(chunk))
+        context.received.append(bytes(chunk))
         await stream.send_all(OK)
 
 
@@ -53,11 +53,11 @@ async def assert_is_silent(stream):
 
 @pytest.mark.parametrize("trouble", STATUSES, ids=str)
 async def test_a_status_comes_before_or_after_the_effect_as_its_name_says(trouble):
-    async with relayed(serve_http) as (scene, stream):
-        await scene.fail(stream, trouble, CONDITIONAL)
+    async with relayed(serve_http) as (context, stream):
+        await context.fail(stream, trouble, CONDITIONAL)
         status, headers = parsed(await read_all(stream))
     assert (status, headers[b"connection"]) == (int(trouble.name.split("-")[1]), b"close")
-    assert scene.received == [CONDITIONAL] * trouble.name.endswith("-after")
+    assert context.received == [CONDITIONAL] * trouble.name.endswith("-after")
 
 
 @pytest.mark.parametrize(
@@ -85,12 +85,12 @@ def test_the_refusal_of_a_head_request_has_no_body():
 
 
 async def test_the_status_404_spares_a_get_for_which_it_would_be_an_ordinary_response():
-    async with relayed(serve_http) as (scene, stream):
-        assert not scene.interceptor.is_fit(Call(DB, method="GET"), cell("db.1+status-404"))
-        scene.interceptor.begin_fault(Call(DB, method="POST"), TROUBLES["status-404"])
-        assert (await ask(stream, GET), scene.interceptor.links_with_writes) == (OK, set())
+    async with relayed(serve_http) as (context, stream):
+        assert not context.interceptor.is_fit(Call(DB, method="GET"), cell("db.1+status-404"))
+        context.interceptor.begin_fault(Call(DB, method="POST"), TROUBLES["status-404"])
+        assert (await ask(stream, GET), context.interceptor.links_with_writes) == (OK, set())
         assert (await ask(stream, POST)).startswith(b"HTTP/1.1 404 ")
-        assert scene.interceptor.links_with_writes == {DB}
+        assert context.interceptor.links_with_writes == {DB}
 
 
 @pytest.mark.parametrize(
@@ -100,43 +100,43 @@ async def test_the_status_412_hits_only_a_write_with_a_precondition(field):
     def with_field(request):
         return request.replace(b"\r\n", b"\r\n%s\r\n" % field, 1)
 
-    async with relayed(serve_http) as (scene, stream):
-        scene.interceptor.begin_fault(Call(DB, method="POST"), TROUBLES["status-412"])
+    async with relayed(serve_http) as (context, stream):
+        context.interceptor.begin_fault(Call(DB, method="POST"), TROUBLES["status-412"])
         assert [await ask(stream, each) for each in (POST, with_field(GET))] == [OK, OK]
-        assert scene.interceptor.links_with_conditions == set()
+        assert context.interceptor.links_with_conditions == set()
         assert (await ask(stream, with_field(POST))).startswith(b"HTTP/1.1 412 ")
-        assert scene.interceptor.links_with_conditions == {DB}
+        assert context.interceptor.links_with_conditions == {DB}
 
 
 async def test_a_status_after_the_effect_lets_the_body_follow_its_100_continue():
-    async def expecting(scene, stream):
+    async def expecting(context, stream):
         await stream.receive_some()
         await stream.send_all(http_messages.CONTINUE)
-        await serve_http(scene, stream)
+        await serve_http(context, stream)
 
-    async with relayed(expecting) as (scene, stream):
-        await scene.fail(stream, TROUBLES["status-504-after"], b"PUT / HTTP/1.1\r\n\r\n")
+    async with relayed(expecting) as (context, stream):
+        await context.fail(stream, TROUBLES["status-504-after"], b"PUT / HTTP/1.1\r\n\r\n")
         assert await stream.receive_some() == http_messages.CONTINUE
         assert (await ask(stream, b"body")).startswith(b"HTTP/1.1 504 ")
-        assert scene.received == [b"body"]
+        assert context.received == [b"body"]
 
 
 @pytest.mark.parametrize(("name", "received"), [("closed", []), ("closed-after", [b"hit"])])
 async def test_an_orderly_close_ends_the_stream_without_an_error(name, received):
-    async with relayed() as (scene, stream):
-        await scene.fail(stream, TROUBLES[name])
-        assert (await read_all(stream), scene.received) == (b"", received)
+    async with relayed() as (context, stream):
+        await context.fail(stream, TROUBLES[name])
+        assert (await read_all(stream), context.received) == (b"", received)
 
 
 async def test_connections_are_refused_during_an_outage_and_accepted_on_the_same_port_after_it():
-    async with relayed() as (scene, stream):
+    async with relayed() as (context, stream):
         await ask(stream, b"pooled")
         for _ in range(2):
-            scene.interceptor.begin_fault(Call(DB), TROUBLES["connection-refused"])
+            context.interceptor.begin_fault(Call(DB), TROUBLES["connection-refused"])
             with trio.socket.socket() as client, pytest.raises(ConnectionRefusedError):
-                await client.connect(scene.relay.address)
-            scene.interceptor.end_fault()
-            async with await scene.connect() as again:
+                await client.connect(context.relay.address)
+            context.interceptor.end_fault()
+            async with await context.connect() as again:
                 assert await ask(again, b"up") == b"up"
         await assert_is_reset(stream)
 
@@ -167,42 +167,42 @@ async def test_a_port_that_stays_taken_ends_the_drill_with_its_address(nursery, 
 
 
 async def test_a_new_connection_gets_no_response_until_the_outage_ends():
-    async with relayed() as (scene, stream):
+    async with relayed() as (context, stream):
         await ask(stream, b"first")
-        scene.interceptor.begin_fault(Call(DB), TROUBLES["connect-timeout"])
+        context.interceptor.begin_fault(Call(DB), TROUBLES["connect-timeout"])
         with trio.socket.socket() as client, trio.move_on_after(4 * QUIET_S) as scope:
-            await client.connect(scene.relay.address)
+            await client.connect(context.relay.address)
         assert scope.cancelled_caught
-        scene.interceptor.end_fault()
-        async with await scene.connect() as again:
+        context.interceptor.end_fault()
+        async with await context.connect() as again:
             assert await ask(again, b"up") == b"up"
         await assert_is_reset(stream)
 
 
 async def test_only_the_response_of_the_troubled_call_is_reframed():
-    async with relayed(serve_http) as (scene, stream):
-        await scene.fail(stream, TROUBLES["reframed-response"], GET)
+    async with relayed(serve_http) as (context, stream):
+        await context.fail(stream, TROUBLES["reframed-response"], GET)
         assert parsed(await stream.receive_some())[1][b"transfer-encoding"] == b"chunked"
         assert await ask(stream, GET) == OK
 
 
 @pytest.mark.parametrize(("name", "received"), [("black-hole", []), ("no-response", [b"hit"])])
 async def test_a_silent_connection_is_reset_only_when_its_outage_ends(name, received):
-    async with relayed() as (scene, stream), await scene.connect() as unused:
-        scene.interceptor.begin_fault(Call(DB), TROUBLES[name])
+    async with relayed() as (context, stream), await context.connect() as unused:
+        context.interceptor.begin_fault(Call(DB), TROUBLES[name])
         await stream.send_all(b"hit")
-        while not scene.relay.call_count or scene.received != received:
+        while not context.relay.call_count or context.received != received:
             await assert_is_silent(stream)
         await assert_is_silent(stream)
-        scene.interceptor.end_fault()
+        context.interceptor.end_fault()
         await assert_is_reset(stream)
-        assert (scene.received[:], await ask(unused, b"ok")) == (received, b"ok")
+        assert (context.received[:], await ask(unused, b"ok")) == (received, b"ok")
 
 
 async def test_a_dead_connection_hides_the_close_of_its_server_and_ends_with_the_client():
     closing = trio.Event()
-    async with relayed(lambda *_: closing.wait()) as (scene, stream):
-        await scene.fail(stream, TROUBLES["dead-connection"])
+    async with relayed(lambda *_: closing.wait()) as (context, stream):
+        await context.fail(stream, TROUBLES["dead-connection"])
         await assert_is_silent(stream)
         closing.set()
         await assert_is_silent(stream)
@@ -211,15 +211,15 @@ async def test_a_dead_connection_hides_the_close_of_its_server_and_ends_with_the
 
 
 async def test_the_body_of_a_response_is_cut_short_by_an_orderly_close():
-    async with relayed(serve_http) as (scene, stream):
-        await scene.fail(stream, TROUBLES["cut-response"], POST)
+    async with relayed(serve_http) as (context, stream):
+        await context.fail(stream, TROUBLES["cut-response"], POST)
         assert await read_all(stream) == HEAD + b"sto"
 
 
 @pytest.mark.parametrize("response", [b"+OK stored\r\n", b"HTTP/1.0 200 OK\r\n\r\nuntil the end"])
 async def test_a_response_without_a_declared_length_is_cut_short_by_a_reset(response):
-    async with relayed() as (scene, stream):
-        await scene.fail(stream, TROUBLES["cut-response"], response)
+    async with relayed() as (context, stream):
+        await context.fail(stream, TROUBLES["cut-response"], response)
         received = bytearray()
 
         async def receive():
@@ -233,48 +233,48 @@ async def test_a_response_without_a_declared_length_is_cut_short_by_a_reset(resp
 
 @pytest.mark.parametrize("text", [b"a", b"abc", bytes(range(256))], ids=len)
 async def test_a_slow_response_comes_whole_but_in_pieces_and_the_next_at_once(text):
-    async with relayed() as (scene, stream):
-        await scene.fail(stream, cell("db.1+slow-response:lasts=0.3s").troubles[0], text)
+    async with relayed() as (context, stream):
+        await context.fail(stream, cell("db.1+slow-response:lasts=0.3s").troubles[0], text)
         pieces = []
         while len(b"".join(pieces)) < len(text):
             pieces.append(await stream.receive_some())
         assert b"".join(pieces) == text
         assert len(pieces) > 1 or len(text) < 100
         assert await ask(stream, b"next") == b"next"
-        assert [each.has_failed for each in scene.interceptor.log.steps()] == [False, False]
+        assert [each.has_failed for each in context.interceptor.log.steps()] == [False, False]
 
 
 async def test_a_response_with_connection_close_is_the_last_of_its_connection():
-    async with relayed(serve_http) as (scene, stream):
-        await scene.fail(stream, TROUBLES["connection-close"], POST)
+    async with relayed(serve_http) as (context, stream):
+        await context.fail(stream, TROUBLES["connection-close"], POST)
         headers = {b"connection": b"close", b"content-length": b"6"}
         assert parsed(await stream.receive_some()) == (200, headers)
         await stream.send_all(POST)
         await assert_is_reset(stream)
-        assert scene.received == [POST]
+        assert context.received == [POST]
 
 
 @pytest.mark.parametrize(("version", "interim"), [(b"1.1", http_messages.CONTINUE), (b"1.0", b"")])
 async def test_an_interim_response_precedes_one_response_of_http_1_1(version, interim):
-    async with relayed(serve_http) as (scene, stream):
-        await scene.fail(stream, TROUBLES["interim-response"], GET.replace(b"1.1", version))
+    async with relayed(serve_http) as (context, stream):
+        await context.fail(stream, TROUBLES["interim-response"], GET.replace(b"1.1", version))
         assert (await stream.receive_some(), await ask(stream, GET)) == (interim + OK, OK)
 
 
 async def test_only_idle_connections_are_closed():
     has_call, may_respond = trio.Event(), trio.Event()
 
-    async def respond_late(scene, stream):
+    async def respond_late(context, stream):
         async for chunk in stream:
             if chunk == b"slow":
                 has_call.set()
                 await may_respond.wait()
             await stream.send_all(chunk)
 
-    async with relayed(respond_late) as (scene, idle), await scene.connect() as busy:
+    async with relayed(respond_late) as (context, idle), await context.connect() as busy:
         await ask(idle, b"done")
         await busy.send_all(b"slow")
         await has_call.wait()
-        assert (scene.relay.close_idle(), await read_all(idle)) == (1, b"")
+        assert (context.relay.close_idle(), await read_all(idle)) == (1, b"")
         may_respond.set()
         assert await busy.receive_some() == b"slow"

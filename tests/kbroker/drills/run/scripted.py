@@ -10,7 +10,7 @@ from kbroker.drills.judge.compare.ledger import Page
 from kbroker.drills.judge.inputs import Start
 from kbroker.drills.judge.rounds import judge_start
 from kbroker.drills.options.services import UNNAMED
-from kbroker.drills.run.scene.feed import BAD_KEY
+from kbroker.drills.run.context.feed import BAD_KEY
 from kbroker.drills.seed.inputs import visible
 from kbroker.drills.troubles.events import Fetched
 from tests.kbroker.drills.readers import FIRST, group

@@ -5,8 +5,8 @@ from dataclasses import dataclass, field, replace
 
 import trio
 
-from kbroker.drills.run.scene import brokers
-from kbroker.drills.run.scene.feed import BAD_KEY
+from kbroker.drills.run.context import brokers
+from kbroker.drills.run.context.feed import BAD_KEY
 from kbroker.drills.run.services import leftovers
 from kbroker.drills.troubles.events import Fetched
 from kbroker.harness.control.batches import Batch

@@ -4,8 +4,8 @@ import zlib
 
 import pytest
 
-from kbroker.drills.run.scene import load
-from kbroker.drills.run.scene.load import PADDING_HEADER, RoundLoad
+from kbroker.drills.run.context import load
+from kbroker.drills.run.context.load import PADDING_HEADER, RoundLoad
 from kbroker.drills.seed.ids import ID_MARK
 from kbroker.drills.seed.inputs import visible
 from kbroker.harness.control.batches import Batch

@@ -2,10 +2,10 @@
 
 import pytest
 
-from kbroker.drills.run.scene.shaping import RUN_BYTES_MAX, reshaped
+from kbroker.drills.run.context.shaping import RUN_BYTES_MAX, reshaped
 from kbroker.drills.seed.ids import ID_MARK
 from kbroker.drills.seed.inputs import NO_POSITION, Input
-from kbroker.drills.troubles.scene import Extra
+from kbroker.drills.troubles.context import Extra
 from tests.kbroker.drills.run.live_systems import live_system_of
 from tests.kbroker.drills.samples import given
 

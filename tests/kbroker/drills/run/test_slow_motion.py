@@ -6,8 +6,8 @@ from dataclasses import replace
 import pytest
 import trio
 
-from kbroker.drills.run.scene.feed import RoundFeed
-from kbroker.drills.run.scene.scene import RoundScene
+from kbroker.drills.run.context.feed import RoundFeed
+from kbroker.drills.run.context.round_context import RoundContext
 from kbroker.drills.seed.inputs import portions_of
 from kbroker.drills.troubles.profile import Pace
 from kbroker.harness.control.chaos.facts import Facts
@@ -46,7 +46,7 @@ async def reached(name, pace, commit_after_s):
     live.instances.supervisor = worker
     live.reading.served.update(dict.fromkeys(live.reading.inputs, 99))
     page = live.open_page()
-    scene = RoundScene(live, cell(name), RoundFeed(live, page, portions_of(page.copy.inputs)))
+    context = RoundContext(live, cell(name), RoundFeed(live, page, portions_of(page.copy.inputs)))
 
     async def commit():
         await trio.sleep(commit_after_s)
@@ -55,7 +55,7 @@ async def reached(name, pace, commit_after_s):
     async with trio.open_nursery() as nursery:
         nursery.start_soon(worker.work)
         nursery.start_soon(commit)
-        await scene.reach()
+        await context.reach()
         await trio.sleep(1)
         nursery.cancel_scope.cancel()
     return worker

@@ -6,8 +6,8 @@ from dataclasses import replace
 
 import trio
 
+from kbroker.drills.run.context import brokers
 from kbroker.drills.run.rounds import round_runner
-from kbroker.drills.run.scene import brokers
 from kbroker.drills.run.services import leftovers
 from kbroker.drills.troubles.definitions import shares
 from kbroker.drills.troubles.moments import SITE_OF_API, Site

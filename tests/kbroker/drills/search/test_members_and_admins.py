@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from kbroker.drills.run.scene import brokers
+from kbroker.drills.run.context import brokers
 from kbroker.drills.troubles.events import FaultInjected, Performed
 from kbroker.testing import drill
 from tests.kbroker.drills.run.worlds import World, ended_with

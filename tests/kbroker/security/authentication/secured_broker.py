@@ -20,7 +20,7 @@ from kbroker.wire.messages.create_delegation_token import (
     CreateDelegationTokenRequest,
     CreateDelegationTokenResponse,
 )
-from tests.kbroker.broker.scene import TrioClock
+from tests.kbroker.broker.context import TrioClock
 from tests.sim.broker import Caller, Machine
 
 PASSWORD = "open sesame"

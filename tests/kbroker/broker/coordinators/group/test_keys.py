@@ -6,7 +6,7 @@ from kbroker.compat.kit import request_for
 from kbroker.config.broker_values import BROKER_KEYS
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.messages import incremental_alter_configs as configs
-from tests.kbroker.broker.scene import TrioClock
+from tests.kbroker.broker.context import TrioClock
 from tests.sim.broker import Machine
 
 RANGES = {

@@ -18,8 +18,8 @@ from kbroker.broker.coordinators.runtime.shard import CoordinatedTopic
 from kbroker.storage.errors import RecordTooLarge
 from kbroker.storage.record.compression import Codec
 from kbroker.wire.errors import ErrorCode
+from tests.kbroker.broker.context import TrioClock
 from tests.kbroker.broker.coordinators.shards import LOG_PATH, MemoryPartition
-from tests.kbroker.broker.scene import TrioClock
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator

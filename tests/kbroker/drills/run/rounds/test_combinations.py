@@ -7,7 +7,7 @@ from itertools import filterfalse, pairwise
 import pytest
 import trio
 
-from kbroker.drills.run.scene.feed import BAD_KEY
+from kbroker.drills.run.context.feed import BAD_KEY
 from kbroker.drills.seed.inputs import visible
 from kbroker.drills.troubles.cells import Cell, why_illegal
 from kbroker.drills.troubles.definitions import TROUBLES

@@ -166,11 +166,11 @@ async def test_a_service_that_had_all_its_input_before_the_trouble_gets_more(
 async def test_a_new_definition_is_planned_chosen_played_and_reported(
     autojump_clock, new_world, monkeypatch
 ):
-    async def elect(scene):
-        await scene.reach()
-        await scene.brokers.perform("elect")
-        scene.remark("the leaders were elected")
-        await scene.release()
+    async def elect(context):
+        await context.reach()
+        await context.brokers.perform("elect")
+        context.remark("the leaders were elected")
+        await context.release()
 
     new = Trouble(
         name="election",

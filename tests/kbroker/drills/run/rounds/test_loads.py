@@ -7,8 +7,8 @@ import pytest
 import trio
 
 from kbroker.drills.plan.planning import why_impossible
+from kbroker.drills.run.context import brokers, load
 from kbroker.drills.run.rounds import round_runner
-from kbroker.drills.run.scene import brokers, load
 from kbroker.drills.seed.inputs import visible
 from kbroker.drills.troubles.definitions import TROUBLES
 from kbroker.drills.troubles.sizes import LASTS

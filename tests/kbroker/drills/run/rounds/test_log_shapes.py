@@ -3,14 +3,14 @@
 import pytest
 
 from kbroker.drills.plan.planning import plan
-from kbroker.drills.run.scene.feed import RoundFeed
-from kbroker.drills.run.scene.load import RoundLoad
-from kbroker.drills.run.scene.scene import RoundScene
+from kbroker.drills.run.context.feed import RoundFeed
+from kbroker.drills.run.context.load import RoundLoad
+from kbroker.drills.run.context.round_context import RoundContext
 from kbroker.drills.seed.ids import ID_MARK
 from kbroker.drills.seed.inputs import NO_POSITION, portions_of, visible
 from kbroker.drills.troubles.cells import Cell
+from kbroker.drills.troubles.context import Unreached
 from kbroker.drills.troubles.definitions import TROUBLES, log_transactions, logs
-from kbroker.drills.troubles.scene import Unreached
 from kbroker.drills.troubles.trouble import Trouble
 from kbroker.harness.control.batches import Batch, encode
 from kbroker.harness.control.entries import Transaction
@@ -32,7 +32,7 @@ async def inputs_with(trouble, seed):
     page = live.open_page()
     portions = portions_of(page.copy.inputs)
     feed = RoundFeed(live, page, portions)
-    await trouble.prepare(RoundScene(live, Cell(troubles=(trouble,)), feed))
+    await trouble.prepare(RoundContext(live, Cell(troubles=(trouble,)), feed))
     return [*portions.before, *feed.during, *feed.meanwhile, *feed.after], page.copy.records
 
 

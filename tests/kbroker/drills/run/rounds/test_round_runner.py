@@ -7,11 +7,11 @@ import pytest
 import trio
 
 from kbroker.drills.plan.waiting import LOST_S, SUSPECT_LOST_S, Limits, limits_of
+from kbroker.drills.run.context import brokers
+from kbroker.drills.run.context.feed import RoundFeed
+from kbroker.drills.run.context.round_context import RoundContext
 from kbroker.drills.run.results.topic_watch import REREAD_S_MAX
 from kbroker.drills.run.rounds import observation, round_runner
-from kbroker.drills.run.scene import brokers
-from kbroker.drills.run.scene.feed import RoundFeed
-from kbroker.drills.run.scene.scene import RoundScene
 from kbroker.drills.run.services import leftovers
 from kbroker.drills.run.services.interceptor import Call
 from kbroker.drills.run.services.supervisor import Exit
@@ -169,13 +169,13 @@ async def test_the_time_of_an_outage_is_not_taken_from_the_patience(autojump_clo
     system = Scripted()
     live = system.live
     page = live.open_page()
-    scene = RoundScene(
+    context = RoundContext(
         live, cell("db.1+down"), RoundFeed(live, page, portions_of(page.copy.inputs))
     )
-    scene.call = Call(DB)
+    context.call = Call(DB)
     await live.progress.decide(lambda state: "finished" if state.stalled_s > 5 else None)
     live.progress.resume()
-    await scene.release()
+    await context.release()
     assert (await live.progress.look()).stalled_s < 1
 
 

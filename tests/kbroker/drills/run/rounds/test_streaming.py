@@ -7,11 +7,11 @@ import pytest
 import trio
 
 from kbroker.drills.judge.compare.ledger import Ledger
+from kbroker.drills.run.context.feed import RoundFeed
+from kbroker.drills.run.context.load import RoundLoad
+from kbroker.drills.run.context.round_context import RoundContext
 from kbroker.drills.run.rounds import streaming
 from kbroker.drills.run.rounds.streaming import AHEAD_COPIES, STREAM_S, streamed
-from kbroker.drills.run.scene.feed import RoundFeed
-from kbroker.drills.run.scene.load import RoundLoad
-from kbroker.drills.run.scene.scene import RoundScene
 from kbroker.drills.run.system.feeding import TopicFeeder
 from kbroker.drills.seed.inputs import Portions
 from tests.kbroker.drills.readers import FIRST, group
@@ -35,7 +35,7 @@ async def times_of_input(service, name="busy+sigkill", trouble_s=0):
     live.progress.stuck_s = 60
     load = RoundLoad(live, cell(name), pages)
     feed = RoundFeed(live, pages[0], Portions([], pages[0].copy.inputs, [], []), load)
-    async with streamed(RoundScene(live, cell(name), feed), pages):
+    async with streamed(RoundContext(live, cell(name), feed), pages):
         await trio.sleep(trouble_s)
     assert len(times) == ORDERS * len(pages), "each copy that is judged is written whole"
     return times

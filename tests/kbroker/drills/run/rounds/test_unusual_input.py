@@ -2,8 +2,8 @@ from itertools import pairwise
 
 import pytest
 
-from kbroker.drills.run.scene.feed import RoundFeed
-from kbroker.drills.run.scene.scene import RoundScene
+from kbroker.drills.run.context.feed import RoundFeed
+from kbroker.drills.run.context.round_context import RoundContext
 from kbroker.drills.run.system import backlog
 from kbroker.drills.run.system.backlog import write_backlog
 from kbroker.drills.run.system.feeding import TopicFeeder
@@ -23,7 +23,7 @@ async def entries_with(trouble):
     page = live.open_page()
     portions = portions_of(page.copy.inputs)
     feed = RoundFeed(live, page, portions)
-    await trouble.prepare(RoundScene(live, Cell(troubles=(trouble,)), feed))
+    await trouble.prepare(RoundContext(live, Cell(troubles=(trouble,)), feed))
     inputs = [*portions.before, *feed.during, *feed.meanwhile, *feed.after]
     return [each.entry for each in inputs], page.copy.records
 

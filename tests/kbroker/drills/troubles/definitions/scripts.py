@@ -20,10 +20,10 @@ calls, and node 3 is the coordinator.
 
 from itertools import count, groupby
 
-from kbroker.drills.run.scene import brokers
-from kbroker.drills.run.scene.brokers import RoundBrokers
-from kbroker.drills.run.scene.feed import RoundFeed
-from kbroker.drills.run.scene.scene import RoundScene
+from kbroker.drills.run.context import brokers
+from kbroker.drills.run.context.brokers import RoundBrokers
+from kbroker.drills.run.context.feed import RoundFeed
+from kbroker.drills.run.context.round_context import RoundContext
 from tests.kbroker.drills.run import scripted
 from tests.kbroker.drills.run.worlds import World
 from tests.kbroker.drills.samples import cell
@@ -41,7 +41,7 @@ class Script:
         self.world, self.configs = World(monkeypatch, **seen), dict(CONFIGS)
         self.writes, self._steps, self._is_on = [], [], False
         self._patch, self._rule_ids = monkeypatch.setattr, count(1)
-        self._follow_scene()
+        self._follow_context()
         self._follow_brokers()
         processes = self.world.processes
         for name in ("send", "begin_stop"):
@@ -56,16 +56,16 @@ class Script:
         steps += filter(None, [self.verdict.played.unreached])
         return "; ".join(steps[1:] if steps[0] == "reach" else ["first", *steps])
 
-    def _follow_scene(self):
-        play, reach, write_rest = RoundScene.play, RoundScene.reach, RoundFeed.write_rest
+    def _follow_context(self):
+        play, reach, write_rest = RoundContext.play, RoundContext.reach, RoundFeed.write_rest
 
-        async def playing(scene):
+        async def playing(context):
             self._is_on = True
-            return await play(scene)
+            return await play(context)
 
-        async def reaching(scene, **arguments):
+        async def reaching(context, **arguments):
             self._is_on = False
-            await reach(scene, **arguments)
+            await reach(context, **arguments)
             self._is_on = True
             self._steps.append("reach")
 
@@ -76,15 +76,15 @@ class Script:
         def sleep(_, seconds, since_moment=False):
             return seconds >= PAUSE_S and "until " * since_moment + f"{seconds:g}s"
 
-        self._patch(RoundScene, "play", playing)
-        self._patch(RoundScene, "reach", reaching)
+        self._patch(RoundContext, "play", playing)
+        self._patch(RoundContext, "reach", reaching)
         self._patch(RoundFeed, "write_rest", ending)
-        self._spy(RoundScene, "release", lambda scene: scene.call and "release")
-        self._spy(RoundScene, "sleep", sleep)
-        self._spy(RoundScene, "wait_settled", lambda _: "settled")
-        self._spy(RoundScene, "wait_paused", lambda *_: "paused")
-        self._spy(RoundScene, "holding", lambda _, site: site and f"hold {site}")
-        self._spy(RoundScene, "close_idle_links", lambda _: "close links")
+        self._spy(RoundContext, "release", lambda context: context.call and "release")
+        self._spy(RoundContext, "sleep", sleep)
+        self._spy(RoundContext, "wait_settled", lambda _: "settled")
+        self._spy(RoundContext, "wait_paused", lambda *_: "paused")
+        self._spy(RoundContext, "holding", lambda _, site: site and f"hold {site}")
+        self._spy(RoundContext, "close_idle_links", lambda _: "close links")
 
     def _follow_brokers(self):
         perform = RoundBrokers.perform

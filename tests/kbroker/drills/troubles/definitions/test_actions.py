@@ -2,7 +2,7 @@
 
 import pytest
 
-from kbroker.drills.run.scene import brokers
+from kbroker.drills.run.context import brokers
 from kbroker.drills.seed.inputs import visible
 from kbroker.drills.troubles.definitions.changes import WAS_MET
 from kbroker.drills.troubles.trouble import Does

@@ -3,7 +3,7 @@
 import pytest
 import trio
 
-from kbroker.drills.run.scene.brokers import RoundBrokers
+from kbroker.drills.run.context.brokers import RoundBrokers
 from kbroker.drills.troubles.definitions import TROUBLES
 from tests.kbroker.drills.run.worlds import CALL_S, World, ended_with
 from tests.kbroker.drills.samples import cell

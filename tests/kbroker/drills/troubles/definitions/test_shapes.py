@@ -6,8 +6,8 @@ import pytest
 import trio
 
 from kbroker.client.json_records import GivenRecord
-from kbroker.drills.run.scene.feed import RoundFeed
-from kbroker.drills.run.scene.scene import RoundScene
+from kbroker.drills.run.context.feed import RoundFeed
+from kbroker.drills.run.context.round_context import RoundContext
 from kbroker.drills.seed.ids import ID_MARK
 from kbroker.drills.seed.inputs import NO_POSITION, Portions, visible
 from kbroker.harness.control.batches import Batch, encode
@@ -27,7 +27,7 @@ async def written(name, headers=()):
     live.reading.ends["in", 0], tried = END, cell(f"idle+{name}")
     page = live.open_page()
     feed = RoundFeed(live, page, Portions([], page.copy.inputs[:4], page.copy.inputs[4:], []))
-    await tried.troubles[0].prepare(RoundScene(live, tried, feed))
+    await tried.troubles[0].prepare(RoundContext(live, tried, feed))
     return page.copy.records, [*feed.during, *feed.meanwhile], feed.after
 
 

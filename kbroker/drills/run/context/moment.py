@@ -15,10 +15,10 @@ from kbroker.drills.run.services import leftovers
 from kbroker.drills.run.services.instances import FIRST
 from kbroker.drills.seed.inputs import visible
 from kbroker.drills.troubles import aims
+from kbroker.drills.troubles.context import Unreached
 from kbroker.drills.troubles.events import Remarked
 from kbroker.drills.troubles.moments import CallMoment, Phase, Site
 from kbroker.drills.troubles.profile import HEARTBEAT_S, TIMER_S
-from kbroker.drills.troubles.scene import Unreached
 
 from .brokers import RoundBrokers
 from .feed import TRICKLE_S

@@ -11,10 +11,10 @@ import trio
 from kbroker.drills.plan.waiting import has_paused
 from kbroker.drills.seed.inputs import portions_of
 from kbroker.drills.timeline import Noted
+from kbroker.drills.troubles.context import Unreached
 from kbroker.drills.troubles.events import Held, IdleConnectionsClosed, Remarked
 from kbroker.drills.troubles.moments import Site
 from kbroker.drills.troubles.profile import TIMER_S
-from kbroker.drills.troubles.scene import Unreached
 from kbroker.drills.troubles.trouble import OUTAGE_S, Timing
 from kbroker.harness.control.entries import Transaction
 
@@ -31,14 +31,14 @@ if TYPE_CHECKING:
     from kbroker.drills.run.system.live_system import LiveSystem
     from kbroker.drills.seed.inputs import Input
     from kbroker.drills.troubles.cells import Cell
-    from kbroker.drills.troubles.scene import Scene
+    from kbroker.drills.troubles.context import Context
     from kbroker.drills.troubles.sizes import Size
     from kbroker.drills.troubles.trouble import Action
     from kbroker.harness.control.chaos.facts import Facts
 
 
-class RoundScene:
-    """Implements `Scene`. `troubles/scene.py` documents its methods, and those of its parts."""
+class RoundContext:
+    """Implements `Context`. `troubles/context.py` documents its methods, and those of its parts."""
 
     def __init__(self, live: LiveSystem, cell: Cell, feed: RoundFeed) -> None:
         self.live, self.cell, self.feed = live, cell, feed
@@ -85,12 +85,12 @@ class RoundScene:
         """Return the input of another copy, as a trouble changes it."""
         portions = portions_of(page.copy.inputs)
         feed = RoundFeed(self.live, page, portions)
-        await prepare(RoundScene(self.live, self.cell, feed))
+        await prepare(RoundContext(self.live, self.cell, feed))
         self.feed.doubled |= feed.doubled
         inputs = [*portions.before, *feed.during, *feed.meanwhile, *feed.after]
         return [_with_own_transaction(each, page) for each in inputs]
 
-    async def _only_the_call(self, _: Scene) -> None:
+    async def _only_the_call(self, _: Context) -> None:
         """Play a cell in which no trouble has an action of its own."""
         await self.reach()
         await self.feed.write()

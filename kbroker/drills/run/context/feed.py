@@ -11,8 +11,8 @@ import trio
 
 from kbroker.drills.seed.inputs import NO_POSITION, Input, in_batches, visible
 from kbroker.drills.troubles.cells import Cell
+from kbroker.drills.troubles.context import Unreached
 from kbroker.drills.troubles.events import UnusualInputWritten
-from kbroker.drills.troubles.scene import Unreached
 from kbroker.harness.control.entries import Gap, Transaction
 from kbroker.harness.control.link import plain_nursery
 from kbroker.harness.control.seed import records_of, with_records
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from kbroker.drills.judge.compare.ledger import Page
     from kbroker.drills.run.system.live_system import LiveSystem
     from kbroker.drills.seed.inputs import Portions
-    from kbroker.drills.troubles.scene import Extra, Run
+    from kbroker.drills.troubles.context import Extra, Run
     from kbroker.drills.troubles.trouble import Trouble
     from kbroker.harness.control.entries import Entry
 

@@ -52,7 +52,7 @@ class TrioClock:
 
 
 @dataclass
-class Scene:
+class Context:
     """A running broker with one empty topic."""
 
     machine: Machine
@@ -100,12 +100,12 @@ class Scene:
         return answer.topics[0].partitions[0].offset
 
 
-async def records_left(scene: Scene) -> int:
+async def records_left(context: Context) -> int:
     """Produce eight records with one key, two per segment, and return how many remain."""
     for _ in range(8):
-        await scene.produce(400_000)
+        await context.produce(400_000)
     await pass_time(30)
-    size = sum(map(scene.machine.disk.size, scene.files()))
+    size = sum(map(context.machine.disk.size, context.files()))
     return size // 400_000
 
 
@@ -129,22 +129,22 @@ class Case:
 
     key: str
     value: str
-    look: Callable[[Scene], Awaitable[object]]
+    look: Callable[[Context], Awaitable[object]]
     without: object
     with_it: object
     beneath: dict[str, str] = field(default_factory=dict)  # the broker's own settings
 
 
-async def producers(scene: Scene) -> object:
-    await scene.produce(producer_id=7)
+async def producers(context: Context) -> object:
+    await context.produce(producer_id=7)
     await pass_time(30)
     request = DescribeProducersRequest(topics=[TopicRequest(name=TOPIC, partition_indexes=[0])])
-    answer = await scene.client.call(request, DescribeProducersResponse)
+    answer = await context.client.call(request, DescribeProducersResponse)
     return len(answer.topics[0].partitions[0].active_producers)
 
 
-async def first_offset(scene: Scene) -> object:
+async def first_offset(context: Context) -> object:
     for _ in range(4):
-        await scene.produce(400_000)
+        await context.produce(400_000)
     await pass_time(60)
-    return await scene.earliest()
+    return await context.earliest()

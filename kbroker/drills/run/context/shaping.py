@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.client.json_records import GivenRecord
 from kbroker.drills.seed.inputs import NO_POSITION, Input, visible
-from kbroker.drills.troubles.scene import Extra, Run, Unreached
+from kbroker.drills.troubles.context import Extra, Run, Unreached
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence

@@ -19,9 +19,9 @@ from kbroker.drills.plan.waiting import AUTO_COMMIT_S, GAPS, is_consumed
 from kbroker.drills.run.results.kafka_errors import is_of
 from kbroker.drills.run.services import leftovers
 from kbroker.drills.troubles import aims
+from kbroker.drills.troubles.context import Unreached
 from kbroker.drills.troubles.events import ChangeMet, Performed, Truncated
 from kbroker.drills.troubles.profile import TIMER_S
-from kbroker.drills.troubles.scene import Unreached
 from kbroker.harness.control.errors import InvalidArgument
 from kbroker.harness.control.link import plain_nursery
 from kbroker.harness.control.operations import perform

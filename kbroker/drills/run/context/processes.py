@@ -10,10 +10,10 @@ from kbroker.drills.plan.waiting import AUTO_COMMIT_S, GAPS, SUSPECT_LOST_S, has
 from kbroker.drills.run.services import share_groups
 from kbroker.drills.run.services.environment import INSTANCE_VARIABLE
 from kbroker.drills.run.services.instances import FIRST, SECOND
+from kbroker.drills.troubles.context import Unreached
 from kbroker.drills.troubles.events import SecondInstanceJoined
 from kbroker.drills.troubles.moments import Site
 from kbroker.drills.troubles.profile import HEARTBEAT_S, TIMER_S
-from kbroker.drills.troubles.scene import Unreached
 from kbroker.harness.check.rules.producers_fence_each_other import TURNS
 from kbroker.system.processes import SIGCONT, SIGKILL
 

@@ -217,7 +217,7 @@ class Feed(Protocol):
         """Write the input in transactions, between aborted ones that hold another copy of it."""
 
 
-class Scene(Protocol):
+class Context(Protocol):
     @property
     def processes(self) -> Processes: ...
 

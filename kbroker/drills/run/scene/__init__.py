@@ -1,1 +1,0 @@
-"""Carries out the troubles of one round: the `Scene` through which their definitions act."""
