@@ -21,8 +21,8 @@ from .target import DEFAULT_SOURCE
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from kbroker.compat.differential.playing import Played
     from kbroker.compat.differential.recording import Recording
+    from kbroker.compat.differential.scenario_runner import Observations
 
     from .plan import RunPlan
     from .target import Target
@@ -157,19 +157,19 @@ class Doubts:
     def has_acls(self) -> bool:
         return self._is_refused or bool(login.chosen()) or "authorizer.class.name" in self._touched
 
-    def without_settings(self, played: Played) -> Played:
+    def without_settings(self, observed: Observations) -> Observations:
         """Return a transcript without the other brokers, and the configs that someone has set."""
         if len(self._node_ids) > 1:
-            played = _without_other_brokers(played)
+            observed = _without_other_brokers(observed)
         if not self._touched:
-            return played
+            return observed
         transcript = [
             replace(entry, answer=self._stripped(entry.answer))
             if entry.api in ("DescribeConfigs", "CreateTopics", "note")
             else entry
-            for entry in played.transcript
+            for entry in observed.transcript
         ]
-        return replace(played, transcript=transcript)
+        return replace(observed, transcript=transcript)
 
     def _stripped(self, tree: Any) -> Any:
         if isinstance(tree, dict):
@@ -184,16 +184,16 @@ class Doubts:
         return isinstance(tree, dict) and "config_source" in tree and tree["name"] in self._touched
 
 
-def _without_other_brokers(played: Played) -> Played:
+def _without_other_brokers(observed: Observations) -> Observations:
     transcript = []
-    for entry in played.transcript:
+    for entry in observed.transcript:
         answer: Any = entry.answer
         if isinstance(answer, dict) and answer.get("brokers"):
-            node_id = played.names.node_id
+            node_id = observed.names.node_id
             own = [b for b in answer["brokers"] if b.get("node_id", b.get("broker_id")) == node_id]
             entry = replace(entry, answer=answer | {"brokers": own})
         transcript.append(entry)
-    return replace(played, transcript=transcript)
+    return replace(observed, transcript=transcript)
 
 
 def _step_name(check_id: str, step: str) -> str:
@@ -215,8 +215,10 @@ def _touched_settings(target: Target, recording: Recording) -> dict[str, bool]:
 
 
 def _recorded(recording: Recording, scenario: str, step: str) -> Any:
-    played = recording.scenarios.get(scenario)
-    return next((e.answer for e in played.transcript if e.step == step), None) if played else None
+    observed = recording.scenarios.get(scenario)
+    return (
+        next((e.answer for e in observed.transcript if e.step == step), None) if observed else None
+    )
 
 
 def _of_settings(touched: dict[str, bool]) -> Iterator[Doubt]:
@@ -253,8 +255,8 @@ def _of_the_cluster(plan: RunPlan, target: Target, recording: Recording) -> Iter
 
 
 def _recorded_levels(recording: Recording) -> dict[str, int]:
-    played = recording.scenarios.get("api_versions.versions")
-    for entry in played.transcript if played else ():
+    observed = recording.scenarios.get("api_versions.versions")
+    for entry in observed.transcript if observed else ():
         answer: Any = entry.answer
         if isinstance(answer, dict) and answer.get("finalized_features"):
             levels = {one["name"]: one["max_version_level"] for one in answer["finalized_features"]}

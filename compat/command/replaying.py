@@ -8,9 +8,9 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from kbroker.compat.differential.peer import WITHHELD
-from kbroker.compat.differential.playing import askable, play_all
 from kbroker.compat.differential.recording import read, recorded
 from kbroker.compat.differential.run import numbered
+from kbroker.compat.differential.scenario_runner import askable, run_all
 from kbroker.compat.differential.scenarios import all_scenarios
 from kbroker.compat.reports.results import Outcome
 from kbroker.wire.messages.delete_topics import DeleteTopicsRequest
@@ -22,7 +22,7 @@ from .slowness import outlasting_sessions
 
 if TYPE_CHECKING:
     from kbroker.common.releases.release import Release
-    from kbroker.compat.differential.playing import Played
+    from kbroker.compat.differential.scenario_runner import Observations
     from kbroker.compat.differential.scenarios import Scenario
     from kbroker.compat.reports.results import Check
 
@@ -74,19 +74,19 @@ class Replays:
         reason = self.doubts.against(scenario.name)
         if scenario.alone and not plan.is_disposable:
             reason = f"{DISPOSABLE}: it changes the cluster"
-        if reason or not scenario.is_playable(versions):
+        if reason or not scenario.is_runnable(versions):
             return scenario_checks(scenario, self._recording, target.served, None, reason=reason)
         began = time.monotonic()
-        (played,) = play_all([scenario], {"r": target.side}, versions, plan.seed, at_once=1)
+        (observed,) = run_all([scenario], {"r": target.side}, versions, plan.seed, at_once=1)
         seconds = time.monotonic() - began
-        return outlasting_sessions(self._compare(scenario, played["r"]), seconds)
+        return outlasting_sessions(self._compare(scenario, observed["r"]), seconds)
 
-    def _compare(self, scenario: Scenario, played: Played) -> list[Check]:
+    def _compare(self, scenario: Scenario, observed: Observations) -> list[Check]:
         """Judge the steps that were sent, and that the broker's settings do not decide."""
         assert self._plan.target is not None
         theirs = self._recording.scenarios[scenario.name]
-        recorded_steps, steps = numbered(theirs.transcript), numbered(played.transcript)
-        is_cut_short = played.end.startswith("Unsafe")
+        recorded_steps, steps = numbered(theirs.transcript), numbered(observed.transcript)
+        is_cut_short = observed.end.startswith("Unsafe")
         reasons: dict[tuple[str, int], str] = {}  # by API and version
         left_out = set()
         for key, entry in recorded_steps.items():
@@ -101,14 +101,14 @@ class Replays:
             left_out.add(key[:3])
         # Steps that share a name are matched by their order, so they stay or go together.
         kept = [entry for key, entry in steps.items() if key[:3] not in left_out]
-        theirs, played = map(
-            self.doubts.without_settings, (theirs, replace(played, transcript=kept))
+        theirs, observed = map(
+            self.doubts.without_settings, (theirs, replace(observed, transcript=kept))
         )
         checks = scenario_checks(
             scenario,
             replace(self._recording, scenarios={scenario.name: theirs}),
             self._plan.target.served,
-            played,
+            observed,
             withheld=lambda entry: (entry.step, entry.api, entry.version) in left_out,
         )
         for check in checks:

@@ -20,8 +20,8 @@ from .fairness import differing_fields, names_a_broker, renumbered
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence
 
-    from kbroker.compat.differential.playing import Played, Served
     from kbroker.compat.differential.recording import Recording
+    from kbroker.compat.differential.scenario_runner import Observations, Served
     from kbroker.compat.differential.scenarios import Scenario
     from kbroker.compat.tree import Tree
 
@@ -33,7 +33,7 @@ READS = re.compile(r"Fetch|List|Metadata|OffsetF|Find|ApiVersions|Read|Sasl|.*De
 KEYS = {api.name: key for key, api in API_TABLE.items()}
 
 
-def planned_checks(name: str, recorded: Played) -> list[Check]:
+def planned_checks(name: str, recorded: Observations) -> list[Check]:
     """Return the checks of a recorded scenario, not yet judged, to list or select them."""
     apis = Counter(entry.api for entry in recorded.transcript if entry.api != NOTE)
     main = apis.most_common(1)[0][0] if apis else FRAMES
@@ -49,25 +49,25 @@ def scenario_checks(
     scenario: Scenario,
     recording: Recording,
     served: Served,
-    played: Played | None,
+    observed: Observations | None,
     *,
     reason: str = "",
     withheld: Callable[[Entry], bool] = lambda _: False,
 ) -> list[Check]:
     """Judge every check of a scenario. `served` has the versions that the broker advertises.
 
-    `played` is None if the scenario did not run, and `reason` then says why, unless the broker
-    lacks one of its APIs. With `played`, a `reason` says that the run cut the scenario short.
+    `observed` is None if the scenario did not run, and `reason` then says why, unless the broker
+    lacks one of its APIs. With `observed`, a `reason` says that the run cut the scenario short.
     `withheld` tells the recorded steps that were not sent because they need --disposable.
     """
     recorded = recording.scenarios[scenario.name]
     checks = {check.id: check for check in planned_checks(scenario.name, recorded)}
     offer = _Offer(recording.served, served)
-    theirs, ours = numbered(recorded.transcript), numbered(played.transcript if played else [])
-    compared = paired(recorded, played) if played else {}
+    theirs, ours = numbered(recorded.transcript), numbered(observed.transcript if observed else [])
+    compared = paired(recorded, observed) if observed else {}
     differences = dict(_differences(ours, compared))
-    stop = _why_not_reached(scenario, offer, played, reason, list(differences.values()))
-    is_other_node = played is not None and played.names.node_id != recorded.names.node_id
+    stop = _why_not_reached(scenario, offer, observed, reason, list(differences.values()))
+    is_other_node = observed is not None and observed.names.node_id != recorded.names.node_id
     # Why an earlier write took effect only on Kafka, through no fault of the broker.
     detours: dict[str, str] = {}
     for key, entry in theirs.items():
@@ -124,7 +124,7 @@ class _Offer:
 def _why_not_reached(
     scenario: Scenario,
     offer: _Offer,
-    played: Played | None,
+    observed: Observations | None,
     reason: str,
     differences: Sequence[Difference],
 ) -> Check:
@@ -138,17 +138,17 @@ def _why_not_reached(
     needed = [API_TABLE[request.API_KEY or 0].name for request in scenario.requests]
     absent = next((_unadvertised(api) for api in needed if KEYS[api] not in offer.served), "")
     older = next(filter(None, map(offer.lacks_newest, needed)), "")
-    if played is None:
+    if observed is None:
         lack = absent or older or "a version that it needs is not advertised"
-        return verdict("" if scenario.is_playable(offer.served) else lack, reason or "not run")
-    if reason or not played.end:
+        return verdict("" if scenario.is_runnable(offer.served) else lack, reason or "not run")
+    if reason or not observed.end:
         return verdict("" if reason else older, reason or "the scenario took another course")
-    kind, _, text = played.end.partition(": ")
+    kind, _, text = observed.end.partition(": ")
     if kind == NotServed.__name__:
         return verdict(_unadvertised(text.partition(" ")[0]), "")
     if kind == UnsupportedFieldError.__name__:
         return verdict(f"needs a newer version of {text.partition('Request')[0]}", "")
-    last = played.latest or Entry("", "", 0, None, None)
+    last = observed.latest or Entry("", "", 0, None, None)
     # A scenario is written for Kafka's newest versions, and may not understand older responses.
     misread = "" if kind == NoAnswer.__name__ else offer.lacks_newest(last.api)
     if lack := offer.lacks(last.api, last.version) or misread:
@@ -164,8 +164,8 @@ def _why_not_reached(
         version=last.version,
         request=last.request,
         actual=last.answer,
-        failure=played.end,
-        place=f"{kind} in {played.end.rpartition('(')[2].rstrip(')')}",
+        failure=observed.end,
+        place=f"{kind} in {observed.end.rpartition('(')[2].rstrip(')')}",
         is_preparation=True,
         after=_named(earlier) if earlier else "",
     )

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from kbroker.compat import login
 from kbroker.compat.brokers import Address
-from kbroker.compat.differential.playing import Side
+from kbroker.compat.differential.scenario_runner import Side
 from kbroker.compat.guard import BROKER, Guard
 from kbroker.compat.leftovers import NO_RIGHTS, ONE_LISTING, Asker, made_by
 from kbroker.compat.raw import RawClient, Terms
@@ -19,7 +19,7 @@ from kbroker.wire.messages.list_groups import ListGroupsRequest
 from kbroker.wire.messages.metadata import MetadataRequest
 
 if TYPE_CHECKING:
-    from kbroker.compat.differential.playing import Served
+    from kbroker.compat.differential.scenario_runner import Served
 
 DEFAULT_SOURCE = 5  # of a config that nobody has set
 FIRST_WITH_FEATURES = 3  # version of ApiVersions

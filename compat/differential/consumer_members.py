@@ -26,16 +26,16 @@ if TYPE_CHECKING:
     from .peer import Peer
 
 
-def unless_turned_off(play: Callable[[Peer], None]) -> Callable[[Peer], None]:
+def unless_turned_off(run: Callable[[Peer], None]) -> Callable[[Peer], None]:
     """Make a scenario compare only the refusals on a broker that has the protocol turned off."""
 
-    @wraps(play)
+    @wraps(run)
     def checked(peer: Peer) -> None:
         group = peer.name("any")
         heartbeat = ConsumerGroupHeartbeatRequest(group_id=group, member_id="m", member_epoch=1)
         response = peer.quietly(heartbeat, 0, ConsumerGroupHeartbeatResponse)
         if response.error_code != ErrorCode.UNSUPPORTED_VERSION:
-            play(peer)
+            run(peer)
             return
         peer.probe("turned off", heartbeat, 0)
         peer.probe("turned off", ConsumerGroupDescribeRequest(group_ids=[group, "", group]), 0)

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING
 
 from kbroker.compat.brokers import Address, ApacheKafka
 
-from .playing import Side
 from .recording import SETTINGS
+from .scenario_runner import Side
 from .secured import secured_broker
 
 if TYPE_CHECKING:

@@ -29,14 +29,14 @@ import zstandard
 from .columns import pack_column, pack_steps, unpack_steps
 from .normal import Names
 from .peer import Entry
-from .playing import Played, Side, askable, play_all, playable
+from .scenario_runner import Observations, Side, askable, run_all, runnable
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
     from kbroker.common.releases.release import Release
 
-    from .playing import Served
+    from .scenario_runner import Served
     from .scenarios import Scenario
 
 FORMAT = 2
@@ -62,7 +62,7 @@ class Recording:
     seed: str
     settings: Mapping[str, str]
     served: Served
-    scenarios: dict[str, Played]
+    scenarios: dict[str, Observations]
 
     def __str__(self) -> str:
         return f"{self.software} as recorded on {self.made} (seed {self.seed})"
@@ -84,15 +84,15 @@ def record(
 ) -> Recording:
     """Run the scenarios on a broker and return the recording."""
     versions = askable(side.served, side.served)
-    chosen = playable(scenarios, versions)
-    played = play_all(chosen, {"l": side}, versions, seed, at_once=at_once)
+    chosen = runnable(scenarios, versions)
+    observed = run_all(chosen, {"l": side}, versions, seed, at_once=at_once)
     return Recording(
         software,
         datetime.now(UTC).date().isoformat(),
         seed,
         settings,
         side.served,
-        {scenario.name: one["l"] for scenario, one in zip(chosen, played, strict=True)},
+        {scenario.name: one["l"] for scenario, one in zip(chosen, observed, strict=True)},
     )
 
 
@@ -160,15 +160,15 @@ def _frames(data: bytes) -> list[bytes]:
     return [data[start:end], data[end:]] if data[end:] else [data[start:end]]
 
 
-def _packed(played: Played) -> dict[str, Any]:
-    names = asdict(played.names)
+def _packed(observed: Observations) -> dict[str, Any]:
+    names = asdict(observed.names)
     del names["given"], names["others"]  # a recording is of one broker
-    return {"names": names, "end": played.end, "columns": pack_steps(played.transcript)}
+    return {"names": names, "end": observed.end, "columns": pack_steps(observed.transcript)}
 
 
-def _unpacked(document: Mapping[str, Any], requests: list[Any] | None) -> Played:
+def _unpacked(document: Mapping[str, Any], requests: list[Any] | None) -> Observations:
     if "steps" in document:
         transcript = [Entry(*step) for step in document["steps"]]
     else:
         transcript = unpack_steps(document["columns"], requests)
-    return Played(Names(**document["names"]), transcript, document["end"])
+    return Observations(Names(**document["names"]), transcript, document["end"])

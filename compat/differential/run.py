@@ -13,7 +13,7 @@ from kbroker.wire.api_keys import API_TABLE
 
 from .choices import choice_for
 from .normal import normalised
-from .playing import Side, askable, play_all, playable, without_collection
+from .scenario_runner import Side, askable, run_all, runnable, without_collection
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -23,8 +23,8 @@ if TYPE_CHECKING:
 
     from .choices import Choice
     from .peer import Entry
-    from .playing import Played, Served
     from .recording import Recording
+    from .scenario_runner import Observations, Served
     from .scenarios import Scenario
 
 AT_ONCE = 4
@@ -88,8 +88,8 @@ class Run:
     """A report, and the transcripts of both sides."""
 
     report: Report
-    left: dict[str, Played]
-    right: dict[str, Played]
+    left: dict[str, Observations]
+    right: dict[str, Observations]
 
 
 def compare_brokers(
@@ -108,10 +108,10 @@ def compare_brokers(
     sides = {"l": Side.of(left.host, left.port), "r": Side.of(right.host, right.port)}
     report = Report(left.bootstrap, right.bootstrap, seed=seed or new_seed())
     versions = _shared(report, sides["l"].served, sides["r"].served)
-    chosen = playable(scenarios, versions)
+    chosen = runnable(scenarios, versions)
     run = Run(report, {}, {})
-    played = play_all(chosen, sides, versions, report.seed, at_once=at_once)
-    for scenario, both in zip(chosen, played, strict=True):
+    observed = run_all(chosen, sides, versions, report.seed, at_once=at_once)
+    for scenario, both in zip(chosen, observed, strict=True):
         run.left[scenario.name], run.right[scenario.name] = both["l"], both["r"]
     _compare(run, versions, recorded=False)
     report.seconds = time.monotonic() - started
@@ -131,19 +131,19 @@ def compare_with_recording(
     side = Side.of(right.host, right.port)
     report = Report(str(recording), right.bootstrap, seed=seed or new_seed())
     versions = _shared(report, recording.served, side.served)
-    chosen = playable(scenarios, versions)
-    played = play_all(chosen, {"r": side}, versions, report.seed, at_once=at_once)
-    right_played = {s.name: one["r"] for s, one in zip(chosen, played, strict=True)}
-    run = Run(report, recording.scenarios, right_played)
+    chosen = runnable(scenarios, versions)
+    observed = run_all(chosen, {"r": side}, versions, report.seed, at_once=at_once)
+    right_observed = {s.name: one["r"] for s, one in zip(chosen, observed, strict=True)}
+    run = Run(report, recording.scenarios, right_observed)
     _compare(run, versions, recorded=True)
     report.seconds = time.monotonic() - started
     return run
 
 
-def compare_played(recording: Recording, name: str, played: dict[str, Played]) -> Run:
+def compare_observed(recording: Recording, name: str, observed: dict[str, Observations]) -> Run:
     """Compare existing transcripts of the broker `name` with a recording."""
     report = Report(str(recording), name)
-    run = Run(report, recording.scenarios, played)
+    run = Run(report, recording.scenarios, observed)
     _compare(run, _shared(report, recording.served, recording.served), recorded=True)
     return run
 
@@ -182,8 +182,8 @@ def _compare(run: Run, versions: Served, *, recorded: bool) -> None:
 def _compare_scenario(
     report: Report,
     name: str,
-    left: Played,
-    right: Played,
+    left: Observations,
+    right: Observations,
     versions: dict[str, range],
     *,
     recorded: bool,
@@ -217,8 +217,8 @@ def _compare_scenario(
         # A scenario that ends early on both sides has a mistake in it.
         said = tuple(
             f"{len(steps)} steps the other has not{', from ' + steps[0].step if steps else ''}"
-            f"{'; ended by ' + played.end if played.end else ''}"
-            for steps, played in ((missed, left), (added, right))
+            f"{'; ended by ' + observed.end if observed.end else ''}"
+            for steps, observed in ((missed, left), (added, right))
         )
         last = rights[-1] if rights else right.transcript[0] if right.transcript else None
         step = last or (left.transcript[0] if left.transcript else None)
@@ -227,7 +227,9 @@ def _compare_scenario(
             report.partings.append(_parting(name, step, ("", ""), (said[0], said[1]), ending))
 
 
-def paired(left: Played, right: Played) -> dict[tuple[str, str, int, int], tuple[Tree, Tree]]:
+def paired(
+    left: Observations, right: Observations
+) -> dict[tuple[str, str, int, int], tuple[Tree, Tree]]:
     """Return both normalised responses of each step that both sides took, by its `numbered` key."""
     lefts, rights = numbered(left.transcript), numbered(right.transcript)
     common = [key for key in rights if key in lefts]

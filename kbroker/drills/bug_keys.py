@@ -27,7 +27,7 @@ from .troubles.trouble import Target
 from .wording import OWN_HARMS
 
 if TYPE_CHECKING:
-    from .events.played import Played
+    from .events.observations import Observations
     from .results import DrillFinding
     from .troubles.cells import Cell
 
@@ -39,47 +39,47 @@ _ERROR: Final = re.compile(r"\b(\w*(?:Exception|Error)\b|panic(?=:))(.*)")
 _VALUES: Final = re.compile(r"""'[^']*'|"[^"]*"|[\w.:/@-]*[\d/@][\w.:/@-]*""")
 
 
-def bug_of(played: Played, finding: DrillFinding) -> BugKey:
+def bug_of(observed: Observations, finding: DrillFinding) -> BugKey:
     """Return a key that is equal for all findings of one bug, in any cell and at any level."""
     # `causes` has what earlier releases diagnosed, which may tell two findings of one bug apart.
     named = finding.diagnoses[0].id if finding.diagnoses else ""
     cause = (named or (finding.causes or [finding.cause])[0]) if finding.rule in OWN_HARMS else ""
-    key = finding.rule, cause, "" if cause else symptom_of(played, finding)
+    key = finding.rule, cause, "" if cause else symptom_of(observed, finding)
     return (*key, finding.service) if finding.service else key
 
 
-def with_id(played: Played, finding: DrillFinding) -> DrillFinding:
+def with_id(observed: Observations, finding: DrillFinding) -> DrillFinding:
     """Give a finding the id of its diagnosed mistake, or else the id of its symptom."""
     diagnosed = finding.diagnoses[0].id if finding.diagnoses else ""
-    return replace(finding, id=diagnosed or symptom_of(played, finding))
+    return replace(finding, id=diagnosed or symptom_of(observed, finding))
 
 
-def symptom_of(played: Played, finding: DrillFinding) -> str:
+def symptom_of(observed: Observations, finding: DrillFinding) -> str:
     """Return the id of a finding's symptom, or an empty string for a rule of the checker."""
     if finding.rule not in OWN_HARMS:
         return ""
-    if shown := fault_shown(played, finding):
+    if shown := fault_shown(observed, finding):
         return shown
-    cell = played.cell
-    has_happened = played.unreached in (None, why_not_recovered(played))
+    cell = observed.cell
+    has_happened = observed.unreached in (None, why_not_recovered(observed))
     if finding.rule not in ("stuck", "uncommitted"):
         return f"harm-{'after' if has_happened else 'before'}:{_kind_of(cell)}"
     # To get to a request of a rejoin, kbroker evicts the consumer, which is already a trouble.
     is_after = has_happened or cell.moment.is_in_rejoin
-    if played.end == "exits":
+    if observed.end == "exits":
         return f"exits-{'after' if is_after else 'before'}:{_part_hit(cell)}"
     return f"stands-still{'' if is_after else '-before'}:{_part_hit(cell)}"
 
 
-def fault_shown(played: Played, finding: DrillFinding) -> str:
+def fault_shown(observed: Observations, finding: DrillFinding) -> str:
     """Return the id of a symptom that does not depend on the round's trouble, if it has one."""
     if finding.rule != "stuck":
         return ""
-    service = played.of(finding.service)
-    if played.end == "exits":
+    service = observed.of(finding.service)
+    if observed.end == "exits":
         error = _error_name(service.exit or "")
         return f"keeps-exiting:{error}" if error else ""
-    if played.end == "unrecovered":
+    if observed.end == "unrecovered":
         return "keeps-setting-aside"
     # After an exit, the group may only be waiting for the next start.
     if service.has_group and not service.has_members and service.exit is None:

@@ -21,7 +21,7 @@ def repeat_command(options: Options, name: str) -> str:
 
 
 def history_command(options: Options, names: Sequence[str]) -> str:
-    """Return the command that plays cells in this order on one start of the service."""
+    """Return the command that runs cells in this order on one start of the service."""
     # A second job would take the later cells to another start.
     alone = replace(options, repeat=[*options.repeat, *["--jobs", "1"] * (options.jobs > 1)])
     return repeat_command(alone, ",".join(names))

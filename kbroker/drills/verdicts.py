@@ -12,7 +12,7 @@ from .troubles.cells import Cell
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
 
-    from .events.played import Played
+    from .events.observations import Observations
     from .results import DrillFinding, PromiseName
 
 # Counts records by a promise, its state and a place. The state is HELD, BROKEN, or the reason why
@@ -26,12 +26,12 @@ BROKEN: Final = "broken"
 class Verdict:
     """The findings of one round. An error is only a suspicion until a repeat confirms it."""
 
-    played: Played
+    observed: Observations
     findings: Sequence[DrillFinding] = ()  # errors first, and among them the worst harm
     failures: int = 0  # how many of the repeats on a fresh service have failed
     repeats: int = 0
     same_as: str | None = None  # the cell in which its cause was confirmed
-    history: Sequence[Cell] = ()  # the cells to play in a row, if the failure needs several
+    history: Sequence[Cell] = ()  # the cells to run in a row, if the failure needs several
     suspected: Sequence[DrillFinding] = ()  # errors that were not confirmed, and are warnings now
     # The other failed repeats, followed by the rounds that led to them. Their errors may differ
     # from this verdict's.
@@ -54,29 +54,29 @@ class Verdict:
 
     @property
     def is_reached(self) -> bool:
-        """True if the round counts as played: its troubles happened and the service recovered.
+        """True if the round counts as run: its troubles happened and the service recovered.
 
         A round in which the service hangs also counts if the team has accepted the hang, unless the
         hang began in the round before.
         """
         hangs = any(each.accepted_by and each.rule == "stuck" for each in self.findings)
-        return self.played.unreached is None or (hangs and self.played.unreached != INHERITED)
+        return self.observed.unreached is None or (hangs and self.observed.unreached != INHERITED)
 
     @property
     def output(self) -> str:
         """The output of the service that the first finding blames, or else of the target."""
-        return self.played.of(next((each.service for each in self.findings), "")).output
+        return self.observed.of(next((each.service for each in self.findings), "")).output
 
     @property
     def name(self) -> str:
-        """The name with which --only plays this cell again, with any earlier cells it needs."""
-        return ",".join(map(str, self.history or [self.played.cell]))
+        """The name with which --only runs this cell again, with any earlier cells it needs."""
+        return ",".join(map(str, self.history or [self.observed.cell]))
 
 
 class FinalVerdicts(Mapping[Cell, Verdict]):
     """Maps each cell to the one verdict that the report shows for it.
 
-    A cell can be played in several rounds, as when two kept failures include it, and all their
+    A cell can be run in several rounds, as when two kept failures include it, and all their
     verdicts are stored. A lookup returns the first verdict with an error. Without any error it
     prefers a loss, then a round whose troubles happened, then a warning, and among equals the
     latest.
@@ -88,14 +88,14 @@ class FinalVerdicts(Mapping[Cell, Verdict]):
         self.reached: set[Cell] = set()  # the cells that were reached in at least one round
 
     def add(self, cell: Cell, others: Sequence[Cell], verdict: Verdict, seconds: float) -> None:
-        """Store the verdict on a cell that was played in a sequence with the cells `others`.
+        """Store the verdict on a cell that was run in a sequence with the cells `others`.
 
         It replaces the earlier verdict for the same sequence, except that an error is never
         replaced, and a loss only by an error. `seconds` is the time of all rounds of the cell so
         far.
         """
         self._seconds[cell] = seconds
-        if verdict.played.unreached is None:
+        if verdict.observed.unreached is None:
             self.reached.add(cell)
         rounds, key = self._rounds.setdefault(cell, {}), tuple(others)
         old = rounds.get(key)
@@ -118,7 +118,7 @@ class FinalVerdicts(Mapping[Cell, Verdict]):
     def __getitem__(self, cell: Cell) -> Verdict:
         rounds = self.on_rounds(cell)
         found = next((e for e in rounds if e.errors), None) or max(rounds[::-1], key=_weight)
-        return replace(found, played=found.played.with_seconds(self._seconds[cell]))
+        return replace(found, observed=found.observed.with_seconds(self._seconds[cell]))
 
     def __iter__(self) -> Iterator[Cell]:
         return iter(self._rounds)
@@ -129,4 +129,4 @@ class FinalVerdicts(Mapping[Cell, Verdict]):
 
 def _weight(verdict: Verdict) -> tuple[bool, ...]:
     has_warning = any(each.level == "warning" for each in verdict.findings)
-    return verdict.has_loss, verdict.played.unreached is None, has_warning, verdict.is_accepted
+    return verdict.has_loss, verdict.observed.unreached is None, has_warning, verdict.is_accepted

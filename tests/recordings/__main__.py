@@ -13,7 +13,7 @@ import pytest
 from kbroker.drills.judge.compare.baseline import Baseline
 from kbroker.drills.judge.compare.ledger import Ledger
 from kbroker.drills.options import Options
-from kbroker.drills.search import calm, drilled, player
+from kbroker.drills.search import calm, cell_runner, drilled
 from kbroker.drills.search.confirmer import Confirmer
 from kbroker.testing import drill
 
@@ -75,7 +75,7 @@ def record(arguments):
         spy(calm, "failed_round", note_calm)
         spy(calm, "judge_calm", note_calm)
         spy(Baseline, "learn", lambda _, page: learned.append(page))
-        spy(player, "judge_start", note_start)
+        spy(cell_runner, "judge_start", note_start)
         patch.setattr(Confirmer, "time_s", lambda *_: 0.0)
         patch.setattr(drilled, "try_without_trouble", no_further_rounds)
         drill(**arguments)

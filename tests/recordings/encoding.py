@@ -1,7 +1,8 @@
 """Converts the judge's input to JSON and back.
 
 An object is stored with the name of its class, and without the fields that have their default. So
-a recording survives a new field and a moved module, but not a renamed one.
+a recording survives a new field and a moved module, and a renamed class or field if it is
+listed in `_STORED_AS`.
 """
 
 import dataclasses
@@ -18,9 +19,11 @@ MODULES = (
     *("drills.results", "drills.options", "drills.options.services"),
     *("drills.seed.ids", "drills.seed.inputs", "drills.judge.inputs", "drills.judge.topology"),
     *("drills.judge.compare.ledger", "drills.judge.compare.outputs"),
-    *(f"drills.events.{each}" for each in ("log", "played", "summary", "survivors", "trace")),
+    *(f"drills.events.{each}" for each in ("log", "observations", "summary", "survivors", "trace")),
     *(f"drills.troubles.{each}" for each in ("cells", "events", "moments", "profile")),
 )
+_STORED_AS = {"Observations": "Played", "observed": "played"}
+_READ_AS = {stored: name for name, stored in _STORED_AS.items()}
 _COLLECTIONS = {"tuple": tuple, "set": set, "frozenset": frozenset}
 
 
@@ -76,12 +79,13 @@ def encode(value, scrub=lambda text: text):
         assert _classes().get(kind.__name__) is kind, f"add the module of {kind} to MODULES"
         if isinstance(value, enum.Enum):
             return {"class": kind.__name__, "member": value.name}
-        found = {"class": kind.__name__}
+        found = {"class": _STORED_AS.get(kind.__name__, kind.__name__)}
         if kind.__eq__ is object.__eq__:
             if id(value) in numbers:
                 return {"same": numbers[id(value)]}
             found["id"] = numbers[id(value)] = len(numbers)
-        return found | {"fields": {name: convert(e) for name, e in _fields_of(value).items()}}
+        fields = {_STORED_AS.get(name, name): convert(e) for name, e in _fields_of(value).items()}
+        return found | {"fields": fields}
 
     return convert(value)
 
@@ -109,7 +113,8 @@ def decode(encoded):
             case {"class": name, "member": member}:
                 return _classes()[name][member]
             case {"class": name, "fields": fields}:
-                made = _build(_classes()[name], {key: convert(e) for key, e in fields.items()})
+                own = {_READ_AS.get(key, key): convert(each) for key, each in fields.items()}
+                made = _build(_classes()[_READ_AS.get(name, name)], own)
                 objects[value.get("id")] = made
                 return made
             case dict():

@@ -30,7 +30,7 @@ SUFFIX = ".json.gz"
 class Recording(NamedTuple):
     options: Options
     calm: CalmRun
-    # Each start follows the pages of the further calm rounds that were played just before it.
+    # Each start follows the pages of the further calm rounds that were run just before it.
     starts: list
 
     def with_options(self, **changes):
@@ -54,7 +54,9 @@ class Replay(NamedTuple):
             return replace(report, bugs=bugs_in([calm]))
         final = FinalVerdicts()
         for each in self.verdicts:
-            final.add(each.played.cell, each.played.earlier, each, each.played.transcript.seconds)
+            final.add(
+                each.observed.cell, each.observed.earlier, each, each.observed.transcript.seconds
+            )
         drills = [
             drill_result(options, reference, Planned(drill_of(cell)), final, self.calm.findings)
             for cell in final

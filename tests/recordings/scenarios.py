@@ -85,7 +85,7 @@ def scenario(prepared):
     """Turn a generator of arguments into a function that makes a row of the table.
 
     A row has the generator's subject, the cells with spaces between them, and further arguments
-    of `drill`. The cells are played in that order.
+    of `drill`. The cells are run in that order.
     """
 
     @contextmanager

@@ -35,7 +35,7 @@ def with_drawn_options(recording, rng):
         identify=rng.choice([[], [], [rng.choice(fields)]]),
     )
     found = replay(changed)
-    errors = [Error(each, each.played, error) for each in found.verdicts for error in each.errors]
+    errors = [Error(each, each.observed, error) for each in found.verdicts for error in each.errors]
     return changed.with_options(accepted=entries_to_accept([], errors) * rng.randrange(2))
 
 

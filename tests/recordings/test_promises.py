@@ -149,7 +149,7 @@ def test_a_correct_service_without_an_invariant_has_no_blind_spot():
 def test_with_an_invariant_the_calm_run_says_that_a_changed_value_would_pass():
     calm = calm_of("transactions", invariant="true")
     assert not calm.errors
-    (said,) = (each for each in calm.played.transcript.unchecked if each.startswith("A "))
+    (said,) = (each for each in calm.observed.transcript.unchecked if each.startswith("A "))
     assert said.startswith("A changed value in invoices. With --invariant")
 
 
@@ -200,7 +200,7 @@ def test_exactly_once_fails_the_calm_run_if_it_applies_only_to_topics_between_se
     [([], []), (["key", "id", "number"], []), (["key", "id"], ["the field number of invoices."])],
 )
 def test_the_calm_run_lists_the_fields_that_identify_leaves_out(identify, omitted):
-    unchecked = calm_of("counts-in-memory", identify=identify).played.transcript.unchecked
+    unchecked = calm_of("counts-in-memory", identify=identify).observed.transcript.unchecked
     said = (each.partition("What --identify leaves out: ")[2] for each in unchecked)
     assert [*filter(None, said)] == omitted
 
@@ -211,7 +211,7 @@ def test_an_order_that_no_two_results_show_fails_the_calm_run():
 
 
 def test_a_system_is_told_that_no_bad_input_reaches_the_topics_between_its_services():
-    unchecked = calm_of("example-system-fixed").played.transcript.unchecked
+    unchecked = calm_of("example-system-fixed").observed.transcript.unchecked
     assert any(each.startswith("Bad input in paid and placed.") for each in unchecked)
 
 

@@ -252,7 +252,7 @@ def described(verdict):
 
 def verdicts_of(name, **options):
     replayed = replay(load(name).with_options(**options))
-    rounds = [(str(each.played.cell), described(each)) for each in replayed.verdicts]
+    rounds = [(str(each.observed.cell), described(each)) for each in replayed.verdicts]
     assert len(dict(rounds)) == len(rounds), "a cell was played twice, so record it again"
     return {"calm": described(replayed.calm), **dict(rounds)}
 

@@ -27,12 +27,12 @@ class Scenario:
 
     name: str
     requests: tuple[type[Message], ...]
-    play: Callable[[Peer], None]
+    run: Callable[[Peer], None]
     in_turn: bool = False
     alone: bool = False
     since: tuple[tuple[type[Message], int], ...] = ()
 
-    def is_playable(self, versions: Mapping[int, range]) -> bool:
+    def is_runnable(self, versions: Mapping[int, range]) -> bool:
         """Return whether these versions, by API key, include all that the scenario needs."""
         needed = dict.fromkeys(self.requests, 0) | dict(self.since)
         return all(
@@ -49,10 +49,10 @@ def scenario(
 ) -> Callable[[Callable[[Peer], None]], Scenario]:
     """Mark a function as a scenario that needs these APIs, named `module.function`."""
 
-    def made(play: Callable[[Peer], None]) -> Scenario:
-        module = play.__module__.rpartition(".")[2]
+    def made(run: Callable[[Peer], None]) -> Scenario:
+        module = run.__module__.rpartition(".")[2]
         lowest = tuple((since or {}).items())
-        return Scenario(f"{module}.{play.__name__}", requests, play, in_turn, alone, lowest)
+        return Scenario(f"{module}.{run.__name__}", requests, run, in_turn, alone, lowest)
 
     return made
 

@@ -27,7 +27,7 @@ from .tables import HARMS, REASON
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
 
-    from kbroker.drills.events.played import Played
+    from kbroker.drills.events.observations import Observations
     from kbroker.drills.results import DrillFinding
     from kbroker.drills.troubles.cells import Cell
 
@@ -38,13 +38,13 @@ EXPLAINED_MAX: Final = 30  # how many of a finding's results are diagnosed one b
 
 
 def entries_covering(
-    entries: Sequence[Accepted], played: Played, finding: DrillFinding
+    entries: Sequence[Accepted], observed: Observations, finding: DrillFinding
 ) -> list[int]:
     """Return the numbers of the entries that together accept a finding.
 
     The list is empty if any of the finding's results has a cause that no entry covers.
     """
-    numbers = [_covering(entries, played, finding, each) for each in _diagnoses_of(finding)]
+    numbers = [_covering(entries, observed, finding, each) for each in _diagnoses_of(finding)]
     if finding.level == "note" or not all(numbers):
         return []
     return sorted({number for each in numbers for number in each})
@@ -80,7 +80,10 @@ def divided_by_cause(
 
 
 def entries_for(
-    entries: Sequence[Accepted], played: Played, finding: DrillFinding, history: Sequence[Cell] = ()
+    entries: Sequence[Accepted],
+    observed: Observations,
+    finding: DrillFinding,
+    history: Sequence[Cell] = (),
 ) -> list[Accepted]:
     """Return the new entries that would accept a finding, or none if its harm cannot be accepted.
 
@@ -93,7 +96,7 @@ def entries_for(
     def entry_for(diagnosis: Diagnosis) -> Accepted:
         # The last cell of a history only reveals earlier damage, so its trouble is no symptom.
         name = fault_shown if history and not diagnosis.cause else symptom_of
-        symptom = name(played, finding)
+        symptom = name(observed, finding)
         return Accepted(
             reason=REASON,
             harm=finding.rule,
@@ -102,11 +105,11 @@ def entries_for(
             cause=diagnosis.cause,
             symptom="" if diagnosis.cause else former_text(symptom),
             where=places_of(finding),
-            cells=[",".join(map(str, history or [played.cell]))],
+            cells=[",".join(map(str, history or [observed.cell]))],
         )
 
     diagnoses = _diagnoses_of(finding)
-    new = [each for each in diagnoses if not _covering(entries, played, finding, each)]
+    new = [each for each in diagnoses if not _covering(entries, observed, finding, each)]
     return [entry_for(each) for each in new or diagnoses]
 
 
@@ -115,24 +118,24 @@ def is_named(entry: Accepted) -> bool:
     return bool(entry.id or entry.cause or entry.symptom) or entry.harm not in OWN_HARMS
 
 
-def is_round_of(name: str, played: Played) -> bool:
-    """Return True if a round has played the named cell.
+def is_round_of(name: str, observed: Observations) -> bool:
+    """Return True if a round has run the named cell.
 
-    If the name is a history, such as "db.1+down,db.2+reset", the round must have played its last
+    If the name is a history, such as "db.1+down,db.2+reset", the round must have run its last
     cell, and earlier rounds the others.
     """
     *before, last = name.split(",")
-    return stands_for(last, played.cell) and _has_played(before, played.earlier)
+    return stands_for(last, observed.cell) and _has_run(before, observed.earlier)
 
 
 def spoils(entries: Sequence[Accepted], earlier: Sequence[Cell], cell: Cell) -> bool:
-    """Return True if the service needs a fresh start before it plays `cell`.
+    """Return True if the service needs a fresh start before it runs `cell`.
 
     An entry can list cells that fail only in sequence. Once the first of them are among the
     `earlier` cells, the service is known to be damaged, and only the last of them may follow.
     """
     histories = [name.split(",") for each in entries for name in each.cells if "," in name]
-    lasts = {last for *before, last in histories if _has_played(before, earlier)}
+    lasts = {last for *before, last in histories if _has_run(before, earlier)}
     return bool(lasts) and not any(stands_for(each, cell) for each in lasts)
 
 
@@ -158,7 +161,7 @@ def _parsed(name: str) -> Cell | None:
     return parse_cell(name, set(re.findall(r"\w+", name)) - RESERVED_NAMES)
 
 
-def _has_played(names: Sequence[str], earlier: Sequence[Cell]) -> bool:
+def _has_run(names: Sequence[str], earlier: Sequence[Cell]) -> bool:
     rest = iter(earlier)
     return all(any(stands_for(name, each) for each in rest) for name in names)  # in this order
 
@@ -168,7 +171,7 @@ def _diagnoses_of(finding: DrillFinding) -> list[Diagnosis]:
 
 
 def _covering(
-    entries: Sequence[Accepted], played: Played, finding: DrillFinding, diagnosis: Diagnosis
+    entries: Sequence[Accepted], observed: Observations, finding: DrillFinding, diagnosis: Diagnosis
 ) -> list[int]:
     """Return the numbers of the entries that accept one diagnosis of a finding.
 
@@ -178,7 +181,7 @@ def _covering(
         number: each
         for number, each in enumerate(entries, 1)
         if each.service in ("", finding.service, diagnosis.service)
-        if _is_of_bug(each, played, finding, diagnosis)
+        if _is_of_bug(each, observed, finding, diagnosis)
     }
     places, numbers = places_of(finding), set()
     for place in places or [""]:
@@ -190,7 +193,7 @@ def _covering(
 
 
 def _is_of_bug(
-    entry: Accepted, played: Played, finding: DrillFinding, diagnosis: Diagnosis
+    entry: Accepted, observed: Observations, finding: DrillFinding, diagnosis: Diagnosis
 ) -> bool:
     """Return True if an entry names this diagnosis or its symptom, or else the round's cell."""
     if entry.harm != finding.rule:
@@ -201,32 +204,34 @@ def _is_of_bug(
         if diagnosis.id in ids or diagnosis.cause in map(former_text, ids):
             return True
         is_diagnosed = diagnosis.id and diagnosis.cause
-        return not (is_diagnosed or ids.isdisjoint(_symptoms(played, finding)))
+        return not (is_diagnosed or ids.isdisjoint(_symptoms(observed, finding)))
     if entry.cause != diagnosis.cause:
         return False
     if entry.symptom:
-        return entry.symptom in map(former_text, _symptoms(played, finding))
-    return is_named(entry) or _has_trouble(entry, played)
+        return entry.symptom in map(former_text, _symptoms(observed, finding))
+    return is_named(entry) or _has_trouble(entry, observed)
 
 
-def _symptoms(played: Played, finding: DrillFinding) -> Iterator[str]:
+def _symptoms(observed: Observations, finding: DrillFinding) -> Iterator[str]:
     """Yield the id of a finding's symptom, and the ids that it would have with fewer troubles.
 
     If one trouble alone does a harm, the same harm with a further trouble is no new bug.
     """
-    yield symptom_of(played, finding)
-    troubles = played.cell.troubles
+    yield symptom_of(observed, finding)
+    troubles = observed.cell.troubles
     for part in (each for size in range(1, len(troubles)) for each in combinations(troubles, size)):
-        yield symptom_of(replace(played, cell=replace(played.cell, troubles=part)), finding)
+        yield symptom_of(replace(observed, cell=replace(observed.cell, troubles=part)), finding)
 
 
-def _has_trouble(entry: Accepted, played: Played) -> bool:
+def _has_trouble(entry: Accepted, observed: Observations) -> bool:
     """Return True if a round has had the troubles of one of an entry's cells or histories."""
     # A history counts even if its last trouble did not happen, since the service may be broken.
-    if any("," in each and is_round_of(each, played) for each in entry.cells):
+    if any("," in each and is_round_of(each, observed) for each in entry.cells):
         return True
     named = (_parsed(each) for each in entry.cells if "," not in each)
-    return played.unreached is None and any(each and played.cell.includes(each) for each in named)
+    return observed.unreached is None and any(
+        each and observed.cell.includes(each) for each in named
+    )
 
 
 def places_of(finding: DrillFinding) -> list[str]:

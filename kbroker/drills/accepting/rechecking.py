@@ -2,7 +2,7 @@
 
 One round without the harm proves little, because a race passes now and then. So the first cell of
 an entry must pass several times, and the more often the rarer the failure was when it was accepted.
-If the cell's name matches several services or aims, each one that was played must pass that often.
+If the cell's name matches several services or aims, each one that was run must pass that often.
 """
 
 from __future__ import annotations
@@ -64,7 +64,7 @@ def cells_to_recheck(
     each round to `verdicts` before it takes the next item.
     """
     entry = options.accepted[number - 1]
-    # The search has played one round already, so this leaves one spare for a trouble that misses.
+    # The search has run one round already, so this leaves one spare for a trouble that misses.
     for _ in range(PASSES_MAX * len(passes_by_cell(entry, entry.cells[0], verdicts))):
         if not needs_more_rounds(state_of(number, entry, verdicts)):
             return
@@ -79,8 +79,8 @@ def _least_passed(entry: Accepted, options: Options, verdicts: FinalVerdicts) ->
     *earlier, _ = kept_cells(entry.cells[0], options.link_names, services)
     passes = passes_by_cell(entry, entry.cells[0], verdicts)
     last = min(passes, key=passes.__getitem__)
-    played = sorted(verdicts, key=lambda each: each.service != last.service)
-    return (*(next(filter(each.stands_for, played), each) for each in earlier), last)
+    observed = sorted(verdicts, key=lambda each: each.service != last.service)
+    return (*(next(filter(each.stands_for, observed), each) for each in earlier), last)
 
 
 def passes_by_cell(entry: Accepted, name: str, verdicts: FinalVerdicts) -> dict[Cell, int]:
@@ -91,7 +91,7 @@ def passes_by_cell(entry: Accepted, name: str, verdicts: FinalVerdicts) -> dict[
     last = name.rpartition(",")[2]
     passes: dict[Cell, int] = {}
     for each in (each for cell in verdicts for each in verdicts.on_rounds(cell)):
-        if stands_for(last, cell := each.played.cell):
+        if stands_for(last, cell := each.observed.cell):
             passes[cell] = passes.get(cell, 0) + _has_passed(entry, name, each)
     return passes
 
@@ -112,15 +112,15 @@ def needs_more_rounds(result: AcceptedResult) -> bool:
 
 
 def _has_passed(entry: Accepted, name: str, verdict: Verdict) -> bool:
-    """Return True if a round has played the named cell properly, without the accepted harm."""
-    played = verdict.played
-    is_proved = played.unreached is None and not played.is_void and not verdict.errors
+    """Return True if a round has run the named cell properly, without the accepted harm."""
+    observed = verdict.observed
+    is_proved = observed.unreached is None and not observed.is_void and not verdict.errors
     is_clean = _harms(verdict).isdisjoint((entry.harm, *_MASKING))
-    return is_round_of(name, played) and is_proved and is_clean
+    return is_round_of(name, observed) and is_proved and is_clean
 
 
 def _has_harm(entry: Accepted, name: str, verdict: Verdict) -> bool:
-    return is_round_of(name, verdict.played) and entry.harm in _harms(verdict)
+    return is_round_of(name, verdict.observed) and entry.harm in _harms(verdict)
 
 
 def _harms(verdict: Verdict) -> set[str]:

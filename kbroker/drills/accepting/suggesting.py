@@ -15,7 +15,7 @@ from .tables import HARMS
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
 
-    from kbroker.drills.events.played import Played
+    from kbroker.drills.events.observations import Observations
     from kbroker.drills.options import Options
     from kbroker.drills.results import Accepted, DrillFinding, DrillResult
     from kbroker.drills.verdicts import Verdict
@@ -33,7 +33,7 @@ class Error(NamedTuple):
     """An error for which an entry may be proposed."""
 
     verdict: Verdict  # the final verdict on its cell
-    played: Played  # the round that had the error
+    observed: Observations  # the round that had the error
     finding: DrillFinding
     frequency: str = ""
 
@@ -51,33 +51,33 @@ def with_advice(calm: DrillResult) -> DrillResult:
 def confirmed_error(verdict: Verdict, finding: DrillFinding) -> Error:
     """Wrap a finding as an Error whose frequency says how many repeats of its cell had its harm."""
     if not verdict.failures or all(each.rule != finding.rule for each in verdict.errors):
-        return Error(verdict, verdict.played, finding)
+        return Error(verdict, verdict.observed, finding)
     repeats = verdict.other_rounds[: verdict.failures - 1]
     without = sum(all(e.rule != finding.rule for e in each.errors) for each in repeats)
     frequency = f"{verdict.failures - without} of {verdict.repeats}"
-    return Error(verdict, verdict.played, finding, frequency)
+    return Error(verdict, verdict.observed, finding, frequency)
 
 
 def unconfirmed_errors(verdict: Verdict) -> Iterator[Error]:
     """Yield the errors of a cell's rounds that this run has not confirmed, but the next one may."""
     for each in verdict.suspected:
-        yield Error(verdict, verdict.played, each)
+        yield Error(verdict, verdict.observed, each)
     for other in verdict.other_rounds:
         for each in other.errors:
-            yield Error(verdict, other.played, each)
+            yield Error(verdict, other.observed, each)
 
 
 def entries_to_accept(known: Sequence[Accepted], errors: Sequence[Error]) -> list[Accepted]:
     """Return the entries that must be added to the `known` ones to accept all these errors."""
     entries: list[Accepted] = []
-    in_order = sorted(errors, key=lambda e: (not e.frequency, len(e.played.cell.troubles)))
-    for verdict, played, finding, frequency in in_order:
+    in_order = sorted(errors, key=lambda e: (not e.frequency, len(e.observed.cell.troubles)))
+    for verdict, observed, finding, frequency in in_order:
         # The verdict on a history carries the round of its first cell. Since the error came in a
         # later round, the first cell cannot show whether an entry covers it.
-        is_of_other_cell = verdict.history and played is verdict.played
+        is_of_other_cell = verdict.history and observed is verdict.observed
         so_far = [*known, *entries]
-        if is_of_other_cell or not entries_covering(so_far, played, finding):
-            new = entries_for(so_far, played, finding, verdict.history)
+        if is_of_other_cell or not entries_covering(so_far, observed, finding):
+            new = entries_for(so_far, observed, finding, verdict.history)
             entries += [replace(each, frequency=frequency) for each in new]
     return merged(entries)
 
@@ -94,7 +94,7 @@ def remarks_on(
     harms the entries in `doubts` are for, which this run has seen but not confirmed.
     """
     for each in [each for each in errors if each.finding.rule not in HARMS][:1]:
-        yield _WITHOUT_RESULTS.format(each.played.cell)
+        yield _WITHOUT_RESULTS.format(each.observed.cell)
     for entry in entries:
         yield from near_misses(options.accepted, entry)
     for entry in doubts:

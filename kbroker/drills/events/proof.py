@@ -1,7 +1,7 @@
 """Decides whether a round without any harm counts as `ok`.
 
 A round is `ok` only if the log shows that each of its troubles happened, and that the service
-worked afterwards. Only events count as evidence, and not what the code that played the round
+worked afterwards. Only events count as evidence, and not what the code that run the round
 intended.
 """
 
@@ -10,24 +10,26 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:
-    from .played import Played
+    from .observations import Observations
 
 INHERITED: Final = "the service had not recovered from the round before"
 
 
-def why_not_happened(played: Played) -> str | None:
+def why_not_happened(observed: Observations) -> str | None:
     """Return why a trouble of the round is not proven to have happened, or None if all are."""
-    if played.hit.summary.survivors.is_seen:
+    if observed.hit.summary.survivors.is_seen:
         return (
             "a process of the service escaped the signal and kept fetching. If it runs in a "
             "container or as a daemon, pass a --signal-command"
         )
-    needed = ((trouble, proof) for trouble in played.cell.troubles for proof in trouble.evidence)
-    return next((each[1].missing for each in needed if each not in played.hit.summary.proved), None)
+    needed = ((trouble, proof) for trouble in observed.cell.troubles for proof in trouble.evidence)
+    return next(
+        (each[1].missing for each in needed if each not in observed.hit.summary.proved), None
+    )
 
 
-def why_not_recovered(played: Played) -> str | None:
+def why_not_recovered(observed: Observations) -> str | None:
     """Return why the service is not proven to work after the troubles, or None if it is."""
-    if not played.hit.summary.has_input_since_troubles:
+    if not observed.hit.summary.has_input_since_troubles:
         return "the service took no input after the trouble"
-    return None if played.end == "finished" else "the service did not finish after the trouble"
+    return None if observed.end == "finished" else "the service did not finish after the trouble"

@@ -18,7 +18,7 @@ from .grade.cases import Kind
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Iterator, Sequence
 
-    from kbroker.drills.events.played import Played
+    from kbroker.drills.events.observations import Observations
     from kbroker.drills.options import Options
     from kbroker.drills.results import PromiseName
     from kbroker.drills.verdicts import Account
@@ -79,14 +79,14 @@ class Accountant:
             if each.history and not each.is_aborted:
                 self._pages.setdefault(min(each.history), []).append(each)
 
-    def unjudged(self, played: Played) -> Account:
+    def unjudged(self, observed: Observations) -> Account:
         """Return the account of a round whose results mean nothing, such as a void one."""
-        pages = self._pages.get(played.number, ())
+        pages = self._pages.get(observed.number, ())
         entries = (each for page in pages for each in self._entries_of(page))
         return Counter((each.promise, NOT_JUDGED, each.place) for each in entries)
 
     def account(
-        self, played: Played, differences: Differences, cases: Sequence[tuple[Case, Level]]
+        self, observed: Observations, differences: Differences, cases: Sequence[tuple[Case, Level]]
     ) -> Account:
         """Return the account of a round, given all its differences and the cases that are reported.
 
@@ -94,7 +94,7 @@ class Accountant:
         """
         states = {
             entry: state
-            for page in self._pages.get(played.number, ())
+            for page in self._pages.get(observed.number, ())
             for entry, state in self._without_harm(page)
         }
 
@@ -104,10 +104,10 @@ class Accountant:
         surplus = [*differences.repeated, *differences.additional, *differences.wrong]
         disordered = [*differences.scattered, *(each.late for each in differences.overtakings)]
         # At-least-once allows a total that is counted on, which looks like any other wrong value.
-        if played.cell.bad_record is None and not played.cell.aborts_input:
+        if observed.cell.bad_record is None and not observed.cell.aborts_input:
             note("at-least-once", differences.additional, OTHER_VALUES)
         note("at-least-once", [*differences.missing, *differences.wrong], HIDDEN)
-        note("exactly-once", surplus, HIDDEN if played.cell.bad_record is None else BAD_RECORD)
+        note("exactly-once", surplus, HIDDEN if observed.cell.bad_record is None else BAD_RECORD)
         note("ordered", disordered, HIDDEN)
         for output, is_missing, reason in differences.exempt:
             note("at-least-once" if is_missing else "exactly-once", [output], reason)

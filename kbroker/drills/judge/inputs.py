@@ -10,7 +10,7 @@ from kbroker.drills.events.log import Steps
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
 
-    from kbroker.drills.events.played import Played
+    from kbroker.drills.events.observations import Observations
     from kbroker.drills.seed.ids import Ids
     from kbroker.drills.troubles.profile import Profile
 
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 class CalmRound:
     """One round of the calm run, with the facts that tell why a service may not have worked."""
 
-    played: Played
+    observed: Observations
     page: Page
     has_read: bool = True  # the service has asked for the input
     fetched_topics: Sequence[str] = ()
@@ -71,7 +71,7 @@ class Reference:
 class Start:
     """Everything that was observed since the services were started: rounds, results and steps."""
 
-    rounds: Sequence[Played]
+    rounds: Sequence[Observations]
     ledger: Ledger  # the results of all these rounds
     steps: Mapping[str, Steps]  # by the name of the service
     outside: Steps = field(default_factory=Steps)  # the requests of the user's scripts in a system

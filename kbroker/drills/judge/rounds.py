@@ -27,7 +27,7 @@ from .grade.facts import Fact
 from .grade.levels import regraded
 
 if TYPE_CHECKING:
-    from kbroker.drills.events.played import Played
+    from kbroker.drills.events.observations import Observations
     from kbroker.drills.options import Options
     from kbroker.drills.results import DrillFinding
     from kbroker.harness.check.findings import Level
@@ -38,46 +38,48 @@ if TYPE_CHECKING:
 
 
 def judge_start(options: Options, reference: Reference, start: Start) -> list[Verdict]:
-    """Return a verdict for each round that was played since the services were started."""
+    """Return a verdict for each round that was run since the services were started."""
     pages, blame = start.ledger.pages.values(), Blame(options, reference, start)
     differences = reference.baseline.differences_by_round(pages, start.read_topics)
     accountant, verdicts = Accountant(options, reference, start), []
-    for played in start.rounds:
-        own = differences[played.number]
-        verdict, cases = _judged(options, played, own, blame)
+    for observed in start.rounds:
+        own = differences[observed.number]
+        verdict, cases = _judged(options, observed, own, blame)
         account = (
-            accountant.unjudged(played) if cases is None else accountant.account(played, own, cases)
+            accountant.unjudged(observed)
+            if cases is None
+            else accountant.account(observed, own, cases)
         )
         # The user must act on an error anyway, and it explains why the rest went unchecked.
-        played = verdict.played.with_unchecked([] if verdict.errors else unreported_in(account))
-        verdicts.append(replace(verdict, played=played, account=account))
+        observed = verdict.observed.with_unchecked([] if verdict.errors else unreported_in(account))
+        verdicts.append(replace(verdict, observed=observed, account=account))
     return verdicts
 
 
 def judge_round(
-    options: Options, played: Played, differences: Differences, blame: Blame
+    options: Options, observed: Observations, differences: Differences, blame: Blame
 ) -> Verdict:
     """Return the verdict on a round by its results so far. It has no account yet."""
-    return _judged(options, played, differences, blame)[0]
+    return _judged(options, observed, differences, blame)[0]
 
 
 def _judged(
-    options: Options, played: Played, differences: Differences, blame: Blame
+    options: Options, observed: Observations, differences: Differences, blame: Blame
 ) -> tuple[Verdict, list[tuple[Case, Level]] | None]:
     """Return the verdict on a round and its reported cases, or None if it cannot be judged."""
-    played = replace(played, unreached=played.unreached or why_not_happened(played))
-    if played.is_void:
-        return Verdict(played), None
-    if played.results_failures:
-        return Verdict(played, [results_failed(played.results_failures)]), None
+    observed = replace(observed, unreached=observed.unreached or why_not_happened(observed))
+    if observed.is_void:
+        return Verdict(observed), None
+    if observed.results_failures:
+        return Verdict(observed, [results_failed(observed.results_failures)]), None
 
-    whole = blame.whole(played, differences)
-    parts = [(each, cases_in(each)) for each in blame.parts(played, differences)]
+    whole = blame.whole(observed, differences)
+    parts = [(each, cases_in(each)) for each in blame.parts(observed, differences)]
     # If work is unfinished, a finding already says how the service failed to recover.
     if not any(case.subject in UNFINISHED for _, cases in parts for case in cases):
-        played = replace(played, unreached=played.unreached or why_not_recovered(played))
+        observed = replace(observed, unreached=observed.unreached or why_not_recovered(observed))
 
-    found, reported = [explain(whole, *each) for each in graded(options, held_back(played))], []
+    found, reported = [explain(whole, *each) for each in graded(options, held_back(observed))], []
     for part, cases in parts:
         reported += (own := [*graded(options, cases)])
         explained = [
@@ -86,22 +88,22 @@ def _judged(
             for finding in _findings_of(options, part, case, level)
         ]
         found += without_contradictions(part.service, explained)
-    found = sorted((_accepted(options, played, each) for each in found), key=worst_first)
-    return Verdict(played, _with_violation(options, played, whole, blame, found)), reported
+    found = sorted((_accepted(options, observed, each) for each in found), key=worst_first)
+    return Verdict(observed, _with_violation(options, observed, whole, blame, found)), reported
 
 
 def _with_violation(
-    options: Options, played: Played, whole: Part, blame: Blame, found: list[DrillFinding]
+    options: Options, observed: Observations, whole: Part, blame: Blame, found: list[DrillFinding]
 ) -> list[DrillFinding]:
     """Add a failed invariant to the worst error in the results, or else as a finding of its own."""
-    if (violation := played.violation) is None:
+    if (violation := observed.violation) is None:
         return found
     if found and found[0].level == "error" and found[0].rule in OWN_RULES:
         return [with_output(found[0], violation), *found[1:]]
     ((_, level),) = graded(options, [Case(Kind.VIOLATED, facts=exemptions_in(whole))])
     new = replace(violation_finding(violation, suspect_of(violation, whole, blame)), level=level)
-    new = with_id(played, new)
-    return sorted([*found, _accepted(options, played, new)], key=worst_first)
+    new = with_id(observed, new)
+    return sorted([*found, _accepted(options, observed, new)], key=worst_first)
 
 
 def _findings_of(options: Options, part: Part, case: Case, level: Level) -> list[DrillFinding]:
@@ -115,10 +117,10 @@ def _findings_of(options: Options, part: Part, case: Case, level: Level) -> list
     return divided_by_cause(
         case.outputs,
         lambda outputs: explain(part, replace(case, outputs=outputs), level),
-        partial(entries_covering, options.accepted, part.played),
+        partial(entries_covering, options.accepted, part.observed),
     )
 
 
-def _accepted(options: Options, played: Played, finding: DrillFinding) -> DrillFinding:
-    numbers = entries_covering(options.accepted, played, finding)
+def _accepted(options: Options, observed: Observations, finding: DrillFinding) -> DrillFinding:
+    numbers = entries_covering(options.accepted, observed, finding)
     return replace(regraded(finding, Fact.ACCEPTED), accepted_by=numbers) if numbers else finding

@@ -207,7 +207,7 @@ class Options:
     )
     encode_seed: Callable[[Seed], Seed] | None = None  # a service's seed is encoded for each copy
     # Failures that run with the essential troubles. Each is a cell's name, or several with commas
-    # between them, which are played in that order on one start of the service.
+    # between them, which are run in that order on one start of the service.
     kept: Sequence[str] = ()
     accepted: Sequence[Accepted] = ()
     on_long_work: Callable[[str], None] = lambda _: None  # gets a sentence on what is going on

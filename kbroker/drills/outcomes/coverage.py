@@ -74,7 +74,7 @@ def essential_results(
     missed = {
         cell
         for cell, each in verdicts.items()
-        if each.played.unreached is not None and cell not in reached
+        if each.observed.unreached is not None and cell not in reached
         if not (each.errors or each.is_reached)
     }
     for each in schedule.fixed:
@@ -136,7 +136,7 @@ def _state(
         if (verdict := verdicts.get(cell)) is None:
             return "untried", f"{cell} was not tried"
         if cell in missed:
-            return "not reached", verdict.played.unreached or ""
+            return "not reached", verdict.observed.unreached or ""
     return "happened", ""
 
 

@@ -106,7 +106,7 @@ def round_result(
     options: Options, drill: DrillResult, verdict: Verdict, known: Sequence[DrillFinding]
 ) -> DrillResult:
     """Return the result that a drill would have if `verdict` were on its only round."""
-    alone = NamedDrill(drill.name, drill.trouble, tuple(drill.questions), (verdict.played.cell,))
+    alone = NamedDrill(drill.name, drill.trouble, tuple(drill.questions), (verdict.observed.cell,))
     return _result(options, alone, [verdict], known)
 
 
@@ -125,15 +125,15 @@ def _result(
         findings=[],
         troubles=[],
         unchecked=list(
-            dict.fromkeys(t for each in verdicts for t in each.played.transcript.unchecked)
+            dict.fromkeys(t for each in verdicts for t in each.observed.transcript.unchecked)
         ),
         repeat=repeat_command(options, drill.name),
-        seconds=sum(each.played.transcript.seconds for each in verdicts),
+        seconds=sum(each.observed.transcript.seconds for each in verdicts),
     )
     if not verdicts:
         return result
     ranked = sorted(verdicts, key=lambda each: _rank(each, known))
-    worst, played = ranked[0], ranked[0].played
+    worst, observed = ranked[0], ranked[0].observed
     outcome = _outcome(worst, known)
     if outcome == "warning" and (errors := failing_warnings(options, worst.findings, known)):
         rest = [each for each in worst.findings if each not in new_warnings(worst.findings, known)]
@@ -143,21 +143,21 @@ def _result(
     findings = [f for each in ranked for f in each.findings if by_mistake[mistake_of(f)] is f]
     is_proved = any(each.is_reached for each in verdicts)
     # Confirming a pair of troubles has reduced it to this cell.
-    is_reduced_to = worst.same_as == str(played.cell)
+    is_reduced_to = worst.same_as == str(observed.cell)
     result = replace(
         result,
         result="failed" if outcome == "failed" else "ok" if is_proved else "not reached",
         reason=_reason(worst, ranked, known),
         findings=sorted(findings, key=worst_first),
-        troubles=list(dict.fromkeys(played.transcript.troubles))[:TROUBLES_MAX],
-        records_per_second=played.transcript.records_per_second if outcome != "failed" else None,
+        troubles=list(dict.fromkeys(observed.transcript.troubles))[:TROUBLES_MAX],
+        records_per_second=observed.transcript.records_per_second if outcome != "failed" else None,
         output=worst.output,
-        timeline=list(played.transcript.timeline),
-        moments_left_out=played.transcript.moments_left_out,
+        timeline=list(observed.transcript.timeline),
+        moments_left_out=observed.transcript.moments_left_out,
         has_warning=outcome == "warning" and is_proved,
         failures=worst.failures,
         repeats=worst.repeats,
-        confirmed_in=str(played.cell) if worst.failures or is_reduced_to else None,
+        confirmed_in=str(observed.cell) if worst.failures or is_reduced_to else None,
         same_as=None if is_reduced_to else worst.same_as,
     )
     if worst.history:
@@ -170,13 +170,13 @@ def _result(
                 for each in result.findings
             ],
             repeat=history_command(options, [str(each) for each in worst.history]),
-            trouble=f"{played.cell.sentence} {_need_of_history(worst)}"
-            + _in_production(played.cell),
+            trouble=f"{observed.cell.sentence} {_need_of_history(worst)}"
+            + _in_production(observed.cell),
         )
     if outcome in ("failed", "warning") and drill.cells:
         # A failure may have been reduced to fewer troubles than the drill has.
-        result = replace(result, repeat=repeat_command(options, str(played.cell)))
-        return replace(result, trouble=played.cell.sentence + _in_production(played.cell))
+        result = replace(result, repeat=repeat_command(options, str(observed.cell)))
+        return replace(result, trouble=observed.cell.sentence + _in_production(observed.cell))
     return result
 
 
@@ -218,20 +218,20 @@ def _outcome(verdict: Verdict | None, known: Sequence[DrillFinding]) -> CellOutc
 def _reason(worst: Verdict, verdicts: Sequence[Verdict], known: Sequence[DrillFinding]) -> str:
     if found := worst.errors or new_warnings(worst.findings, known):
         clause = clause_of(found[0])
-        if (unreached := worst.played.unreached) is None:
+        if (unreached := worst.observed.unreached) is None:
             return clause
-        played = worst.played
+        observed = worst.observed
         # A service that hangs at a change never meets it, although the change was made.
-        has_begun = played.hit.summary.proved and unreached == why_not_happened(played)
-        if has_begun or unreached == why_not_recovered(played):
+        has_begun = observed.hit.summary.proved and unreached == why_not_happened(observed)
+        if has_begun or unreached == why_not_recovered(observed):
             return f"{unreached}; {clause}"
         return f"the drill's trouble did not happen, but {clause}"
-    if worst.played.unreached is not None:
-        return worst.played.unreached
+    if worst.observed.unreached is not None:
+        return worst.observed.unreached
     findings = [finding for each in verdicts for finding in each.findings]
     repeated = sum(each.count for each in findings if each.rule == "repeated")
     set_aside = sum(each.count for each in findings if each.rule == "set-aside")
-    is_system = worst.played.is_system
+    is_system = worst.observed.is_system
     why_allowed = "where they are allowed" if is_system else "as at-least-once allows"
     remarks = [
         f"{count_text(repeated, 'repeat')}, {why_allowed}" if repeated else "",

@@ -35,19 +35,19 @@ def occurrences_of(
             drills_of.setdefault(result.name, []).append(drill)
     verdicts = [(cell, each) for cell in drills_of for each in rounds.get(cell, ())]
     confirmed = {
-        bug_of(each.played, error)
+        bug_of(each.observed, error)
         for _, each in verdicts
         if each.failures or not each.same_as
         for error in each.errors
     }
 
     def key_of(verdict: Verdict, finding: DrillFinding) -> BugKey:
-        key = bug_of(verdict.played, finding)
+        key = bug_of(verdict.observed, finding)
         if key in confirmed or finding.cause:
             return key
         # The search has attributed this error to the failure of a cell with fewer troubles.
         others = rounds.get(verdict.same_as or "", ())
-        alike = (bug_of(e.played, f) for e in others for f in e.errors if f.rule == finding.rule)
+        alike = (bug_of(e.observed, f) for e in others for f in e.errors if f.rule == finding.rule)
         return next(alike, key)
 
     found: dict[Occurrence, Verdict | None] = {}

@@ -24,7 +24,7 @@ def tolerated_harms(drills: Sequence[DrillResult], verdicts: Mapping[str, Verdic
 
 
 def _harms_in(verdict: Verdict) -> Iterator[str]:
-    cell = verdict.played.cell
+    cell = verdict.observed.cell
     rules = {each.rule for each in verdict.findings if each.level == "warning"}
     rules -= {each.rule for each in verdict.suspected}  # these are warnings for another reason
     if (

@@ -29,7 +29,7 @@ class Fixed(NamedTuple):
     name: str
     cells: tuple[Cell, ...]
     reason: str = ""
-    is_kept: bool = False  # then its cells are played in order on one start
+    is_kept: bool = False  # then its cells are run in order on one start
 
 
 def kept_cells(

@@ -1,4 +1,4 @@
-"""Decides which cells one run plays: the essential and kept ones, and then the search."""
+"""Decides which cells one run tries: the essential and kept ones, and then the search."""
 
 from __future__ import annotations
 
@@ -9,11 +9,11 @@ from typing import TYPE_CHECKING
 from kbroker.drills.catalogue import drill_of
 from kbroker.drills.troubles.trouble import Target
 
-from .dealing import in_fair_order
 from .drawing import drawn_cells
 from .fixed import fixed_part
 from .hashing import hash_of
 from .planning import Planned, Skipped, plan, why_impossible
+from .round_robin import in_fair_order
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from kbroker.drills.troubles.profile import TIMER_S
 
 if TYPE_CHECKING:
-    from kbroker.drills.events.played import End
+    from kbroker.drills.events.observations import End
     from kbroker.drills.troubles.cells import Cell
     from kbroker.drills.troubles.profile import Pace
 

@@ -63,7 +63,7 @@ class Agenda:
     def take(self, fits: Callable[[Cell], bool]) -> Cell | None:
         """Take the next short cell that can end within the budget.
 
-        Returns None if there is none, or if `fits` says that the running service cannot play it.
+        Returns None if there is none, or if `fits` says that the running service cannot run it.
         """
         while self._short:
             self._keep_to_own_brokers()
@@ -103,7 +103,7 @@ class Agenda:
         return self._long if self._is_long(cell) else self._short
 
     def _keeps_first(self, queue: deque[Cell]) -> bool:
-        """Return True if the first cell of a queue should be played now.
+        """Return True if the first cell of a queue should be run now.
 
         Otherwise drop it if it would exceed the budget, or move it to the end if its outcome is
         foreseeable.

@@ -22,7 +22,7 @@ class Announcer:
 
     def announce(self, suspect: Verdict) -> None:
         """Name the cell and the worst harm of a round, unless its bugs are already announced."""
-        cell, bugs = suspect.played.cell, {bug_of(suspect.played, e) for e in suspect.errors}
+        cell, bugs = suspect.observed.cell, {bug_of(suspect.observed, e) for e in suspect.errors}
         if cell not in self._open and bugs.difference(*self._open.values()):
             self._open[cell] = bugs
             self._tell(f"{SUSPECTED} {cell}: {harm_clause(suspect.errors[0])}. Confirming it.")

@@ -2,7 +2,7 @@
 
 The first round writes all seed records at once, and the second writes them in portions. Together
 they give the expected results and the service's profile. If the seed has ids, both rounds are
-played without restarting the service, which shows whether later rounds can share a start too.
+run without restarting the service, which shows whether later rounds can share a start too.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ from .worklog import Worklog
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from kbroker.drills.events.played import End
+    from kbroker.drills.events.observations import End
     from kbroker.drills.judge.compare.ledger import Page
     from kbroker.drills.options import Options
     from kbroker.drills.plan.waiting import Limits, State
@@ -88,13 +88,15 @@ async def calm_run(options: Options, template: Template) -> Calm:
         count, sentence = choose(options, usage, this_machine())
         options.on_long_work(sentence)
         calm = calm._replace(system=replace(calm.system, options=replace(options, jobs=count)))
-    played = calm.verdict.played.with_unchecked(remarks).with_seconds(trio.current_time() - began_s)
+    observed = calm.verdict.observed.with_unchecked(remarks).with_seconds(
+        trio.current_time() - began_s
+    )
     findings = [with_placeholders_left(options, each) for each in calm.verdict.findings]
-    return calm._replace(verdict=replace(calm.verdict, played=played, findings=findings))
+    return calm._replace(verdict=replace(calm.verdict, observed=observed, findings=findings))
 
 
 async def _attempt(system: System, usage: Usage | None) -> tuple[Calm, list[str]]:
-    """Play both calm rounds, on one start of the service if possible and otherwise on two.
+    """Run both calm rounds, on one start of the service if possible and otherwise on two.
 
     Returns the outcome, and sentences for the report on what the drills cannot check.
     """
@@ -108,7 +110,7 @@ async def _attempt(system: System, usage: Usage | None) -> tuple[Calm, list[str]
 
 
 async def learn_varying_fields(system: System) -> None:
-    """Play one more calm round, and from now on ignore the result fields that differ in it.
+    """Run one more calm round, and from now on ignore the result fields that differ in it.
 
     A field such as the current minute is equal in the first two calm rounds. When it changes later,
     it would look like a wrong result.
@@ -117,17 +119,17 @@ async def learn_varying_fields(system: System) -> None:
     limits = limits_of(system.profile.pace, system.options.patience_s, is_thorough=True)
     # No other job may run, or a field that it has corrupted would be ignored from now on.
     async with system.turns.alone(), start_system(system, limits) as live:
-        played = await _at_once(live, len(baseline.expected.outputs))
+        observed = await _at_once(live, len(baseline.expected.outputs))
         await live.stop(may_hurry=True)
-    baseline.learn(played.page)
+    baseline.learn(observed.page)
 
 
 async def _on_one_start(system: System, usage: Usage | None) -> _OneStart:
-    """Play both calm rounds without restarting the service, and return the outcome."""
+    """Run both calm rounds without restarting the service, and return the outcome."""
     async with start_system(system, _first_limits(system), usage=usage) as live:
         first = await _at_once(live)
         rounds = [first]
-        is_whole = first.played.end == "finished" and not first.skipped_topics
+        is_whole = first.observed.end == "finished" and not first.skipped_topics
         results = list(first.outputs)  # the second round and the stop may change them
         # If the service commits without any result, a second round shows whether it has lost
         # the records, or whether an option is wrong and kbroker sees none of its results.
@@ -148,7 +150,7 @@ async def _on_one_start(system: System, usage: Usage | None) -> _OneStart:
 
 
 async def _on_two_starts(system: System, usage: Usage | None, earlier: Sequence[CalmRound]) -> Calm:
-    """Play each of the two calm rounds on a fresh start of the service, and return the outcome.
+    """Run each of the two calm rounds on a fresh start of the service, and return the outcome.
 
     `earlier` are two rounds of one start that differed, perhaps because the first had left some
     state. If a fresh service has yet other outcomes than both, another start would not help.
@@ -199,7 +201,7 @@ def _first_limits(system: System) -> Limits:
 
 
 async def _at_once(live: LiveSystem, wanted: int | None = None) -> CalmRound:
-    """Play a calm round that writes all input at once, and record each service's profile.
+    """Run a calm round that writes all input at once, and record each service's profile.
 
     The round is complete with `wanted` results, if that number is known.
     """
@@ -225,7 +227,7 @@ async def _at_once(live: LiveSystem, wanted: int | None = None) -> CalmRound:
 
 
 async def _in_portions(live: LiveSystem, first: CalmRound) -> CalmRound:
-    """Play a calm round that writes its input in portions, as rounds with a trouble do.
+    """Run a calm round that writes its input in portions, as rounds with a trouble do.
 
     The requests that each service makes for the middle portion go into its profile, since troubles
     will be aimed at them.
@@ -245,7 +247,7 @@ async def _in_portions(live: LiveSystem, first: CalmRound) -> CalmRound:
     record_count = sum(len(each.positions) for each in portions.during)
 
     def add(service: LiveService, known: Profile) -> Profile:
-        summary = first.played.of(service.name).summary
+        summary = first.observed.of(service.name).summary
         known = after_second_round(live, summary, of_work[service.name], service, known)
         return replace(known, record_count=record_count)
 
@@ -297,22 +299,22 @@ async def _finish(live: LiveSystem, page: Page, start_s: float, silence_s: float
         is_early = state.stalled_s < AUTO_COMMIT_S  # such a group may never be quiet for so long
         return None if end == "finished" and may_commit and is_early else end
 
-    played = with_end(live, new_round(live), await progress.decide(decide))
-    if played.end == "finished":
-        played = replace(played, violation=await violation_of(live))
+    observed = with_end(live, new_round(live), await progress.decide(decide))
+    if observed.end == "finished":
+        observed = replace(observed, violation=await violation_of(live))
     if readings.committed and not progress.state.is_committed:
-        played = replace(played, is_consumed=played.end == "finished")
+        observed = replace(observed, is_consumed=observed.end == "finished")
     seconds = progress.measure().work_s
     rate = len(page.copy.records) / seconds if seconds else None
     return CalmRound(
-        played=await end_round(live, with_rate(played, rate)),
+        observed=await end_round(live, with_rate(observed, rate)),
         page=page,
         has_read=live.has_read,
         fetched_topics=sorted({topic for each in readings for topic, _ in each.positions}),
         skipped_topics=sorted(readings.skipped_topics),
         lines_before=len(live.lines.before),
         is_committed=progress.state.is_committed,
-        is_writing=bool(page.outputs) and progress.state.quiet_s < played.limit_s / 2,
+        is_writing=bool(page.outputs) and progress.state.quiet_s < observed.limit_s / 2,
         have_left=[n for n, e in readings.by_service.items() if e.is_rebalancing and not e.members],
         silent=[e.name for e in live.services if e.is_in_system and is_silent(live, e)],
         unstarted=[each.name for each in live.services if not has_started(live, each)],
@@ -326,7 +328,7 @@ async def _stop(live: LiveSystem, rounds: Sequence[CalmRound]) -> list[CalmRound
     --feed has not worked.
     """
     last = rounds[-1]
-    killed = await live.stop(may_hurry=last.played.end != "finished")
+    killed = await live.stop(may_hurry=last.observed.end != "finished")
 
     def add(service: LiveService, profile: Profile) -> Profile:
         calls = {**profile.calls, **in_phase(Phase.STOP, live.round.of(service.name).calls)}
@@ -336,5 +338,5 @@ async def _stop(live: LiveSystem, rounds: Sequence[CalmRound]) -> list[CalmRound
     check_reached(live, last)
     failures = dict(live.lines.failures)
     return [
-        replace(each, played=replace(each.played, results_failures=failures)) for each in rounds
+        replace(each, observed=replace(each.observed, results_failures=failures)) for each in rounds
     ]

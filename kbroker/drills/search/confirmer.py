@@ -46,7 +46,7 @@ if TYPE_CHECKING:
     from kbroker.drills.verdicts import Verdict
 
     from .budget import Budget
-    from .player import Player
+    from .cell_runner import CellRunner
     from .reproducing import Rerun, Rerunner
     from .suspicions import Suspicions
     from .worklog import Worklog
@@ -59,7 +59,7 @@ class Confirmer:
     def __init__(
         self,
         system: System,
-        player: Player,
+        cell_runner: CellRunner,
         suspicions: Suspicions,
         verdicts: Mapping[Cell, Verdict],
         budget: Budget,
@@ -68,12 +68,12 @@ class Confirmer:
     ) -> None:
         """Create a confirmer. `kept` are the sequences of cells that the user has kept."""
         self.announcer, self._kept = Announcer(system.options.on_long_work), kept
-        self._system, self._player, self._suspicions = system, player, suspicions
+        self._system, self._cell_runner, self._suspicions = system, cell_runner, suspicions
         self._verdicts, self._budget, self._worklog = verdicts, budget, worklog
 
     def time_s(self, suspect: Verdict) -> float:
         """Return how many seconds the reruns of a failed round may take, or 0 if it gets none."""
-        cell, earlier = suspect.played.cell, suspect.played.earlier
+        cell, earlier = suspect.observed.cell, suspect.observed.earlier
         # A regression test must not pass because its earlier rounds take long.
         if earlier and any(each[: len(earlier) + 1] == (*earlier, cell) for each in self._kept):
             return math.inf
@@ -96,7 +96,7 @@ class Confirmer:
         Errors of bugs that are already confirmed need no reruns. Any other error becomes a warning
         unless a rerun fails too.
         """
-        cell, known = suspect.played.cell, self._suspicions.known_errors(suspect)
+        cell, known = suspect.observed.cell, self._suspicions.known_errors(suspect)
         if len(known) == len(suspect.errors):
             self._suspicions.note_known(cell)
             return Ruling(self.without_reruns(suspect))
@@ -121,7 +121,9 @@ class Confirmer:
         return _with_known(known, unconfirmed(_without(self._known_bugs(suspect), suspect)))
 
     def _known_bugs(self, suspect: Verdict) -> set[BugKey]:
-        return {bug_of(suspect.played, each) for each, _ in self._suspicions.known_errors(suspect)}
+        return {
+            bug_of(suspect.observed, each) for each, _ in self._suspicions.known_errors(suspect)
+        }
 
     def _rerunner(
         self, suspect: Verdict, bugs: Collection[BugKey], allowance: Allowance
@@ -131,22 +133,22 @@ class Confirmer:
         async def rerun(*cells: Cell, is_thorough: bool) -> Rerun:
             # What looked like a stall may be a crawl through a backlog, which can go on for hours.
             # The rerun still gets well past the point at which the suspect has stalled.
-            crawl_s = max(allowance.left_s, 2 * suspect.played.transcript.seconds)
+            crawl_s = max(allowance.left_s, 2 * suspect.observed.transcript.seconds)
             cut_s = trio.current_time() + crawl_s if is_stall(suspect) else math.inf
-            again = await self._player.rerun(*cells, is_thorough=is_thorough, cut_s=cut_s)
+            again = await self._cell_runner.rerun(*cells, is_thorough=is_thorough, cut_s=cut_s)
             return again._replace(verdict=_without(bugs, again.verdict))
 
         return rerun
 
     async def _confirm(self, suspect: Verdict, rerun: Rerunner, allowance: Allowance) -> Ruling:
         """Rerun a failed cell by itself, and if it passes, after the cells that came before it."""
-        cell, earlier, blamed = suspect.played.cell, suspect.played.earlier, None
+        cell, earlier, blamed = suspect.observed.cell, suspect.observed.earlier, None
         turns, before_s = self._system.turns, self._worklog.seconds(cell)
         self._worklog.begin(cell, f"confirming the failure in {cell}")
         overlaps = turns.overlaps
         found, slow_s = await self._confirm_smallest(suspect, rerun, allowance)
         if slow_s is not None:
-            self._player.wait_longer(slow_s)
+            self._cell_runner.wait_longer(slow_s)
         elif earlier and not found.errors:
             blamed = await reproduce_history(suspect, found.repeats, rerun, allowance)
             if blamed is None and allowance.has_run_out:
@@ -159,7 +161,7 @@ class Confirmer:
         self._worklog.end()
         if blamed is not None and blamed.history:
             spent_s = self._worklog.seconds(cell) - before_s
-            self._worklog.hand_over(spent_s, cell, blamed.played.cell)
+            self._worklog.hand_over(spent_s, cell, blamed.observed.cell)
             return self._suspicions.blame_history(suspect, found, blamed)
         found = blamed or found
         if not found.errors and slow_s is None:
@@ -175,7 +177,7 @@ class Confirmer:
         """
         least, passed = await self._reduce(suspect, rerun, allowance)
         for each in [least, suspect] if least is not suspect else [suspect]:
-            parts = (e for e in each.played.cell.parts if e not in {*self._verdicts, *passed})
+            parts = (e for e in each.observed.cell.parts if e not in {*self._verdicts, *passed})
             cheap = [e for e in parts if self._is_possible(e) and not is_long_wait(e)]
             if (found := await reproduce(each, cheap, rerun, allowance)).verdict.errors:
                 break
@@ -189,7 +191,7 @@ class Confirmer:
         Returns the verdict on the smallest cell that fails under the same rule, and the smaller
         cells that did not.
         """
-        cell, least, passed = suspect.played.cell, suspect, set()
+        cell, least, passed = suspect.observed.cell, suspect, set()
         needed_s = self._needed_s(cell)
         time_s = min(
             self._suspicions.time_to_reduce_s(cell, needed_s, self._budget.left_s),
@@ -220,12 +222,12 @@ class Confirmer:
         return rerun_count(cell) * self._rerun_s(cell)
 
     def _rerun_s(self, *cells: Cell) -> float:
-        """Estimate how many seconds it takes to start the service and play cells once."""
+        """Estimate how many seconds it takes to start the service and run cells once."""
         return self._system.profile.pace.start_s + sum(map(self._budget.round_s, cells))
 
     def _has_passed(self, cell: Cell) -> bool:
         verdict = self._verdicts.get(cell)
-        return verdict is not None and not (verdict.errors or verdict.played.unreached)
+        return verdict is not None and not (verdict.errors or verdict.observed.unreached)
 
     def _is_possible(self, cell: Cell) -> bool:
         profile, has_cluster = self._system.profile, self._system.options.allows_cluster
@@ -246,5 +248,5 @@ def _with_known(known: Sequence[tuple[DrillFinding, Cell]], found: Verdict) -> V
 
 def _without(bugs: Collection[BugKey], verdict: Verdict) -> Verdict:
     """Return a verdict without the errors that belong to any of `bugs`."""
-    gone = [each for each in verdict.errors if bug_of(verdict.played, each) in bugs]
+    gone = [each for each in verdict.errors if bug_of(verdict.observed, each) in bugs]
     return replace(verdict, findings=[each for each in verdict.findings if each not in gone])

@@ -35,7 +35,7 @@ def _has_worked(live: LiveSystem, service: LiveService) -> bool:
 
 def check_reached(live: LiveSystem, last: CalmRound) -> None:
     """Raise UserError if a link or --feed has not worked, or was never used."""
-    options, has_worked = live.system.options, live.has_read and last.played.end != "exits"
+    options, has_worked = live.system.options, live.has_read and last.observed.end != "exits"
     for service in live.services:
         for name, failure in service.unreachable_servers.items():
             target = service.options.links[name]

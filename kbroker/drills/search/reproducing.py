@@ -37,7 +37,7 @@ _OF_WAITS: Final = ("lost", *_STALLS)  # a service that is only slow also gets t
 
 
 class Rerun(NamedTuple):
-    """The outcome of playing cells again on a fresh service."""
+    """The outcome of running cells again on a fresh service."""
 
     verdict: Verdict
     slow_s: float | None = None  # the service's longest silence, if it exceeds the search's limit
@@ -45,7 +45,7 @@ class Rerun(NamedTuple):
 
 class Rerunner(Protocol):
     async def __call__(self, *cells: Cell, is_thorough: bool) -> Rerun:
-        """Play cells in order on one fresh service, and return the verdict on the last.
+        """Run cells in order on one fresh service, and return the verdict on the last.
 
         With `is_thorough`, wait for the service as long as the user's --patience allows.
         """
@@ -78,7 +78,7 @@ async def reproduce(
             if found.verdict.errors:
                 others = [*found.verdict.other_rounds, suspect]
                 return Rerun(replace(found.verdict, other_rounds=others))
-    return await _count_failures(suspect, [suspect.played.cell], rerun, allowance)
+    return await _count_failures(suspect, [suspect.observed.cell], rerun, allowance)
 
 
 async def reproduce_history(
@@ -91,7 +91,7 @@ async def reproduce_history(
     lists the sequence. If the last cell turns out to fail alone now and then, the verdict is on
     that cell and has no history.
     """
-    last, earlier = suspect.played.cell, suspect.played.earlier
+    last, earlier = suspect.observed.cell, suspect.observed.earlier
 
     async def fails(cells: Sequence[Cell]) -> bool:
         return bool((await rerun(*cells, last, is_thorough=False)).verdict.errors)
@@ -119,13 +119,13 @@ async def reproduce_history(
         if alone.errors:
             return replace(alone, repeats=passes + alone.repeats)
     return replace(
-        found, played=replace(found.played, cell=history[0], unreached=None), history=history
+        found, observed=replace(found.observed, cell=history[0], unreached=None), history=history
     )
 
 
 async def recurs(failure: Verdict, rerun: Rerunner) -> bool:
     """Rerun a confirmed failure a few times, and return True as soon as it fails the same way."""
-    cells, rules = failure.history or [failure.played.cell], {e.rule for e in failure.errors}
+    cells, rules = failure.history or [failure.observed.cell], {e.rule for e in failure.errors}
     # Wait long once more, since other jobs may have slowed the service down during the first wait.
     is_thorough = not rules.isdisjoint(_OF_WAITS)
     # Without a full count of failures it gets twice as many tries, or races would be dropped.
@@ -175,7 +175,7 @@ async def _count_failures(
     """
     failed: list[Verdict] = []
     slow: Rerun | None = None
-    may_be_late = suspect.errors[0].rule in _OF_WAITS or suspect.played.violation is not None
+    may_be_late = suspect.errors[0].rule in _OF_WAITS or suspect.observed.violation is not None
     count, misses, repeats, failure_s = 0, 0, rerun_count(*cells), 0.0
     while count < repeats:
         is_needed = not (count or misses) or (has_recurred and not failed)
@@ -189,7 +189,7 @@ async def _count_failures(
             failure_s = trio.current_time() - began_s
         elif again.slow_s is not None and may_be_late:
             slow = again
-        if not failed and again.verdict.played.unreached and misses < min(MISSES_MAX, repeats):
+        if not failed and again.verdict.observed.unreached and misses < min(MISSES_MAX, repeats):
             misses += 1
         else:
             count += 1
@@ -206,14 +206,14 @@ def _cleared(suspect: Verdict, slow: Rerun, *, is_out_of_time: bool) -> Rerun:
 
     The report mentions it, since on a busy machine that error may have been a rare bug.
     """
-    first, played = suspect.errors[0], slow.verdict.played
+    first, observed = suspect.errors[0], slow.verdict.observed
     until = f" before {_OUT_OF_TIME}" if is_out_of_time else ""
     doubt = (
-        f"In {suspect.played.cell}, one round ended with this: {first.rule}: {first.message}. "
+        f"In {suspect.observed.cell}, one round ended with this: {first.rule}: {first.message}. "
         f"No repeat did{until}, but one took {slow.slow_s:.0f} s to go on, so this counts as "
         "slowness."
     )
-    return slow._replace(verdict=replace(slow.verdict, played=played.with_unchecked([doubt])))
+    return slow._replace(verdict=replace(slow.verdict, observed=observed.with_unchecked([doubt])))
 
 
 def unconfirmed(suspect: Verdict, *, is_out_of_time: bool = False) -> Verdict:

@@ -53,11 +53,11 @@ class Suspicions:
 
     def note_round(self, verdict: Verdict) -> None:
         """Record the provisional verdict on a round, before any rerun."""
-        played = verdict.played
-        if played.cell.bad_record is not None and played.end != "finished":
+        observed = verdict.observed
+        if observed.cell.bad_record is not None and observed.end != "finished":
             self._is_blocked_by_bad_record = True
         if verdict.errors:
-            self._suspects.add(played.cell)
+            self._suspects.add(observed.cell)
 
     def note_cleared(self, cell: Cell) -> None:
         self._suspects.discard(cell)
@@ -82,14 +82,14 @@ class Suspicions:
         That cell has shown the same bug, or has done the same harm with only some of this round's
         troubles.
         """
-        parts = self._verdicts_on_parts(suspect.played.cell) if suspect.errors else []
+        parts = self._verdicts_on_parts(suspect.observed.cell) if suspect.errors else []
         of_parts = {
-            error.rule: self._bugs.get(bug_of(each.played, error))
+            error.rule: self._bugs.get(bug_of(each.observed, error))
             for each in reversed(parts)
             for error in each.errors
         }
         found = (
-            (each, self._bugs.get(bug_of(suspect.played, each)) or of_parts.get(each.rule))
+            (each, self._bugs.get(bug_of(suspect.observed, each)) or of_parts.get(each.rule))
             for each in suspect.errors
         )
         return [(error, cell) for error, cell in found if cell is not None]
@@ -104,7 +104,7 @@ class Suspicions:
         `needed_s` is their estimated time, and `left_s` is the rest of the budget.
         """
         is_new_harm = any(each.rule not in self._harms for each in suspect.errors)
-        if suspect.played.cell in self._essential:
+        if suspect.observed.cell in self._essential:
             return math.inf
         if self._confirmations >= CONFIRMATIONS_MAX:
             return 0.0
@@ -134,18 +134,18 @@ class Suspicions:
         The bugs that they have confirmed are recorded, so that later rounds need no reruns for
         them.
         """
-        cell = suspect.played.cell
+        cell = suspect.observed.cell
         if not found.errors:
             self.note_cleared(cell)
             return Ruling(found)
         known = None if self.is_new(found) else self.known_errors(found)[0][1]
-        self._note_confirmed(found, known or found.played.cell)
+        self._note_confirmed(found, known or found.observed.cell)
         # The reruns may name another cause, or none. A harm that they lack is not confirmed.
         rules = {each.rule for each in found.errors}
         alike = [each for each in suspect.errors if each.rule in rules]
-        self._note_confirmed(replace(suspect, findings=alike), known or found.played.cell)
+        self._note_confirmed(replace(suspect, findings=alike), known or found.observed.cell)
         found = replace(found, same_as=None if known is None else str(known))
-        if not cell.is_drawn or (reduced := found.played.cell) == cell:
+        if not cell.is_drawn or (reduced := found.observed.cell) == cell:
             return Ruling(found)
         self._suspects.add(reduced)
         return Ruling(replace(suspect, same_as=str(known or reduced)), found)
@@ -156,15 +156,15 @@ class Suspicions:
         The suspect has passed its reruns `alone`. `blamed` is the verdict on the sequence of cells
         after which it fails.
         """
-        self._suspects.add(blamed.played.cell)
-        self._note_confirmed(blamed, blamed.played.cell)
-        self.note_cleared(suspect.played.cell)
+        self._suspects.add(blamed.observed.cell)
+        self._note_confirmed(blamed, blamed.observed.cell)
+        self.note_cleared(suspect.observed.cell)
         # Its errors had become warnings, and now belong to the earlier round.
         return Ruling(replace(alone, findings=alone.findings[len(suspect.errors) :]), blamed)
 
     def _note_confirmed(self, verdict: Verdict, cell: Cell) -> None:
         for each in verdict.errors:
-            self._bugs.setdefault(bug_of(verdict.played, each), cell)
+            self._bugs.setdefault(bug_of(verdict.observed, each), cell)
             self._harms.add(each.rule)
 
     def _verdicts_on_parts(self, cell: Cell) -> list[Verdict]:

@@ -1,7 +1,7 @@
 """Finds out whether a service repeats or loses records without any trouble.
 
 The calm run takes only seconds, so it misses harm that a slower timer of the service does. The
-trouble that happens to be played at that time then gets the blame. So if the search has seen harm
+trouble that happens to be run at that time then gets the blame. So if the search has seen harm
 that its trouble does not explain, a fresh service gets calm rounds for as long as that harm took to
 appear.
 """
@@ -23,10 +23,10 @@ from kbroker.drills.troubles.cells import Cell
 from kbroker.drills.troubles.trouble import Exemption
 from kbroker.drills.verdicts import Verdict
 
-from .player import Rounds
+from .cell_runner import Rounds
 
 if TYPE_CHECKING:
-    from kbroker.drills.events.played import Played
+    from kbroker.drills.events.observations import Observations
     from kbroker.drills.options import Options
     from kbroker.drills.results import DrillFinding, DrillResult
     from kbroker.drills.run.services.description import System
@@ -49,14 +49,14 @@ class Untroubled:
 
     def in_place_of(self, system: System, calm: Verdict) -> DrillResult:
         """Return a failed result for the calm run, to replace its earlier pass in the report."""
-        own = self.verdict.played
-        transcript = replace(own.transcript, unchecked=calm.played.transcript.unchecked)
-        played = replace(own, transcript=transcript, unreached=None)
+        own = self.verdict.observed
+        transcript = replace(own.transcript, unchecked=calm.observed.transcript.unchecked)
+        observed = replace(own, transcript=transcript, unreached=None)
         findings = [*self.verdict.findings, *calm.findings]
         result = calm_result(
             system.options,
             system.reference,
-            replace(self.verdict, played=played, findings=findings),
+            replace(self.verdict, observed=observed, findings=findings),
         )
         return replace(result, repeat=self.repeat, confirmed_in=None)
 
@@ -66,17 +66,17 @@ class Untroubled:
         A cell keeps its error if it failed in every rerun, and sooner after the service's start
         than the harm came without a trouble.
         """
-        rule, calm = self.verdict.errors[0].rule, self.verdict.played
+        rule, calm = self.verdict.errors[0].rule, self.verdict.observed
         sure = {
             str(cell)
             for cell, each in verdicts.items()
             if any(error.rule == rule for error in each.errors) and each.failures
-            if not _is_doubtful(each) and each.played.age_s < calm.began_s - calm.started_s
+            if not _is_doubtful(each) and each.observed.age_s < calm.began_s - calm.started_s
         }
 
         def cleared(verdict: Verdict) -> Verdict:
-            played = verdict.played
-            if sure & {str(played.cell), verdict.same_as} or _rereads(played):
+            observed = verdict.observed
+            if sure & {str(observed.cell), verdict.same_as} or _rereads(observed):
                 return verdict
             kept = [e for e in verdict.findings if e.rule != rule or e.level == "note"]
             if len(kept) == len(verdict.findings):
@@ -86,13 +86,13 @@ class Untroubled:
             if verdict.errors:
                 return verdict
             reason = f"the service {_VERBS[rule]} records even without any trouble"
-            return Verdict(replace(played, unreached=reason), kept, suspected=suspected)
+            return Verdict(replace(observed, unreached=reason), kept, suspected=suspected)
 
         verdicts.revise(cleared)
 
 
 async def try_without_trouble(system: System, verdicts: FinalVerdicts) -> Untroubled | None:
-    """Play calm rounds if any verdict has harm that its trouble does not explain.
+    """Run calm rounds if any verdict has harm that its trouble does not explain.
 
     Returns the harm that these rounds show, or None if they pass or are not needed. Raises
     UserError.
@@ -100,14 +100,14 @@ async def try_without_trouble(system: System, verdicts: FinalVerdicts) -> Untrou
     suspects = [e for cell in verdicts for e in verdicts.on_rounds(cell) if _is_unexplained(e)]
     if not suspects:
         return None
-    first = min(suspects, key=lambda each: each.played.age_s)
-    if first.played.age_s > UNTROUBLED_S_MAX and len(suspects) == 1:
+    first = min(suspects, key=lambda each: each.observed.age_s)
+    if first.observed.age_s > UNTROUBLED_S_MAX and len(suspects) == 1:
         return None  # a timer that fires within that limit would have done harm more often
-    seconds = min(MARGIN * first.played.age_s + MARGIN_S, UNTROUBLED_S_MAX)
+    seconds = min(MARGIN * first.observed.age_s + MARGIN_S, UNTROUBLED_S_MAX)
     options = system.options
     options.on_long_work(
-        f"Playing calm rounds for {seconds:.0f} s, to see whether the harm in {first.played.cell} "
-        "needs any trouble."
+        f"Playing calm rounds for {seconds:.0f} s, to see whether the harm in "
+        f"{first.observed.cell} needs any trouble."
     )
     found = await _first_harm(system, seconds)
     return None if found is None else Untroubled(found, _repeat_command(options, first))
@@ -115,15 +115,15 @@ async def try_without_trouble(system: System, verdicts: FinalVerdicts) -> Untrou
 
 def _is_unexplained(verdict: Verdict) -> bool:
     """Return True if a round has lost or repeated records, perhaps not because of its trouble."""
-    played = verdict.played
-    if _rereads(played):
+    observed = verdict.observed
+    if _rereads(observed):
         return False
     if _is_doubtful(verdict):
         return any(each.rule in _VERBS for each in (*verdict.errors, *verdict.suspected))
     is_disturbed = any(
-        e.summary.has_failures or e.exit is not None for e in played.services.values()
+        e.summary.has_failures or e.exit is not None for e in observed.services.values()
     )
-    if is_disturbed or played.cell.exempts(Exemption.REPEATS) or played.cell.aborts_input:
+    if is_disturbed or observed.cell.exempts(Exemption.REPEATS) or observed.cell.aborts_input:
         return False
     return any(each.rule == "repeated" and each.level != "note" for each in verdict.findings)
 
@@ -133,13 +133,13 @@ def _is_doubtful(verdict: Verdict) -> bool:
     return bool(verdict.history) or verdict.failures < verdict.repeats
 
 
-def _rereads(played: Played) -> bool:
+def _rereads(observed: Observations) -> bool:
     """Return True if a service read its input again, in a new consumer group or without any."""
-    return any(each.has_new_group or each.shares_no_group for each in played.services.values())
+    return any(each.has_new_group or each.shares_no_group for each in observed.services.values())
 
 
 async def _first_harm(system: System, seconds: float) -> Verdict | None:
-    """Play calm rounds on a fresh service for `seconds`, and look for lost or repeated records.
+    """Run calm rounds on a fresh service for `seconds`, and look for lost or repeated records.
 
     Returns the verdict on the first round with a loss, or else on the first with needless repeats,
     or else None.
@@ -151,7 +151,7 @@ async def _first_harm(system: System, seconds: float) -> Verdict | None:
         has_repeats = False
         while rounds.can_go_on and not has_repeats and trio.current_time() < deadline:
             next_s = trio.current_time() + ROUND_S_MIN
-            so_far.append(await rounds.play(Cell()))
+            so_far.append(await rounds.run_round(Cell()))
             has_repeats = _needless_repeats(live, so_far) is not None
             await trio.sleep_until(next_s)
         if not system.can_share_start and live.has_read:  # its timers run without input too
@@ -160,10 +160,10 @@ async def _first_harm(system: System, seconds: float) -> Verdict | None:
     rounds.judge_finally()
     for verdict in rounds.verdicts:
         if lost := next((each for each in verdict.errors if each.rule == "lost"), None):
-            return _failed(verdict.played, lost)
+            return _failed(verdict.observed, lost)
     for count, verdict in enumerate(rounds.verdicts, 1):
         if repeated := _needless_repeats(live, rounds.verdicts[:count]):
-            return _failed(verdict.played, repeated)
+            return _failed(verdict.observed, repeated)
     return None
 
 
@@ -178,15 +178,15 @@ def _needless_repeats(live: LiveSystem, verdicts: list[Verdict]) -> DrillFinding
         return None
     # A busy machine can make a request fail, and the repeats may come only in the next round.
     has_failures = any(
-        own.summary.has_failures for e in verdicts[-2:] for own in e.played.services.values()
+        own.summary.has_failures for e in verdicts[-2:] for own in e.observed.services.values()
     )
     if found.level != "error" and (has_failures or live.exit_count):
         return None
     # The same rule covers results of another kind, such as totals that a timer writes.
-    return found if live.differences_by_round()[last.played.number].repeated else None
+    return found if live.differences_by_round()[last.observed.number].repeated else None
 
 
-def _failed(played: Played, finding: DrillFinding) -> Verdict:
+def _failed(observed: Observations, finding: DrillFinding) -> Verdict:
     """Return a verdict whose only error is `finding`, reworded to say that it needs no trouble."""
     cause = "A timer or a counter of the service does this, since kbroker did nothing to it."
     error = replace(
@@ -200,10 +200,10 @@ def _failed(played: Played, finding: DrillFinding) -> Verdict:
         fix="look at what it does periodically, such as a seek, a new consumer or a flush. If it "
         "is meant to write results again, declare their topic as compacted in the seed",
     )
-    return Verdict(played, [error], failures=1, repeats=1)
+    return Verdict(observed, [error], failures=1, repeats=1)
 
 
 def _repeat_command(options: Options, suspect: Verdict) -> str:
-    """Return the shell command that plays the suspected round again, with those before it."""
-    cells = suspect.history or [*suspect.played.earlier, suspect.played.cell]
+    """Return the shell command that runs the suspected round again, with those before it."""
+    cells = suspect.history or [*suspect.observed.earlier, suspect.observed.cell]
     return history_command(options, [str(each) for each in cells])

@@ -19,7 +19,7 @@ class Essential(NamedTuple):
     """An essential trouble, with alternative lists of cells that cause it.
 
     The first of the `choices` that has any possible cell is used, and its possible cells are
-    played.
+    run.
     """
 
     name: str  # a noun

@@ -7,7 +7,7 @@ from kbroker.compat.command.assumptions import DISPOSABLE, ONE_BROKER
 from kbroker.compat.command.testing import starts_early
 from kbroker.compat.differential.normal import Names
 from kbroker.compat.differential.peer import Entry
-from kbroker.compat.differential.playing import Played
+from kbroker.compat.differential.scenario_runner import Observations
 from kbroker.compat.reports.results import Difference, Field, Outcome
 
 from .doubting import LEVELS, differing, doubts
@@ -206,22 +206,24 @@ def test_a_setting_that_repeats_the_default_excuses_its_description():
 
 
 def test_the_other_brokers_are_left_out_of_a_clusters_responses():
-    def played(*ids):
+    def observed(*ids):
         steps = [
             Entry("a", "Metadata", 1, {}, {"brokers": [{key: one} for one in ids]})
             for key in ("node_id", "broker_id")
         ]
-        return Played(names, steps)
+        return Observations(names, steps)
 
     names = Names("host", 1, "prefix", 0, 2, {})
-    assert doubts(nodes=TWO_NODES).without_settings(played(1, 2)) == played(2)
-    assert doubts().without_settings(played(1, 2)) == played(1, 2)
+    assert doubts(nodes=TWO_NODES).without_settings(observed(1, 2)) == observed(2)
+    assert doubts().without_settings(observed(1, 2)) == observed(1, 2)
 
 
 @pytest.mark.parametrize("api", ["DescribeConfigs", "CreateTopics", "note", "Fetch"])
 def test_a_changed_setting_is_left_out_only_where_configs_are_described(api):
     step = Entry("a", api, 1, {}, {"configs": {"num.partitions": 1, "other": 2}})
-    (found,) = doubts({"num.partitions": "2"}).without_settings(Played(None, [step])).transcript
+    (found,) = (
+        doubts({"num.partitions": "2"}).without_settings(Observations(None, [step])).transcript
+    )
     assert found.answer == (step.answer if api == "Fetch" else {"configs": {"other": 2}})
 
 

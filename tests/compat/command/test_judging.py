@@ -15,8 +15,8 @@ from kbroker.compat.command.scenario_checks import scenario_checks
 from kbroker.compat.compare import NOTE
 from kbroker.compat.differential.normal import Names
 from kbroker.compat.differential.peer import Entry
-from kbroker.compat.differential.playing import Played
 from kbroker.compat.differential.recording import Recording
+from kbroker.compat.differential.scenario_runner import Observations
 from kbroker.compat.differential.scenarios import Scenario
 from kbroker.compat.kit.waiting import TIMEOUT_S
 from kbroker.compat.reports.areas import area_of_api, area_of_test
@@ -43,12 +43,12 @@ def answered(entry, **fields):
 
 
 def judged(theirs, ours, *, served=KAFKA, end="", latest=None, node_id=1, name="a.b", **options):
-    def played(entries, node_id, *rest):
-        return Played(Names("host", 1, "prefix", 0, node_id, {}), entries, *rest)
+    def observed(entries, node_id, *rest):
+        return Observations(Names("host", 1, "prefix", 0, node_id, {}), entries, *rest)
 
-    recording = Recording("Kafka", "", "", {}, KAFKA, {name: played(theirs, 1)})
+    recording = Recording("Kafka", "", "", {}, KAFKA, {name: observed(theirs, 1)})
     scenario = Scenario(name, (ProduceRequest,), print)
-    replayed = None if ours is None else played(ours, node_id, end, latest)
+    replayed = None if ours is None else observed(ours, node_id, end, latest)
     return scenario_checks(scenario, recording, served, replayed, **options)
 
 

@@ -12,8 +12,8 @@ from kbroker.compat.command.plan import Events, RunPlan
 from kbroker.compat.command.target import Advertised, Target
 from kbroker.compat.differential.normal import Names
 from kbroker.compat.differential.peer import Entry
-from kbroker.compat.differential.playing import Played
 from kbroker.compat.differential.recording import Recording
+from kbroker.compat.differential.scenario_runner import Observations
 from kbroker.compat.differential.scenarios import Scenario
 from kbroker.compat.raw import RawClient
 from kbroker.wire.api_keys import ApiKey
@@ -31,15 +31,15 @@ PLAIN = Scenario("a.b", (FetchRequest,), print)
 EQUAL, DIFFERENT, GUARDED = ("equal", ""), ("different", ""), ("not judged", "needs --disposable")
 
 
-def played(steps, end=""):
-    return Played(Names("host", 1, "prefix", 0, 1, {}), list(steps), end)
+def observed(steps, end=""):
+    return Observations(Names("host", 1, "prefix", 0, 1, {}), list(steps), end)
 
 
 class Replay:
     """Stands in for the recording and for the broker's responses."""
 
     def __init__(self, patch, folder):
-        self.scenarios, self.theirs, self.ours, self.seconds = [PLAIN], [READ], played([READ]), 0
+        self.scenarios, self.theirs, self.ours, self.seconds = [PLAIN], [READ], observed([READ]), 0
         self.sent, self.clock = [], Clock()
         target = Target(Advertised(1, "a", "a:1"), {}, 1, {1: ("a", 1)}, dict(SERVED))
         self.plan = RunPlan(
@@ -50,13 +50,13 @@ class Replay:
         patch.setattr(replaying, "time", self.clock)
         patch.setattr(replaying, "read", self._read)
         patch.setattr(replaying, "all_scenarios", lambda: self.scenarios)
-        patch.setattr(replaying, "play_all", self._play)
+        patch.setattr(replaying, "run_all", self._run_scenario)
 
     def _read(self, _path):
-        recorded = {one.name: played(self.theirs) for one in self.scenarios}
+        recorded = {one.name: observed(self.theirs) for one in self.scenarios}
         return Recording("Kafka", "", "", {}, SERVED, recorded)
 
-    def _play(self, scenarios, sides, _versions, seed, at_once):
+    def _run_scenario(self, scenarios, sides, _versions, seed, at_once):
         assert (list(sides), seed, at_once) == (["r"], "s", 1)  # the guard's mark is "-sr-"
         self.sent += [one.name for one in scenarios]
         self.clock.sleep(self.seconds)
@@ -92,7 +92,7 @@ def test_a_scenario_is_not_sent_to_a_broker_that_lacks_its_api(replay):
 
 def test_only_the_selected_checks_of_the_selected_scenarios_are_reported(replay):
     replay.scenarios.append(replace(PLAIN, name="a.c"))
-    replay.theirs, replay.ours = [READ, LATER], played([WRONG, LATER])
+    replay.theirs, replay.ours = [READ, LATER], observed([WRONG, LATER])
     replay.plan.words = ["a.c/Fetch/v13"]
     assert (replay.outcomes(), replay.sent) == ([EQUAL], ["a.c"])
 
@@ -108,27 +108,27 @@ def test_only_the_selected_checks_of_the_selected_scenarios_are_reported(replay)
     ],
 )
 def test_only_what_the_guard_withheld_needs_disposable(replay, theirs, ours, end, outcomes):
-    replay.theirs, replay.ours = theirs, played(ours, end)
+    replay.theirs, replay.ours = theirs, observed(ours, end)
     assert replay.outcomes() == outcomes
 
 
 def test_a_step_that_a_setting_decides_gets_that_reason(replay):
     replay.plan.target.settings["delete.topic.enable"] = "false", 4
     replay.theirs = [replace(READ, step="deleted"), LATER]
-    replay.ours = played([replace(WRONG, step="deleted"), LATER])
+    replay.ours = observed([replace(WRONG, step="deleted"), LATER])
     assert replay.outcomes() == [("not judged", "needs delete.topic.enable=true"), EQUAL]
 
 
 def test_a_throttled_replay_is_not_judged(replay):
     theirs, ours = (replace(READ, answer={"throttle_time_ms": n}) for n in (0, 5))
-    replay.theirs, replay.ours = [theirs], played([ours])
+    replay.theirs, replay.ours = [theirs], observed([ours])
     assert replay.outcomes() == [("not judged", "a quota throttles the run")]
 
 
 @pytest.mark.parametrize(("seconds", "outcome"), [(44, "different"), (45, "not judged")])
 def test_a_group_scenario_that_takes_45_seconds_is_not_judged(replay, seconds, outcome):
     theirs, ours = (Entry("a", "ShareGroupHeartbeat", 1, {}, {"x": n}) for n in (0, 5))
-    replay.theirs, replay.ours, replay.seconds = [theirs], played([ours]), seconds
+    replay.theirs, replay.ours, replay.seconds = [theirs], observed([ours]), seconds
     replay.clock.now = 100
     assert replay.outcomes()[0][0] == outcome
 
@@ -140,7 +140,7 @@ def test_only_a_config_that_inherits_a_changed_setting_may_differ(replay, name, 
         return Entry("a", "CreateTopics", 7, {}, {"topics": [{"name": "t", "configs": configs}]})
 
     replay.plan.target.settings["log.retention.hours"] = "1", 4
-    replay.theirs, replay.ours = [step("1")], played([step("2")])
+    replay.theirs, replay.ours = [step("1")], observed([step("2")])
     assert replay.outcomes() == [outcome]
 
 

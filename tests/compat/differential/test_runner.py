@@ -14,10 +14,10 @@ from kbroker.compat.brokers import Kbroker
 from kbroker.compat.compare import SILENT, UNHEARD
 from kbroker.compat.differential.__main__ import main
 from kbroker.compat.differential.choices import CHOICES, REASONS
-from kbroker.compat.differential.playing import Side
 from kbroker.compat.differential.recording import SETTINGS, RecordingError, read, record, write
 from kbroker.compat.differential.report import as_html, as_json, as_text
 from kbroker.compat.differential.run import compare_brokers, compare_with_recording
+from kbroker.compat.differential.scenario_runner import Side
 from kbroker.compat.differential.scenarios import Scenario, all_scenarios
 from kbroker.compat.differential.topic_requests import batch, make_topic, produce_request
 from kbroker.compat.kit.ports import free_ports
@@ -103,7 +103,7 @@ def test_comparing_with_a_recording_gives_the_same_result_as_the_live_broker(
     same = compare_with_recording(recording, one, scenarios).report
     assert not same.partings, as_text(same)
     assert (same.lacking, same.left_out) == ([], [])
-    assert same.steps == sum(len(played.transcript) for played in recording.scenarios.values())
+    assert same.steps == sum(len(observed.transcript) for observed in recording.scenarios.values())
     assert seen(compare_with_recording(recording, other, scenarios).report) == EXPECTED
 
 
@@ -136,13 +136,13 @@ def test_steps_and_scenarios_missing_from_a_recording_are_reported(
 def test_a_missing_response_on_both_sides_is_a_difference_unless_expected(
     brokers: list[BrokerProcess], silence_expected: bool, is_recorded: bool, tmp_path: Path
 ) -> None:
-    def play(peer: Peer) -> None:
+    def run(peer: Peer) -> None:
         topic = make_topic(peer, "t")
         request = produce_request(topic, batch(peer, b"a"), version=9, acks=0)
         peer.probe("hears nothing", request, 9, timeout_s=1, silence_expected=silence_expected)
         peer.probe("hears something", ApiVersionsRequest(), 0)
 
-    silent = [Scenario("test.silent", (ProduceRequest,), play)]
+    silent = [Scenario("test.silent", (ProduceRequest,), run)]
     broker = brokers[0]
     if is_recorded:
         side = Side.of(broker.host, broker.port)
@@ -162,13 +162,13 @@ def test_a_missing_response_on_both_sides_is_a_difference_unless_expected(
 def test_a_mismatched_response_on_both_sides_is_a_difference(brokers: list[BrokerProcess]) -> None:
     """The scenario wrongly expects no response to one request, and then reads it for the next."""
 
-    def play(peer: Peer) -> None:
+    def run(peer: Peer) -> None:
         named = ApiVersionsRequest(client_software_name="a", client_software_version="1")
         peer.unanswered(named, 3)
         peer.probe("hears another", ApiVersionsRequest(), 0)
 
     broker = brokers[0]
-    garbled = [Scenario("test.garbled", (ApiVersionsRequest,), play)]
+    garbled = [Scenario("test.garbled", (ApiVersionsRequest,), run)]
     report = compare_brokers(broker, broker, garbled).report
     assert [(one.step, one.path) for one in report.differences] == [("hears another", UNHEARD)]
 

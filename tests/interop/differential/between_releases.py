@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.compat.compare import ABSENT, ANSWERED, CLOSED, UNHEARD
 from kbroker.compat.differential.choices import plain
-from kbroker.compat.differential.run import compare_played
+from kbroker.compat.differential.run import compare_observed
 from kbroker.compat.differential.scenarios.all_keys import OWN_KEYS
 
 from .before_4_0 import SHOWN_BEFORE_4_0
@@ -95,7 +95,7 @@ def differences(old: Recording, new: Recording) -> list[Difference]:
     Steps in which the older release fails internally are left out: kbroker returns a clear error
     there, whichever release it imitates.
     """
-    report = compare_played(old, str(new), new.scenarios).report
+    report = compare_observed(old, str(new), new.scenarios).report
     return [
         difference
         for parting in report.partings

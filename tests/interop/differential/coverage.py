@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping
 
     from kbroker.compat.differential.peer import Entry
-    from kbroker.compat.differential.playing import Played
+    from kbroker.compat.differential.scenario_runner import Observations
     from kbroker.compat.tree import Tree
 
 BY_NAME = {api.name: api for api in API_TABLE.values()}
@@ -42,12 +42,12 @@ LEFT_OUT |= {
 
 
 def lacks(
-    played: Mapping[str, Played], wanted: Iterable[tuple[int, int]]
+    observed: Mapping[str, Observations], wanted: Iterable[tuple[int, int]]
 ) -> list[tuple[str, int, str]]:
     """Return (API, version, kind) for each kind of request that a wanted version did not get."""
     asked = {
         (entry.api, entry.version, kind)
-        for scenario, one in played.items()
+        for scenario, one in observed.items()
         for entry in one.transcript
         for kind in kinds(scenario, entry)
     }

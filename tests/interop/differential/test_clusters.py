@@ -89,5 +89,5 @@ def test_a_three_node_cluster_responds_as_apache_kafka_does(pair: tuple[Node, No
     """Some partitions and coordinators are on other brokers."""
     run = compare_brokers(*pair, cluster_scenarios(), at_once=AT_ONCE)
     assert not run.report.differences, as_text(run.report)
-    assert not {name: played.end for name, played in run.right.items() if played.end}
+    assert not {name: observed.end for name, observed in run.right.items() if observed.end}
     assert run.report.steps > 1_000

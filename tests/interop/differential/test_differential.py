@@ -24,7 +24,7 @@ from kbroker.compat.differential.run import (
     Report,
     Run,
     compare_brokers,
-    compare_played,
+    compare_observed,
     compare_with_recording,
 )
 from kbroker.compat.differential.scenarios import all_scenarios
@@ -101,8 +101,8 @@ def test_kbrokers_baseline_lists_exactly_its_intended_differences_with_their_rea
     differing = {parting.scenario for parting in replayed.report.partings}
     intended = Baseline()
     for scenario in (one for one in all_scenarios() if one.name in differing):
-        played = replayed.right[scenario.name]
-        for check in scenario_checks(scenario, recording, recording.served, played):
+        observed = replayed.right[scenario.name]
+        for check in scenario_checks(scenario, recording, recording.served, observed):
             for found in check.differences:
                 where = scenario.name, found.step, found.api, found.version
                 for key, field in keyed_fields(check.id, found):
@@ -164,8 +164,8 @@ def test_scenarios_send_valid_invalid_and_boundary_requests_to_every_api_version
 
 def test_scenarios_send_a_duplicate_entry_in_every_list_of_every_request(replayed: Run) -> None:
     names = ("twice.", "share_groups.odd_fields")
-    played = [each for name, each in replayed.right.items() if name.startswith(names)]
-    asked = {entry.step for each in played for entry in each.transcript}
+    observed = [each for name, each in replayed.right.items() if name.startswith(names)]
+    asked = {entry.step for each in observed for entry in each.transcript}
     steps = [
         f"{api.name} v{version} {path} twice"
         for api in apis_of(chosen())
@@ -218,7 +218,7 @@ def test_a_live_apache_kafka_matches_its_recording_in_the_scenarios_kbroker_serv
     live: Run,
 ) -> None:
     """This reuses the live run. Another test covers the scenarios that kbroker does not serve."""
-    report = compare_played(read(recorded(chosen())), "Apache Kafka", live.left).report
+    report = compare_observed(read(recorded(chosen())), "Apache Kafka", live.left).report
     assert only_silent(report), f"{AGAIN}\n{as_text(report)}"
     assert not report.lacking, f"{AGAIN}\n{as_text(report)}"
     assert report.steps > 10_000

@@ -12,8 +12,8 @@ from kbroker.drills.results import Diagnosis, DrillReport
 from kbroker.drills.verdicts import FinalVerdicts, Verdict
 from tests.kbroker.drills.samples import (
     baseline_of,
+    observed,
     options,
-    played,
     records,
     reference_with,
 )
@@ -34,15 +34,15 @@ def report_on(verdicts, essential=(), rounds=1, **asked):
     given = options(**asked)
 
     def judged(each):
-        return replace(each, findings=[_accepted(given, each.played, f) for f in each.findings])
+        return replace(each, findings=[_accepted(given, each.observed, f) for f in each.findings])
 
     by_cell = FinalVerdicts()
     for each in verdicts:
-        by_cell.add(each.played.cell, [*each.played.earlier, *each.history], judged(each), 1)
+        by_cell.add(each.observed.cell, [*each.observed.earlier, *each.history], judged(each), 1)
         for _ in range(rounds - 1):
-            by_cell.add_repeat(each.played.cell, judged(each), 1)
+            by_cell.add_repeat(each.observed.cell, judged(each), 1)
     reference = reference_with(baseline_of(records("1")))
-    calm = calm_result(given, None, Verdict(played()))
+    calm = calm_result(given, None, Verdict(observed()))
     drills = [
         calm,
         *(drill_result(given, reference, Planned(drill_of(e)), by_cell, []) for e in by_cell),
@@ -52,4 +52,4 @@ def report_on(verdicts, essential=(), rounds=1, **asked):
 
 
 def failure(name, *findings, same_as=None, **fields):
-    return Verdict(played(name), findings, 0 if same_as else 3, 3, same_as, **fields)
+    return Verdict(observed(name), findings, 0 if same_as else 3, 3, same_as, **fields)

@@ -8,7 +8,7 @@ from itertools import product
 
 from kbroker.client.json_records import GivenRecord
 from kbroker.drills.events.log import Steps
-from kbroker.drills.events.played import Played, ServiceRound, Transcript
+from kbroker.drills.events.observations import Observations, ServiceRound, Transcript
 from kbroker.drills.events.summary import RoundSummary
 from kbroker.drills.findings import own_finding
 from kbroker.drills.judge.attribute.blame import Blame
@@ -84,7 +84,7 @@ def cell(name):
     return found
 
 
-def played(name="work.30+sigkill", **fields):
+def observed(name="work.30+sigkill", **fields):
     """Return a round whose troubles have happened, and whose service took input afterwards."""
     found = cell(name)
     proved = {(trouble, proof): 1.0 for trouble in found.troubles for proof in trouble.evidence}
@@ -98,7 +98,9 @@ def round_with(**fields):
     def taken(kind):
         return kind(**{name: fields.pop(name) for name in kind.__slots__ if name in fields})
 
-    return Played(services={UNNAMED: taken(ServiceRound)}, transcript=taken(Transcript), **fields)
+    return Observations(
+        services={UNNAMED: taken(ServiceRound)}, transcript=taken(Transcript), **fields
+    )
 
 
 def reference_with(baseline, its_profile=None, topology=None):

@@ -11,8 +11,8 @@ from kbroker.drills.judge.compare.differences import Differences
 from tests.kbroker.drills.samples import (
     STALLED,
     checked,
+    observed,
     options,
-    played,
     records,
     verdict_on,
 )
@@ -26,8 +26,8 @@ def exiting(error):
 
 
 def judged(name, fields):
-    verdict = verdict_on(options(), played(name, **fields), Differences(missing=records("1")))
-    return verdict.played, verdict.findings[0]
+    verdict = verdict_on(options(), observed(name, **fields), Differences(missing=records("1")))
+    return verdict.observed, verdict.findings[0]
 
 
 @pytest.mark.parametrize(
@@ -69,7 +69,7 @@ def test_a_service_without_a_group_or_between_two_starts_has_not_left_its_group(
 def test_a_named_cause_is_one_bug_whatever_its_level_and_its_fix():
     for found in (own_finding("lost", "", causes=["Early."]), checked("stored-twice")):
         other = replace(found, level="warning", fix="another fix", cause="Other words.")
-        assert bug_of(played("db.1+reset"), found) == bug_of(played("commit+sigkill"), other)
+        assert bug_of(observed("db.1+reset"), found) == bug_of(observed("commit+sigkill"), other)
 
 
 @pytest.mark.parametrize(

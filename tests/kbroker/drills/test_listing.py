@@ -15,7 +15,7 @@ from kbroker.drills.wording import bug_title
 
 from .failures import EARLY, LOST, failure, report_on
 from .reports.outcomes import drill, finding, report
-from .samples import checked, played
+from .samples import checked, observed
 
 HANGS = own_finding("stuck", "It has stopped.", cause="Hangs.", causes=["Hangs."])
 
@@ -85,7 +85,7 @@ def test_a_failure_of_a_pair_that_was_reduced_to_one_trouble_is_listed_with_that
 
 @pytest.mark.parametrize(("fail_on", "harms"), [("error", []), ("warning", ["lost"])])
 def test_a_warning_is_a_bug_only_if_it_fails_the_run(fail_on, harms):
-    warned = Verdict(played("db.2+reset"), [replace(LOST, level="warning")])
+    warned = Verdict(observed("db.2+reset"), [replace(LOST, level="warning")])
     assert [each.harm for each in report_on([warned], fail_on=fail_on).bugs] == harms
 
 

@@ -10,7 +10,7 @@ class Jobs:
         self.turns = Turns(self.told.append)
 
     async def start(self, seconds, after_s=0):
-        """Play rounds of a second on one start."""
+        """Run rounds of a second on one start."""
         await trio.sleep(after_s)
         async with self.turns.turn() as number:
             began_s = trio.current_time()

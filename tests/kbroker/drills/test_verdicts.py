@@ -8,7 +8,7 @@ from kbroker.drills.verdicts import FinalVerdicts, Verdict
 from tests.kbroker.drills.samples import (
     cell,
     checked,
-    played,
+    observed,
 )
 
 LOST = replace(checked("lost"), message="1 result is missing")
@@ -19,14 +19,14 @@ WARNED = replace(checked("stuck", "warning"), message="It blocks a partition")
 
 @pytest.mark.parametrize("others", [(), (cell("write+down"),)])
 def test_a_later_round_of_a_cell_does_not_hide_an_unconfirmed_loss(others):
-    verdicts, tried = FinalVerdicts(), played().cell
-    verdicts.add(tried, (), Verdict(played(), [replace(LOST, level="warning")]), 1.0)
-    verdicts.add(tried, others, Verdict(played(), [WARNED]), 2.0)
+    verdicts, tried = FinalVerdicts(), observed().cell
+    verdicts.add(tried, (), Verdict(observed(), [replace(LOST, level="warning")]), 1.0)
+    verdicts.add(tried, others, Verdict(observed(), [WARNED]), 2.0)
     assert verdicts[tried].has_loss
 
 
 def test_a_failure_of_a_cell_replaces_its_unconfirmed_loss():
-    verdicts, tried = FinalVerdicts(), played().cell
-    verdicts.add(tried, (), Verdict(played(), [replace(LOST, level="warning")]), 1.0)
-    verdicts.add(tried, (), Verdict(played(), [LOST], failures=3, repeats=3), 2.0)
+    verdicts, tried = FinalVerdicts(), observed().cell
+    verdicts.add(tried, (), Verdict(observed(), [replace(LOST, level="warning")]), 1.0)
+    verdicts.add(tried, (), Verdict(observed(), [LOST], failures=3, repeats=3), 2.0)
     assert verdicts[tried].errors == [LOST]

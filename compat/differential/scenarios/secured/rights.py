@@ -76,7 +76,7 @@ LOGINS = (ApiKey.SASL_HANDSHAKE, ApiKey.SASL_AUTHENTICATE)
 REQUEST_TEXT = re.compile(r"Request .* (needs \w+ permission\.|is not authorized\.)", re.DOTALL)
 
 
-def _play(profile: str, user_name: str, peer: Peer) -> None:
+def _run_scenario(profile: str, user_name: str, peer: Peer) -> None:
     names = _prepare(peer)
     patterns = dict.fromkeys(NAMED, (peer.name("mine"), PatternType.PREFIXED))
     patterns[AclResource.CLUSTER] = (CLUSTER_NAME, PatternType.LITERAL)
@@ -212,7 +212,7 @@ USER_OF = dict(zip(PROFILES, USERS, strict=False))
 globals().update(
     {
         profile: Scenario(
-            f"rights.{profile}_user", (CreateAclsRequest,), partial(_play, profile, user)
+            f"rights.{profile}_user", (CreateAclsRequest,), partial(_run_scenario, profile, user)
         )
         for profile, user in USER_OF.items()
     }

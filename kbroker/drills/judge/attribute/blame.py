@@ -19,7 +19,7 @@ from .tracing import Traces
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Sequence
 
-    from kbroker.drills.events.played import Played
+    from kbroker.drills.events.observations import Observations
     from kbroker.drills.judge.compare.differences import Differences
     from kbroker.drills.judge.compare.ordering import Overtaking
     from kbroker.drills.judge.compare.outputs import Output
@@ -48,35 +48,37 @@ class Blame:
             for name in self._topology.services
         }
 
-    def whole(self, played: Played, differences: Differences) -> Part:
+    def whole(self, observed: Observations, differences: Differences) -> Part:
         """Return an undivided `Part` for the round, for findings that blame no single service."""
         return Part(
-            played=played,
-            service=played.hit,
+            observed=observed,
+            service=observed.hit,
             habits=habits_of(self._reference.profile),
             differences=differences,
-            traces=self._traces[played.target],
+            traces=self._traces[observed.target],
         )
 
-    def parts(self, played: Played, whole: Differences) -> list[Part]:
+    def parts(self, observed: Observations, whole: Differences) -> list[Part]:
         """Split a round's differences into one `Part` per service, the trouble's target first."""
-        missing = {played.target: list(whole.missing)}
-        if played.is_system:
-            lacking = [*whole.missing, *self._missing_beside_dead_letters(played, whole)]
-            missing = self._missing_by_service(played, lacking) if lacking else missing
-        names = sorted(self._topology.services, key=lambda each: each != played.target)
-        parts = [self._part(played, whole, name, missing.get(name, [])) for name in names]
-        if not played.is_system:
+        missing = {observed.target: list(whole.missing)}
+        if observed.is_system:
+            lacking = [*whole.missing, *self._missing_beside_dead_letters(observed, whole)]
+            missing = self._missing_by_service(observed, lacking) if lacking else missing
+        names = sorted(self._topology.services, key=lambda each: each != observed.target)
+        parts = [self._part(observed, whole, name, missing.get(name, [])) for name in names]
+        if not observed.is_system:
             return parts
-        return [replace(e, played=self._with_own_end(played, e, missing.keys())) for e in parts]
+        return [replace(e, observed=self._with_own_end(observed, e, missing.keys())) for e in parts]
 
-    def part_with(self, played: Played, whole: Differences, service: str, own: Differences) -> Part:
+    def part_with(
+        self, observed: Observations, whole: Differences, service: str, own: Differences
+    ) -> Part:
         """Build the `Part` of one service, given the round's differences and its `own` share."""
         repeats = [*whole.repeated, *whole.additional]
-        topics = (each.source for each, _ in self._upstream_repeats(played, repeats, service))
+        topics = (each.source for each, _ in self._upstream_repeats(observed, repeats, service))
         return Part(
-            played=played,
-            service=played.of(service),
+            observed=observed,
+            service=observed.of(service),
             habits=habits_of(self._reference.profile.of(service)),
             differences=own,
             traces=self._traces[service],
@@ -84,10 +86,10 @@ class Blame:
         )
 
     def _part(
-        self, played: Played, whole: Differences, service: str, missing: list[Output]
+        self, observed: Observations, whole: Differences, service: str, missing: list[Output]
     ) -> Part:
         def written(outputs: Iterable[Output]) -> list[Output]:
-            return [each for each in outputs if self.handovers.writer_of(played, each) == service]
+            return [each for each in outputs if self.handovers.writer_of(observed, each) == service]
 
         surplus = [
             *(repeated := written(whole.repeated)),
@@ -97,8 +99,8 @@ class Blame:
         promise = self._topology.promise_of(
             self._options, service, sources | {each.source for each in surplus}
         )
-        allowed = self._allowed(played, whole, service, surplus, promise.may_repeat_in)
-        overtakings = self._overtakings(played, whole).get(service, [])
+        allowed = self._allowed(observed, whole, service, surplus, promise.may_repeat_in)
+        overtakings = self._overtakings(observed, whole).get(service, [])
         lacking_in = {each.source for each in missing}
         own = replace(
             whole,
@@ -111,7 +113,7 @@ class Blame:
             scattered=[e for e in written(whole.scattered) if e.source in promise.ordered_in],
         )
         return replace(
-            self.part_with(played, whole, service, own),
+            self.part_with(observed, whole, service, own),
             # A later service may have promised the order that this service has broken.
             promise=promise._replace(is_ordered=promise.is_ordered or bool(overtakings)),
             allowed_repeats=[each for each in surplus if each in allowed],
@@ -140,7 +142,7 @@ class Blame:
 
     def _allowed(
         self,
-        played: Played,
+        observed: Observations,
         whole: Differences,
         service: str,
         surplus: Sequence[Output],
@@ -155,12 +157,12 @@ class Blame:
         topology, handovers = self._topology, self.handovers
         relied_on = {
             handovers.record_of(each)
-            for each, writer in self._upstream_repeats(played, whole.repeated, service)
+            for each, writer in self._upstream_repeats(observed, whole.repeated, service)
             if topology.is_once(self._options, each.source, writer)
             if service not in topology.upstream_of(writer)  # in a circle, both would be excused
         }
         of_aborted = {each for each in whole.additional if self._is_of_aborted(each)}
-        takers = {handovers.writer_of(played, each) for each in of_aborted}
+        takers = {handovers.writer_of(observed, each) for each in of_aborted}
         is_misled = self._reference.profile.of(service).is_downstream and not takers.isdisjoint(
             topology.upstream_of(service)
         )
@@ -178,18 +180,20 @@ class Blame:
         return page is not None and page.is_aborted
 
     def _upstream_repeats(
-        self, played: Played, repeats: Iterable[Output], service: str
+        self, observed: Observations, repeats: Iterable[Output], service: str
     ) -> list[tuple[Output, str]]:
         """Return the repeats that services before `service` passed on, each with its writer."""
         upstream = self._topology.upstream_of(service)
         return [
             (each, writer)
             for each in repeats
-            if (writer := self.handovers.writer_of(played, each)) in upstream
+            if (writer := self.handovers.writer_of(observed, each)) in upstream
             if self._topology.is_between(each.source, writer)
         ]
 
-    def _overtakings(self, played: Played, whole: Differences) -> dict[str, list[Overtaking]]:
+    def _overtakings(
+        self, observed: Observations, whole: Differences
+    ) -> dict[str, list[Overtaking]]:
         """Return the out-of-order results that break a promise, by the service to blame.
 
         The blame goes to the service furthest upstream that has reordered any result. A service
@@ -197,7 +201,7 @@ class Blame:
         """
         topology, options, found = self._topology, self._options, dict[str, "list[Overtaking]"]()
         for each in whole.overtakings:
-            found.setdefault(self.handovers.writer_of(played, each.late), []).append(each)
+            found.setdefault(self.handovers.writer_of(observed, each.late), []).append(each)
         blamed: dict[str, list[Overtaking]] = {}
         bound = found.keys() - {each.name for each in options.services if each.is_ordered is False}
         for service, own in found.items():
@@ -206,37 +210,41 @@ class Blame:
                 blamed |= {earlier[-1]: found[earlier[-1]]} if earlier else {service: promised}
         return blamed
 
-    def _with_own_end(self, played: Played, part: Part, losing: Collection[str]) -> Played:
+    def _with_own_end(
+        self, observed: Observations, part: Part, losing: Collection[str]
+    ) -> Observations:
         """Return a copy of the round that has ended badly only if this service is to blame."""
-        name, own = part.service.name, replace(played, is_consumed=part.service.has_caught_up)
-        if played.end == "finished":
+        name, own = part.service.name, replace(observed, is_consumed=part.service.has_caught_up)
+        if observed.end == "finished":
             return own
-        if played.end == "unrecovered":
+        if observed.end == "unrecovered":
             is_own = part.differences.set_aside
             return own if is_own else replace(own, end="finished", is_consumed=True)
-        if name in self._unfinished(played):
+        if name in self._unfinished(observed):
             return replace(own, is_consumed=False)
-        has_loss = name in losing and played.end in ("stuck", "exits")
+        has_loss = name in losing and observed.end in ("stuck", "exits")
         return replace(own, end="stuck" if has_loss else "finished", feed_failure=None)
 
-    def _unfinished(self, played: Played) -> list[str]:
+    def _unfinished(self, observed: Observations) -> list[str]:
         """Return the services that have kept a round from finishing."""
-        services = played.services.values()
-        exiting = [each.name for each in services if each.exit and played.end == "exits"]
+        services = observed.services.values()
+        exiting = [each.name for each in services if each.exit and observed.end == "exits"]
         waiting = [each.name for each in services if not each.has_caught_up]
         # A service is not at fault if it waits for another service that keeps exiting.
         callers = {name for each in exiting for name in self._topology.callers_of(each)}
         found = [each for each in waiting if each in exiting or each not in callers]
-        return found or ([] if played.is_consumed else [played.target])
+        return found or ([] if observed.is_consumed else [observed.target])
 
-    def _missing_beside_dead_letters(self, played: Played, whole: Differences) -> list[Output]:
+    def _missing_beside_dead_letters(
+        self, observed: Observations, whole: Differences
+    ) -> list[Output]:
         """Return the missing results that a dead letter for the same record does not explain.
 
         If two services read a record independently, a dead letter from one of them does not excuse
         the other service's missing result.
         """
         handovers, found = self.handovers, dict["Record | None", "list[Output]"]()
-        if played.end != "finished":
+        if observed.end != "finished":
             return []
         for each in whole.given_up:
             found.setdefault(handovers.record_of(each), []).append(each)
@@ -245,13 +253,13 @@ class Blame:
             if (record := handovers.record_of(letter)) is not None and record in found:
                 own = found[record]
                 found[record] = (
-                    self._on_other_branch(played, write.service, record, own) if write else []
+                    self._on_other_branch(observed, write.service, record, own) if write else []
                 )
         lettered = {handovers.record_of(each) for each in writes}
         return [each for record in found.keys() & lettered for each in found[record]]
 
     def _missing_by_service(
-        self, played: Played, missing: Sequence[Output]
+        self, observed: Observations, missing: Sequence[Output]
     ) -> dict[str, list[Output]]:
         """Return the missing results by the service that has lost them.
 
@@ -261,43 +269,43 @@ class Blame:
         for each in missing:
             by_record.setdefault(handovers.record_of(each), []).append(each)
         totals, found, withheld = by_record.pop(None, []), dict[str, "list[Output]"](), []
-        unfinished = [] if played.end == "finished" else self._unfinished(played)
+        unfinished = [] if observed.end == "finished" else self._unfinished(observed)
         # For each writer, the service blamed for the last traced record.
         traced: dict[str, str] = {}
         for number, (record, outputs) in enumerate(by_record.items()):
             assert record is not None
-            if played.end != "finished" and not self._was_given(record):
+            if observed.end != "finished" and not self._was_given(record):
                 withheld += outputs
                 continue
             while outputs:
-                writer = handovers.first_writer(played, outputs)
+                writer = handovers.first_writer(observed, outputs)
                 if number < TRACED_MAX or writer not in traced:
-                    traced[writer] = self._where_it_stopped(played, writer, record, unfinished)
+                    traced[writer] = self._where_it_stopped(observed, writer, record, unfinished)
                 blamed = traced[writer]
-                own = (e for e in outputs if handovers.writer_of(played, e) in (writer, blamed))
+                own = (e for e in outputs if handovers.writer_of(observed, e) in (writer, blamed))
                 found.setdefault(blamed, []).extend(own)
                 # In a round that has ended early, the other branches may only have been slower.
                 outputs = (
-                    [] if unfinished else self._on_other_branch(played, writer, record, outputs)
+                    [] if unfinished else self._on_other_branch(observed, writer, record, outputs)
                 )
         # Without this, a loss that is only a warning would hide that another service is stuck.
         if withheld and found.keys().isdisjoint(unfinished):
-            found.setdefault(next(iter(unfinished), played.target), []).extend(withheld)
+            found.setdefault(next(iter(unfinished), observed.target), []).extend(withheld)
         # A total depends on all records, so it is missing whichever of them was lost.
-        for name in list(found) or [handovers.first_writer(played, totals)]:
-            own = (each for each in totals if handovers.writer_of(played, each) == name)
+        for name in list(found) or [handovers.first_writer(observed, totals)]:
+            own = (each for each in totals if handovers.writer_of(observed, each) == name)
             found.setdefault(name, []).extend(own)
         return found
 
     def _on_other_branch(
-        self, played: Played, writer: str, record: Record, missing: Sequence[Output]
+        self, observed: Observations, writer: str, record: Record, missing: Sequence[Output]
     ) -> list[Output]:
         """Return the missing results of services that got a record independently of `writer`."""
         upstream_of = self._topology.upstream_of
         return [
             each
             for each in missing
-            if (other := self.handovers.writer_of(played, each)) != writer
+            if (other := self.handovers.writer_of(observed, each)) != writer
             if writer not in upstream_of(other) and other not in upstream_of(writer)
             if self.handovers.arrivals(other, record)
         ]
@@ -309,7 +317,7 @@ class Blame:
         return record.position < page.given_count if page.given_count else bool(page.outputs)
 
     def _where_it_stopped(
-        self, played: Played, service: str, record: Record, unfinished: Sequence[str]
+        self, observed: Observations, service: str, record: Record, unfinished: Sequence[str]
     ) -> str:
         """Return the service at which a record got lost on its way to `service`.
 
@@ -318,7 +326,7 @@ class Blame:
         """
         handovers, topology = self.handovers, self._topology
         for _ in topology.services:
-            if played.end == "exits" and played.of(service).exit:
+            if observed.end == "exits" and observed.of(service).exit:
                 break
             callers = topology.callers_of(service)
             answers = [handovers.was_answered(each, service, record) for each in callers]

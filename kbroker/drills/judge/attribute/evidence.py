@@ -11,14 +11,14 @@ from kbroker.drills.troubles.events import Acknowledged, Committed, ProcessChang
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from kbroker.drills.events.played import Played, ServiceRound
+    from kbroker.drills.events.observations import Observations, ServiceRound
 
     from .habits import Habits
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Evidence:
-    played: Played
+    observed: Observations
     service: ServiceRound
     habits: Habits
     trace: Trace = field(default_factory=Trace)
@@ -31,7 +31,7 @@ class Evidence:
     @property
     def bad_value(self) -> str | None:
         """The kind of bad record that the round inserted into the input, or None."""
-        return self.played.cell.bad_record if self.played.unreached is None else None
+        return self.observed.cell.bad_record if self.observed.unreached is None else None
 
     @property
     def is_of_one_input(self) -> bool:

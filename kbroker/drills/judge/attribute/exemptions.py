@@ -37,11 +37,11 @@ _FACTS: Final = {
 
 def exemptions_in(part: Part) -> Fact:
     """Return the `MAY_*` facts: the kinds of harm that the round's troubles excuse."""
-    cell, habits = part.played.cell, part.habits
+    cell, habits = part.observed.cell, part.habits
     found = Fact.of({fact: cell.exempts(exemption) for exemption, fact in _FACTS.items()})
     # A backlog can cause evictions without any bad record, and they are no orderly stop at one.
     stoppers = (each for each in cell.troubles if Exemption.STOPS in each.exemptions)
-    if part.played.is_evicted_in_backlog(part.service) and all(e.bad_record for e in stoppers):
+    if part.observed.is_evicted_in_backlog(part.service) and all(e.bad_record for e in stoppers):
         found &= ~Fact.MAY_STOP
     shows_progress = habits.commits_all or habits.is_fed or part.service.has_skipped
     return found | Fact.of(
@@ -60,7 +60,7 @@ def hit_by_trouble(part: Part, exemption: Exemption, outputs: Sequence[Output]) 
     """
     tests = [
         _test_of(part, exemption, each.concerns, outputs)
-        for each in part.played.cell.troubles
+        for each in part.observed.cell.troubles
         if outputs and exemption in each.exemptions
     ]
     return {each for each in outputs if any(is_hit(each) for is_hit in tests)}
@@ -70,7 +70,7 @@ def _test_of(
     part: Part, exemption: Exemption, concerns: Concerns, outputs: Sequence[Output]
 ) -> Callable[[Output], bool]:
     """Return a predicate that is true for a result whose input the trouble may have hit."""
-    played, traces = part.played, part.traces
+    observed, traces = part.observed, part.traces
     if concerns is Concerns.UNREAD and exemption is Exemption.LOSS:
         dropped = {each for each in outputs[:TRACED_MAX] if _was_dropped(part, each)}
         return lambda output: output not in dropped
@@ -78,7 +78,7 @@ def _test_of(
         return lambda _: True
     if concerns is Concerns.CALL and (hit := _of_hit_calls(part, outputs)):
         return hit.__contains__
-    positions = played.doubled if concerns is Concerns.DOUBLED else played.given
+    positions = observed.doubled if concerns is Concerns.DOUBLED else observed.given
 
     def is_hit(output: Output) -> bool:
         # A result that names no record, such as a total of all, may depend on any.
@@ -95,7 +95,7 @@ def _was_dropped(part: Part, output: Output) -> bool:
     commit that was meant for the old topic. So the record must have met none of the first three,
     and the service must have gone on with its work.
     """
-    evidence, played = part.evidence([output]), part.played
+    evidence, observed = part.evidence([output]), part.observed
     trace, got_s = evidence.trace, evidence.trace.delivered_s
     if got_s is None or trace.release is None or not evidence.is_of_one_input:
         return False
@@ -103,7 +103,7 @@ def _was_dropped(part: Part, output: Output) -> bool:
         return False
     if any((trace.of(ProcessChanged, got_s), trace.of(Joined, got_s))):
         return False
-    return part.is_overtaken(output) or (played.end == "finished" and part.service.is_polling)
+    return part.is_overtaken(output) or (observed.end == "finished" and part.service.is_polling)
 
 
 def _of_hit_calls(part: Part, outputs: Sequence[Output]) -> set[Output]:

@@ -15,7 +15,7 @@ from kbroker.drills.troubles.events import Answered, Called, Held, Wrote
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from kbroker.drills.events.played import Played
+    from kbroker.drills.events.observations import Observations
     from kbroker.drills.judge.compare.outputs import Output
     from kbroker.drills.judge.inputs import Reference, Start
 
@@ -98,15 +98,15 @@ class Handovers:
                 return Write(write.time_s, name)
         return None
 
-    def writer_of(self, played: Played, output: Output) -> str:
+    def writer_of(self, observed: Observations, output: Output) -> str:
         """Return the service that has made a result, or that should have made it."""
         writers = self.topology.writers_of(output.source)
         if len(writers) == 1:
             return writers[0]
         write = self.write_of(output) or self._calm_write(output)
-        return write.service if write else next(iter(writers), played.target)
+        return write.service if write else next(iter(writers), observed.target)
 
-    def first_writer(self, played: Played, outputs: Sequence[Output]) -> str:
+    def first_writer(self, observed: Observations, outputs: Sequence[Output]) -> str:
         """Return the service that writes the earliest of these results.
 
         The times come from the calm run if possible. Lines of --results have no time, and count as
@@ -115,10 +115,10 @@ class Handovers:
 
         def rank(output: Output) -> tuple[float, int, bool]:
             write = self._calm_write(output) or self.write_of(output)
-            time_s, service = write or Write(EVER, self.writer_of(played, output))
-            return time_s, len(self.topology.upstream_of(service)), service != played.target
+            time_s, service = write or Write(EVER, self.writer_of(observed, output))
+            return time_s, len(self.topology.upstream_of(service)), service != observed.target
 
-        return self.writer_of(played, min(outputs, key=rank))
+        return self.writer_of(observed, min(outputs, key=rank))
 
     def _in_calm_run(self, output: Output) -> Output | None:
         """Return a result with the ids that it would have had in the calm run."""

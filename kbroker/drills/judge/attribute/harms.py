@@ -16,22 +16,22 @@ from .missing import unfinished_work
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
-    from kbroker.drills.events.played import Played
+    from kbroker.drills.events.observations import Observations
 
     from .part import Part
 
 
 def cases_in(part: Part) -> list[Case]:
     """Return a case for each harm that one service has done in a round with troubles."""
-    played, summary, unfinished = part.played, part.service.summary, unfinished_work(part)
+    observed, summary, unfinished = part.observed, part.service.summary, unfinished_work(part)
     of_round = {
-        Fact.FINISHED: played.end == "finished",
-        Fact.KEEPS_EXITING: played.end == "exits",
+        Fact.FINISHED: observed.end == "finished",
+        Fact.KEEPS_EXITING: observed.end == "exits",
         Fact.STUCK: any(each.rule == "stuck" for each in unfinished),
         Fact.NOTHING_MISSING: not part.differences.missing,
         Fact.REQUEST_FAILED: summary.has_failures,
         Fact.FETCHED_AGAIN: summary.rewinds,
-        Fact.BAD_RECORD: played.cell.bad_record is not None,
+        Fact.BAD_RECORD: observed.cell.bad_record is not None,
     }
     allowed = Case(Kind.REPEATED, part.allowed_repeats, Fact.NO_PROMISE_THERE)
     cases = [
@@ -65,9 +65,9 @@ def checker_cases(part: Part) -> list[Case]:
     return _with_facts(cases, _facts_of_service(part))
 
 
-def held_back(played: Played) -> Iterator[Case]:
+def held_back(observed: Observations) -> Iterator[Case]:
     """Yield a case for each idle input topic that made the service hold back other work."""
-    for each in played.waits:
+    for each in observed.waits:
         facts = {
             Fact.HELD_BACK: True,
             Fact.DID_NOT_WAIT_LATER: each.is_avoidable,
@@ -96,7 +96,7 @@ def _repeats(part: Part) -> Iterator[Case]:
     if not (repeated or additional):
         return
     unavoidable = Fact.of({Fact.UNAVOIDABLE: _is_unavoidable(part)})
-    of_aborted = Fact.of({Fact.OF_ABORTED_INPUT: part.played.cell.aborts_input})
+    of_aborted = Fact.of({Fact.OF_ABORTED_INPUT: part.observed.cell.aborts_input})
     for outputs, facts in ((repeated, Fact.NONE), (additional, Fact.ADDITIONAL | of_aborted)):
         if outputs:
             hit = hit_by_trouble(part, Exemption.REPLAYS, outputs)
@@ -105,7 +105,7 @@ def _repeats(part: Part) -> Iterator[Case]:
 
 def _is_unavoidable(part: Part) -> bool:
     """Return True if a service that promises at-least-once could not have avoided its repeats."""
-    cell, service, differences = part.played.cell, part.service, part.differences
+    cell, service, differences = part.observed.cell, part.service, part.differences
     if service.has_new_group or service.shares_no_group:
         return False
     # Without ids, a result for an aborted record looks like a repeat of its committed twin.
@@ -119,9 +119,9 @@ def _is_unavoidable(part: Part) -> bool:
     if cell.exempts(Exemption.REPEATS) or is_disturbed or part.repeated_in:
         return True
     repeats, traces = differences.repeated or differences.additional, part.traces
-    if traces and all(traces.is_left_over(part.played, each) for each in repeats[:TRACED_MAX]):
+    if traces and all(traces.is_left_over(part.observed, each) for each in repeats[:TRACED_MAX]):
         return True
-    return part.played.is_system and part.evidence(repeats).trace.upstream_repeat is not None
+    return part.observed.is_system and part.evidence(repeats).trace.upstream_repeat is not None
 
 
 def _set_aside(part: Part) -> Iterator[Case]:

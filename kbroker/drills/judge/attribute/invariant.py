@@ -14,7 +14,7 @@ from kbroker.drills.judge.compare.outputs import LINES, Output, is_of_lines
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from kbroker.drills.events.played import Violation
+    from kbroker.drills.events.observations import Violation
 
     from .blame import Blame
     from .evidence import Evidence
@@ -50,11 +50,11 @@ def suspect_of(violation: Violation, whole: Part, blame: Blame) -> Suspect | Non
             return suspect
     of_first = (each for each in extra if handovers.record_of(each) in named[:1])
     unusual = [each for each in of_first if not handovers.is_usual(each)]
-    if not (unusual and whole.played.is_system):
+    if not (unusual and whole.observed.is_system):
         return None
-    last = handovers.writer_of(whole.played, unusual[-1])
-    part = blame.part_with(whole.played, differences, last, Differences())
-    first = handovers.first_writer(whole.played, unusual)
+    last = handovers.writer_of(whole.observed, unusual[-1])
+    part = blame.part_with(whole.observed, differences, last, Differences())
+    first = handovers.first_writer(whole.observed, unusual)
     return Suspect(first, "took another way", part.evidence(unusual[-1:]))
 
 
@@ -65,23 +65,23 @@ def _suspect_for_record(
 
     `missing` and `extra` are the results of this record that differ from the calm run.
     """
-    played, handovers = whole.played, blame.handovers
+    observed, handovers = whole.observed, blame.handovers
 
     def evidence_of(service: str, outputs: Sequence[Output], own: Differences) -> Evidence:
-        return blame.part_with(played, whole.differences, service, own).evidence(outputs)
+        return blame.part_with(observed, whole.differences, service, own).evidence(outputs)
 
     def is_passed_on(output: Output) -> bool:
-        return handovers.topology.is_between(output.source, handovers.writer_of(played, output))
+        return handovers.topology.is_between(output.source, handovers.writer_of(observed, output))
 
     for each in sorted(extra, key=lambda each: not is_of_lines(each.source)):
-        service = handovers.writer_of(played, each)
+        service = handovers.writer_of(observed, each)
         evidence = evidence_of(service, [each], Differences(repeated=[each]))
         has_come_again = evidence.trace.upstream_repeat or evidence.trace.until_redelivery()
         if has_come_again and _is_surplus(handovers, each) and not is_passed_on(each):
             return Suspect(service, "handled twice", evidence)
     unusual = [each for each in extra if not handovers.is_usual(each)]
     if turns := [*filter(is_passed_on, unusual)]:
-        reacting = {handovers.writer_of(played, each) for each in unusual}
+        reacting = {handovers.writer_of(observed, each) for each in unusual}
         services = handovers.topology.services.items()
         idle = [
             name for name, e in services if turns[-1].source in e.reads and name not in reacting
@@ -91,8 +91,8 @@ def _suspect_for_record(
         return Suspect(idle[0], "did not react", evidence_of(idle[0], turns[-1:], Differences()))
     if not missing or not all(is_of_lines(each.source) for each in unusual):
         return None  # the record took another way, but did not get lost
-    service = handovers.first_writer(played, missing)
-    own = [each for each in missing if handovers.writer_of(played, each) == service]
+    service = handovers.first_writer(observed, missing)
+    own = [each for each in missing if handovers.writer_of(observed, each) == service]
     return Suspect(service, "has no result", evidence_of(service, own, Differences(missing=own)))
 
 

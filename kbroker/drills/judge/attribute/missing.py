@@ -24,16 +24,16 @@ UNFINISHED: Final = (Kind.LOST, Kind.WRONG, Kind.STUCK, Kind.UNRECOVERED, Kind.U
 
 def unfinished_work(part: Part) -> list[Case]:
     """Return the cases of a service that lacks results or commits at the end of a round."""
-    played, differences, missing = part.played, part.differences, part.differences.missing
-    if played.end == "uncommitted":
+    observed, differences, missing = part.observed, part.differences, part.differences.missing
+    if observed.end == "uncommitted":
         return [Case(Kind.UNCOMMITTED)]
-    if played.end == "unrecovered":
+    if observed.end == "unrecovered":
         return [Case(Kind.UNRECOVERED, differences.set_aside)]
-    is_waiting = played.end != "finished" and not played.is_consumed
+    is_waiting = observed.end != "finished" and not observed.is_consumed
     if not missing:
         # The results of a backlog or of a failed --feed are not counted, so none is missing even if
         # the service hangs.
-        is_uncounted = played.cell.backlog_copies or played.feed_failure is not None
+        is_uncounted = observed.cell.backlog_copies or observed.feed_failure is not None
         return [Case(Kind.STUCK)] if is_waiting and is_uncounted else []
     # Without commits, only the results of the last records show that the service is not hanging.
     may_hang = differences.lacks_end and not (part.habits.commits_all or part.service.has_skipped)
@@ -70,7 +70,7 @@ def _behind_wrong_results(part: Part) -> list[Output]:
 def _stuck_or_lost(part: Part, *, is_waiting: bool) -> list[Case]:
     """Split the missing results into "stuck", whose input still waits, and "lost"."""
     # If the round ended in another way, the service may still have been processing committed input.
-    has_stopped = part.played.end in ("stuck", "exits", "finished")
+    has_stopped = part.observed.end in ("stuck", "exits", "finished")
     missing = _unreplaced(part.differences) if has_stopped else []
     # A backlog has too many missing results to trace. Sample them evenly, since the first ones may
     # all be in the partition that is stuck.
@@ -86,7 +86,7 @@ def _is_passed(part: Part, output: Output) -> bool:
 
     Returns False if the input may still wait somewhere, such as in a state store or an outbox.
     """
-    played, habits, trace = part.played, part.habits, part.evidence([output]).trace
+    observed, habits, trace = part.observed, part.habits, part.evidence([output]).trace
     if not (trace.subject.is_exact and trace.locations) or trace.is_shared:
         return False
     if habits.has_state:  # the input may wait in a store, as for the end of its window
@@ -96,9 +96,9 @@ def _is_passed(part: Part, output: Output) -> bool:
         return False
     if any(not each.has_failed for each in trace.own_calls()) or trace.has_blind_calls:
         return False  # it may wait in an outbox
-    if trace.release is not None and trace.release.time_s <= played.ended_s:
+    if trace.release is not None and trace.release.time_s <= observed.ended_s:
         return True
-    is_in_order = played.end == "finished" and not habits.is_parallel
+    is_in_order = observed.end == "finished" and not habits.is_parallel
     return is_in_order and not habits.commits_all and part.is_overtaken(output)
 
 

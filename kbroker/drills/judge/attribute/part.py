@@ -16,7 +16,7 @@ from .habits import Habits
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
 
-    from kbroker.drills.events.played import Played, ServiceRound
+    from kbroker.drills.events.observations import Observations, ServiceRound
     from kbroker.drills.judge.compare.outputs import Output
 
     from .tracing import Traces
@@ -26,10 +26,10 @@ if TYPE_CHECKING:
 class Part:
     """One service's view of a round: only the differences for which it is to blame.
 
-    In a system, `played.end` is a failure only if this service has caused the failure.
+    In a system, `observed.end` is a failure only if this service has caused the failure.
     """
 
-    played: Played
+    observed: Observations
     service: ServiceRound
     habits: Habits = field(default_factory=Habits)
     promise: Promise = field(default_factory=Promise)
@@ -60,23 +60,25 @@ class Part:
 
         Only the results with the same source as the first result are considered.
         """
-        played, traces, trace = self.played, self.traces, Trace()
+        observed, traces, trace = self.observed, self.traces, Trace()
         alike = [each for each in outputs if each.source == outputs[0].source]
         is_missing = bool(alike) and alike[0] in self.differences.missing
         if traces is not None and alike:
-            trace = traces.behind(played, alike, EVER if is_missing else traces.last_step_s(played))
+            trace = traces.behind(
+                observed, alike, EVER if is_missing else traces.last_step_s(observed)
+            )
         topic = next((each.source for each in alike if not is_of_lines(each.source)), None)
         return self._evidence(trace, topic, is_of_surplus=bool(alike) and not is_missing)
 
     def evidence_on_waiting(self) -> Evidence:
         """Return the evidence on the first uncommitted input record, even if it has a result."""
         traces, behind = self.traces, self.service.behind
-        trace = traces.first_waiting(self.played, behind) if traces else Trace()
+        trace = traces.first_waiting(self.observed, behind) if traces else Trace()
         return self._evidence(trace, None, is_of_surplus=False)
 
     def _evidence(self, trace: Trace, topic: str | None, *, is_of_surplus: bool) -> Evidence:
         return Evidence(
-            played=self.played,
+            observed=self.observed,
             service=self.service,
             habits=self.habits,
             trace=trace,

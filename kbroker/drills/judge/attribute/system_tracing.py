@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
     from kbroker.client.cluster import TopicPartition
-    from kbroker.drills.events.played import Played
+    from kbroker.drills.events.observations import Observations
     from kbroker.drills.events.trace import Subject
     from kbroker.drills.judge.compare.ledger import Page
     from kbroker.drills.judge.compare.outputs import Output
@@ -31,8 +31,8 @@ class SystemTraces(Traces):
         super().__init__(handovers.baseline, start, service)
         self._handovers, self._service = handovers, service
 
-    def at(self, played: Played, where: TopicPartition, offset: int) -> Trace:
-        location = Location(where, offset, played.ended_s)
+    def at(self, observed: Observations, where: TopicPartition, offset: int) -> Trace:
+        location = Location(where, offset, observed.ended_s)
         for number, page in self._ledger.pages.items():
             if not any(each.source == where[0] for each in page.records):
                 continue
@@ -40,8 +40,8 @@ class SystemTraces(Traces):
                 arrivals = self._handovers.arrivals(self._service, Record(number, position))
                 if any(self._is_same(each.location, location) for each in arrivals):
                     subject = self._subject(page, position, None)._replace(location=location)
-                    return self._trace(played, subject)
-        return super().at(played, where, offset)
+                    return self._trace(observed, subject)
+        return super().at(observed, where, offset)
 
     def _subjects(self, output: Output) -> Iterator[Subject]:
         for subject in super()._subjects(output):
@@ -66,8 +66,8 @@ class SystemTraces(Traces):
         came_twice = trace.upstream_repeat is not None
         return (came_twice, *super()._preference(trace), is_skipped, is_cut_off)
 
-    def _traced(self, played: Played, subject: Subject, until_s: float) -> Trace:
-        trace = super()._traced(played, subject, until_s)
+    def _traced(self, observed: Observations, subject: Subject, until_s: float) -> Trace:
+        trace = super()._traced(observed, subject, until_s)
         handovers, service = self._handovers, self._service
         if subject.record is None or not trace.subject.name:
             return replace(trace, service=service)
@@ -80,27 +80,27 @@ class SystemTraces(Traces):
             service=service,
             upstream_repeat=handovers.upstream_repeat(service, record),
             unanswered_link=next(failed, None),
-            hops=self._hops(played, subject, record, until_s),
+            hops=self._hops(observed, subject, record, until_s),
         )
 
     def _hops(
-        self, played: Played, subject: Subject, record: Record, until_s: float
+        self, observed: Observations, subject: Subject, record: Record, until_s: float
     ) -> Sequence[Trace]:
         """Return a record's traces in this service, those upstream, and the trouble's target."""
         handovers = self._handovers
         marks = frozenset({*subject.marks, *handovers.marks_of(record)})
         on_way = [self._service, *handovers.topology.upstream_of(self._service)]
         hops = []
-        for name in dict.fromkeys([*on_way, played.target]):
+        for name in dict.fromkeys([*on_way, observed.target]):
             places = [each.location for each in handovers.arrivals(name, record)]
             wide = subject._replace(location=None, arrivals=tuple(places), marks=marks)
             if name not in on_way:  # only its troubles belong to the story
                 wide = subject._replace(location=None, marks=frozenset(), record=None)
             known = [each for each in self._start.steps[name].steps if each.time_s <= until_s]
-            steps, locations = steps_of(wide, known, played.began_s, played.ended_s)
+            steps, locations = steps_of(wide, known, observed.began_s, observed.ended_s)
             # A trouble of the brokers is in one service's log, but it has hit all of them.
             remarks = [each for each in steps if isinstance(each, Remarked)]
-            if remarks and not played.cell.service:
+            if remarks and not observed.cell.service:
                 hops.append(Trace(steps=remarks))
                 steps = [each for each in steps if not isinstance(each, Remarked)]
             hops.append(Trace(service=name, subject=wide, steps=steps, locations=locations))

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
     from kbroker.client.cluster import TopicPartition
-    from kbroker.drills.events.played import Played
+    from kbroker.drills.events.observations import Observations
     from kbroker.drills.judge.compare.baseline import Baseline
     from kbroker.drills.judge.compare.ledger import Page
     from kbroker.drills.judge.compare.outputs import Identifier, Output
@@ -51,7 +51,9 @@ class Traces:
     def identify(self) -> Identifier:
         return self._baseline.expected.identify
 
-    def behind(self, played: Played, outputs: Sequence[Output], until_s: float = EVER) -> Trace:
+    def behind(
+        self, observed: Observations, outputs: Sequence[Output], until_s: float = EVER
+    ) -> Trace:
         """Return the trace of one input record from which these results were made.
 
         A result such as a total comes from all records with its key. Among several candidates, a
@@ -60,22 +62,22 @@ class Traces:
         """
         found = (each for output in outputs[:CANDIDATES_MAX] for each in self._subjects(output))
         subjects = [*islice(found, CANDIDATES_MAX)] or [Subject()]
-        if played.cell.aborts_input and not self._ledger.separates_copies:
+        if observed.cell.aborts_input and not self._ledger.separates_copies:
             subjects = [each._replace(has_aborted_twin=True) for each in subjects]
-        traces = [self._trace(played, each, until_s) for each in subjects]
+        traces = [self._trace(observed, each, until_s) for each in subjects]
         return max(traces, key=self._preference)
 
     def _preference(self, trace: Trace) -> tuple[bool, ...]:
         return trace.is_beside_bad_record, trace.has_met_trouble, len(trace.deliveries) > 1
 
     def first_waiting(
-        self, played: Played, behind: Sequence[tuple[str, TopicPartition, int]]
+        self, observed: Observations, behind: Sequence[tuple[str, TopicPartition, int]]
     ) -> Trace:
         """Return the trace of the first uncommitted record in one of the lagging partitions.
 
         A partition with a bad record is preferred, since the others may only be waiting for it.
         """
-        traces = (self.at(played, *each[1:]) for each in behind[:CANDIDATES_MAX])
+        traces = (self.at(observed, *each[1:]) for each in behind[:CANDIDATES_MAX])
         return max(traces, key=lambda each: each.is_beside_bad_record, default=Trace())
 
     def records_behind(self, output: Output) -> list[tuple[int, int]]:
@@ -105,14 +107,14 @@ class Traces:
         own = (each for each in page.lines if each.source == lines_of(service))
         return any(self._baseline.owner_in(page, each) == position for each in own)
 
-    def is_left_over(self, played: Played, output: Output) -> bool:
+    def is_left_over(self, observed: Observations, output: Output) -> bool:
         """Return True if a repeat may be late work of an earlier round that excuses repeats.
 
         The service got its input in that round for the last time. An outbox publishes such a result
         again when the lease of a killed instance ends.
         """
-        deliveries = self.behind(played, [output], self.last_step_s(played)).deliveries
-        earlier = (each for each in self._start.rounds if each.number < played.number)
+        deliveries = self.behind(observed, [output], self.last_step_s(observed)).deliveries
+        earlier = (each for each in self._start.rounds if each.number < observed.number)
         return bool(deliveries) and any(
             each.began_s <= deliveries[-1].time_s <= each.ended_s
             for each in earlier
@@ -139,17 +141,17 @@ class Traces:
             last.setdefault(each.where, {})[fate] = each
         return {where: [*each.values()] for where, each in last.items()}
 
-    def last_step_s(self, played: Played) -> float:
+    def last_step_s(self, observed: Observations) -> float:
         """Return the time up to which steps count for a round: its end, unless it is the last."""
-        return played.ended_s if played.number < self._round_count else EVER
+        return observed.ended_s if observed.number < self._round_count else EVER
 
-    def at(self, played: Played, where: TopicPartition, offset: int) -> Trace:
+    def at(self, observed: Observations, where: TopicPartition, offset: int) -> Trace:
         """Return the trace of the record at an offset."""
-        location = Location(where, offset, played.ended_s)
+        location = Location(where, offset, observed.ended_s)
         for page in self._ledger.pages.values():
             for position in (at for at, e in page.locations.items() if self._is_same(e, location)):
-                return self._trace(played, self._subject(page, position, None))
-        return self._trace(played, Subject(f"Offset {offset} of {where[0]}-{where[1]}", location))
+                return self._trace(observed, self._subject(page, position, None))
+        return self._trace(observed, Subject(f"Offset {offset} of {where[0]}-{where[1]}", location))
 
     def _is_same(self, one: Location, other: Location) -> bool:
         return one == other and one.holds_at(other.seen_s, self._truncations)
@@ -205,16 +207,16 @@ class Traces:
             frozenset(marks),
         )
 
-    def _trace(self, played: Played, subject: Subject, until_s: float = EVER) -> Trace:
-        if (key := (played.number, subject, until_s)) not in self._known:
-            self._known[key] = self._traced(played, subject, until_s)
+    def _trace(self, observed: Observations, subject: Subject, until_s: float = EVER) -> Trace:
+        if (key := (observed.number, subject, until_s)) not in self._known:
+            self._known[key] = self._traced(observed, subject, until_s)
         return self._known[key]
 
-    def _traced(self, played: Played, subject: Subject, until_s: float) -> Trace:
-        if self._forgotten_s >= played.began_s:  # dropped steps would falsify the trace
+    def _traced(self, observed: Observations, subject: Subject, until_s: float) -> Trace:
+        if self._forgotten_s >= observed.began_s:  # dropped steps would falsify the trace
             return Trace()
         known = [each for each in self._steps if each.time_s <= until_s]
-        steps, locations = steps_of(subject, known, played.began_s, played.ended_s)
+        steps, locations = steps_of(subject, known, observed.began_s, observed.ended_s)
         calls = [each for each in self._steps if isinstance(each, Called)]
         return Trace(
             subject=subject,
@@ -226,10 +228,12 @@ class Traces:
             committed={
                 each.where
                 for each in known
-                if isinstance(each, Committed) and not each.failure and each.time_s < played.began_s
+                if isinstance(each, Committed)
+                and not each.failure
+                and each.time_s < observed.began_s
             },
-            waited_s=self._start.observed_s - (steps[-1].time_s if steps else played.began_s),
-            later_rounds=self._round_count - played.number,
+            waited_s=self._start.observed_s - (steps[-1].time_s if steps else observed.began_s),
+            later_rounds=self._round_count - observed.number,
         )
 
 

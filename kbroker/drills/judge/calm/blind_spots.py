@@ -1,4 +1,4 @@
-"""Finds out, before any trouble is played, which harm the drills would not notice.
+"""Finds out, before any trouble is run, which harm the drills would not notice.
 
 It plants a loss, a changed value, a repeat and a swap in a copy of the calm run's results in each
 place, and judges each copy with the user's options.
@@ -10,7 +10,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
 
 from kbroker.drills.events.log import Steps
-from kbroker.drills.events.played import Played, ServiceRound
+from kbroker.drills.events.observations import Observations, ServiceRound
 from kbroker.drills.findings import own_finding
 from kbroker.drills.judge.account import promised_places
 from kbroker.drills.judge.attribute.blame import Blame
@@ -71,13 +71,15 @@ def unnoticed_harm(options: Options, run: CalmRun, reference: Reference) -> Unno
 
 def _fails(options: Options, run: CalmRun, reference: Reference, page: Page) -> bool:
     """Return True if a round without any trouble would have an error with this page's results."""
-    ledger, first = Ledger(run.ids if run.is_on_one_start else None), run.rounds[0].played
+    ledger, first = Ledger(run.ids if run.is_on_one_start else None), run.rounds[0].observed
     ledger.pages[page.copy.number] = page
     services = {name: ServiceRound(name=name) for name in first.services}
-    played = Played(services=services, target=first.target)
-    start = Start(rounds=[played], ledger=ledger, steps=dict.fromkeys(services, Steps()))
+    observed = Observations(services=services, target=first.target)
+    start = Start(rounds=[observed], ledger=ledger, steps=dict.fromkeys(services, Steps()))
     differences = reference.baseline.differences_in(page, page.outputs)
-    return bool(judge_round(options, played, differences, Blame(options, reference, start)).errors)
+    return bool(
+        judge_round(options, observed, differences, Blame(options, reference, start)).errors
+    )
 
 
 def blind_spots(options: Options, reference: Reference, unnoticed: Unnoticed) -> Iterator[str]:

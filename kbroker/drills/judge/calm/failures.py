@@ -27,7 +27,7 @@ from .services import absent_service, exit_finding, failed_start
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from kbroker.drills.events.played import Played
+    from kbroker.drills.events.observations import Observations
     from kbroker.drills.judge.compare.baseline import Baseline
     from kbroker.drills.judge.compare.ledger import Page
     from kbroker.drills.judge.compare.outputs import Output
@@ -51,38 +51,38 @@ def calm_failure(options: Options, calm: CalmRound, topic: str) -> DrillFinding 
     `topic` names the input topics, for the message.
     """
     symptom = f"never read {topic}" if options.feed is None else "never took its input"
-    if failed := failed_start(calm.played, calm.unstarted, symptom):
+    if failed := failed_start(calm.observed, calm.unstarted, symptom):
         return failed
-    if absent := absent_service(calm.played, calm.silent):
+    if absent := absent_service(calm.observed, calm.silent):
         return absent
-    played = _with_slowest_as_target(calm.played)
-    found = _own_failure(options, replace(calm, played=played), topic)
-    if found is None and played.violation is not None:
-        if _NOT_RUN.search(played.violation.failure):
-            message = f"The command of --invariant {played.violation.failure}"
+    observed = _with_slowest_as_target(calm.observed)
+    found = _own_failure(options, replace(calm, observed=observed), topic)
+    if found is None and observed.violation is not None:
+        if _NOT_RUN.search(observed.violation.failure):
+            message = f"The command of --invariant {observed.violation.failure}"
             return replace(_failure(message, "", "correct that command"), is_of_setup=True)
         return replace(
-            violation_finding(played.violation),
+            violation_finding(observed.violation),
             cause="It does not hold even without any trouble.",
             fix="make its command exit with status 0 if all is well",
         )
-    is_own = found is not None and not (found.service or played.is_consumed)
-    return replace(found, service=played.target) if found and is_own else found
+    is_own = found is not None and not (found.service or observed.is_consumed)
+    return replace(found, service=observed.target) if found and is_own else found
 
 
-def _with_slowest_as_target(played: Played) -> Played:
+def _with_slowest_as_target(observed: Observations) -> Observations:
     """Make the first service that has not caught up the round's target, so that it is blamed."""
-    late = (name for name, each in played.services.items() if not each.has_caught_up)
-    name = next(late, None) if played.is_system else None
-    return played if name is None else replace(played, target=name, is_consumed=False)
+    late = (name for name, each in observed.services.items() if not each.has_caught_up)
+    name = next(late, None) if observed.is_system else None
+    return observed if name is None else replace(observed, target=name, is_consumed=False)
 
 
 def _own_failure(options: Options, calm: CalmRound, topic: str) -> DrillFinding | None:
-    played = calm.played
+    observed = calm.observed
     if not calm.has_read:
         return _never_read(calm, topic)
-    if played.results_failures:
-        return replace(results_failed(played.results_failures), is_of_setup=True)
+    if observed.results_failures:
+        return replace(results_failed(observed.results_failures), is_of_setup=True)
     if calm.skipped_topics:
         return _failure(
             f"The service began to read {', '.join(calm.skipped_topics)} at its end, and so "
@@ -91,18 +91,18 @@ def _own_failure(options: Options, calm: CalmRound, topic: str) -> DrillFinding 
             "start that consumer before the service takes input or at the earliest offset, or "
             "raise --patience",
         )
-    is_done = played.end == "finished" or (played.end == "exits" and played.is_consumed)
-    if not is_done and played.is_consumed and calm.is_writing:
+    is_done = observed.end == "finished" or (observed.end == "exits" and observed.is_consumed)
+    if not is_done and observed.is_consumed and calm.is_writing:
         return _failure(
-            f"The service was still writing results after {played.limit_s:.0f} s, although it had "
-            "consumed the seed.",
+            f"The service was still writing results after {observed.limit_s:.0f} s, although it "
+            "had consumed the seed.",
             "It writes by a timer, or reads its own output in a circle.",
             "turn that off for the drills, or leave that topic out with --ignore",
         )
     if not is_done and (stopped := _stopped_fetching(calm)):
         return stopped
-    if not is_done and (calm.outputs or not played.is_consumed):
-        finding = stuck(Part(played=played, service=played.hit), [])
+    if not is_done and (calm.outputs or not observed.is_consumed):
+        finding = stuck(Part(observed=observed, service=observed.hit), [])
         return replace(
             finding,
             cause="The service cannot work through the seed, even without any trouble.",
@@ -120,21 +120,21 @@ def _own_failure(options: Options, calm: CalmRound, topic: str) -> DrillFinding 
 
 def _stopped_fetching(calm: CalmRound) -> DrillFinding | None:
     """Return an error if the service's process still runs but has stopped consuming, or None."""
-    played = calm.played
-    if played.end != "stuck" or played.hit.exit is not None:
+    observed = calm.observed
+    if observed.end != "stuck" or observed.hit.exit is not None:
         return None
-    if played.target in calm.have_left:
+    if observed.target in calm.have_left:
         sign = "its consumer is no longer in its group"
-    elif calm.fetched_topics and not played.hit.is_polling:
+    elif calm.fetched_topics and not observed.hit.is_polling:
         sign = "it sends no more requests for records"
-    elif played.number > 1 and played.is_consumed and not (calm.outputs or calm.is_committed):
+    elif observed.number > 1 and observed.is_consumed and not (calm.outputs or calm.is_committed):
         sign = "it had results at first, and now only its client library still fetches"
     else:
         return None
     return own_finding(
         "stuck",
         f"The service has stopped fetching: {sign}. It made no progress for "
-        f"{played.limit_s:.0f} s.",
+        f"{observed.limit_s:.0f} s.",
         cause="Its consumer's loop has ended or hangs without any trouble, and the process lives "
         "on.",
         fix="see its output, keep polling, and exit the process if the loop ends; if it is only "
@@ -259,10 +259,10 @@ def _has_harm(baseline: Baseline, page: Page) -> bool:
 
 
 def _never_read(calm: CalmRound, topic: str) -> DrillFinding:
-    if calm.played.hit.exit is not None:
-        return exit_finding(f"The service never read {topic}.", calm.played.hit, has_started=True)
+    if calm.observed.hit.exit is not None:
+        return exit_finding(f"The service never read {topic}.", calm.observed.hit, has_started=True)
     message = (
-        f"The service did not read all partitions of {topic} within {calm.played.limit_s:.0f} s."
+        f"The service did not read all partitions of {topic} within {calm.observed.limit_s:.0f} s."
     )
     if others := [each for each in calm.fetched_topics if each != topic]:
         return _failure(

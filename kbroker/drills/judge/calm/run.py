@@ -37,11 +37,11 @@ def judge_calm(options: Options, run: CalmRun) -> tuple[Verdict, Reference | Non
         return failed, None
     first, second = run.rounds
     baseline = _baseline_of(options, run)
-    found = (f for e in run.rounds for f in (*_of_checker(options, run, e), *exits_in(e.played)))
+    found = (f for e in run.rounds for f in (*_of_checker(options, run, e), *exits_in(e.observed)))
     findings = _each_once([*found])
     if difference := calm_difference(baseline, second):
         harms = lost_and_repeated(baseline, first, second) or [difference]
-        return Verdict(second.played, [*harms, *findings]), None
+        return Verdict(second.observed, [*harms, *findings]), None
 
     differences = baseline.differences_in(second.page, second.outputs)
     # The second round can have the results of each key in one partition by chance.
@@ -56,8 +56,8 @@ def judge_calm(options: Options, run: CalmRun) -> tuple[Verdict, Reference | Non
     # Results that are out of order have shown that the order can be checked, though not by a swap.
     unfit = [] if disordered else [*filter(None, errors)][:1]
     reference = replace(reference, blind_spots=[*blind_spots(options, reference, unnoticed)])
-    played = first.played.with_unchecked([*reference.blind_spots, *unchecked_by(reference)])
-    return Verdict(played, [*disordered, *unfit, *findings]), reference
+    observed = first.observed.with_unchecked([*reference.blind_spots, *unchecked_by(reference)])
+    return Verdict(observed, [*disordered, *unfit, *findings]), reference
 
 
 def failed_round(options: Options, run: CalmRun) -> Verdict | None:
@@ -66,10 +66,12 @@ def failed_round(options: Options, run: CalmRun) -> Verdict | None:
     This does not compare the rounds' results with each other, so it also works for a single round.
     """
     if run.is_on_one_start and (lost := lost_after_start(run.rounds[0], run.rounds[-1])):
-        return Verdict(run.rounds[0].played, [lost])
+        return Verdict(run.rounds[0].observed, [lost])
     for each in run.rounds:
         failure = calm_failure(options, each, ", ".join(run.input_topics))
-        verdict = Verdict(each.played, [*filter(None, [failure]), *_of_checker(options, run, each)])
+        verdict = Verdict(
+            each.observed, [*filter(None, [failure]), *_of_checker(options, run, each)]
+        )
         if verdict.errors:
             return verdict
     return None
@@ -108,9 +110,9 @@ def _promise_of(options: Options, run: CalmRun, service: str, calm: CalmRound) -
 
 def _of_checker(options: Options, run: CalmRun, calm: CalmRound) -> Iterator[DrillFinding]:
     """Yield the checker's findings in a calm round, graded by what each service promises."""
-    for name, service in calm.played.services.items():
+    for name, service in calm.observed.services.items():
         part = Part(
-            played=calm.played,
+            observed=calm.observed,
             service=service,
             habits=habits_of(run.profile.of(name)),
             promise=_promise_of(options, run, name, calm),
@@ -123,7 +125,7 @@ def _disorder(
 ) -> Iterator[DrillFinding]:
     """Yield a finding for each service that promises order but broke it in the calm run."""
     first, second = run.rounds
-    for name, service in second.played.services.items():
+    for name, service in second.observed.services.items():
         promise = _promise_of(options, run, name, first)
         own = replace(
             differences,
@@ -132,7 +134,11 @@ def _disorder(
         )
         habits = habits_of(reference.profile.of(name))
         part = Part(
-            played=second.played, service=service, habits=habits, promise=promise, differences=own
+            observed=second.observed,
+            service=service,
+            habits=habits,
+            promise=promise,
+            differences=own,
         )
         yield from (explain(part, *each) for each in graded(options, disorder(part)))
 

@@ -12,7 +12,7 @@ from kbroker.drills.wording import COMMAND_FAILED
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Sequence
 
-    from kbroker.drills.events.played import Played, ServiceRound
+    from kbroker.drills.events.observations import Observations, ServiceRound
     from kbroker.drills.results import DrillFinding
 
 
@@ -36,26 +36,30 @@ def exit_finding(message: str, service: ServiceRound, *, has_started: bool) -> D
     )
 
 
-def failed_start(played: Played, unstarted: Collection[str], symptom: str) -> DrillFinding | None:
+def failed_start(
+    observed: Observations, unstarted: Collection[str], symptom: str
+) -> DrillFinding | None:
     """Return an error if a service has exited before it ever did any work, or else None.
 
     `symptom` completes the message "The service ..." if the drill has only one service.
     """
-    for own in (e for e in played.services.values() if e.exit is not None and e.name in unstarted):
-        what = f"{own.name} does not start." if played.is_system else f"The service {symptom}."
+    for own in (
+        e for e in observed.services.values() if e.exit is not None and e.name in unstarted
+    ):
+        what = f"{own.name} does not start." if observed.is_system else f"The service {symptom}."
         return exit_finding(what, own, has_started=False)
     return None
 
 
-def absent_service(played: Played, silent: Sequence[str]) -> DrillFinding | None:
+def absent_service(observed: Observations, silent: Sequence[str]) -> DrillFinding | None:
     """Return an error if a service of a system keeps exiting or does nothing, or else None.
 
     `silent` names the services that have neither used Kafka nor been called through a link.
     """
-    if not played.is_system:
+    if not observed.is_system:
         return None
-    for own in played.services.values():
-        if own.exit is not None and (played.end != "finished" or own.name in silent):
+    for own in observed.services.values():
+        if own.exit is not None and (observed.end != "finished" or own.name in silent):
             return exit_finding(f"{own.name} does not keep running.", own, has_started=True)
     for name in silent:
         return own_finding(
@@ -69,10 +73,10 @@ def absent_service(played: Played, silent: Sequence[str]) -> DrillFinding | None
     return None
 
 
-def exits_in(played: Played) -> Iterator[DrillFinding]:
+def exits_in(observed: Observations) -> Iterator[DrillFinding]:
     """Yield a finding for each service of a system that has worked only after a restart."""
-    for name, each in played.services.items():
-        if played.is_system and each.exit is not None:
+    for name, each in observed.services.items():
+        if observed.is_system and each.exit is not None:
             message = f"{name} was started again without any trouble. It {each.exit}"
             found = own_finding(COMMAND_FAILED, message, fix="see its output", service=name)
             yield regraded(found, Fact.WORKED_AFTER_RESTART)

@@ -16,7 +16,7 @@ from .diagnosis.mistakes import MISSING_TOPIC
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from kbroker.drills.events.played import ServiceRound
+    from kbroker.drills.events.observations import ServiceRound
     from kbroker.drills.judge.grade.cases import Case
     from kbroker.drills.results import DrillFinding
 

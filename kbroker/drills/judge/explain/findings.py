@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, Final
 from kbroker.common.text import count_text
 from kbroker.drills.accepting.former import former_text
 from kbroker.drills.bug_keys import with_id
-from kbroker.drills.events.played import Waited
+from kbroker.drills.events.observations import Waited
 from kbroker.drills.findings import own_finding
 from kbroker.drills.judge.compare.expected import replaced_by
 from kbroker.drills.judge.compare.outputs import ARCHIVED, SHOWN_MAX, is_too_high, place_name
@@ -29,7 +29,7 @@ from .story import NO_RESULT, errors_text, silence_text, story_of, upstream_repe
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
 
-    from kbroker.drills.events.played import Played
+    from kbroker.drills.events.observations import Observations
     from kbroker.drills.judge.attribute.evidence import Evidence
     from kbroker.drills.judge.attribute.part import Part
     from kbroker.drills.judge.compare.outputs import Output
@@ -52,8 +52,8 @@ def explain(part: Part, case: Case, level: Level) -> DrillFinding:
     An allowed repeat, which is only a note, gets no diagnosis, since there is nothing to fix.
     """
     if isinstance(case.subject, Waited):
-        found = _held_back(part.played, case, case.subject, level)
-        return with_id(part.played, replace(found, level=level))
+        found = _held_back(part.observed, case, case.subject, level)
+        return with_id(part.observed, replace(found, level=level))
     if case.subject is Kind.REPEATED:
         found = _repeated(part, case, level)
     elif isinstance(case.subject, Kind):
@@ -63,8 +63,8 @@ def explain(part: Part, case: Case, level: Level) -> DrillFinding:
     if case.subject is Kind.LOST and case.outputs[0] in part.unseen:
         # Earlier releases blamed this service, so entries of [[accept]] may name it.
         diagnoses = [replace(each, service=part.service.name) for each in found.diagnoses]
-        return with_id(part.played, replace(found, level=level, diagnoses=diagnoses))
-    return with_id(part.played, replace(found, level=level, service=part.service.name))
+        return with_id(part.observed, replace(found, level=level, diagnoses=diagnoses))
+    return with_id(part.observed, replace(found, level=level, service=part.service.name))
 
 
 def results_failed(failures: Mapping[str, str]) -> DrillFinding:
@@ -152,15 +152,15 @@ def _scattered(_: Part, outputs: Sequence[Output]) -> DrillFinding:
 
 def stuck(part: Part, missing: Sequence[Output]) -> DrillFinding:
     """Return the finding for a service without progress. `missing` results are overdue."""
-    played, service, evidence = part.played, part.service, part.evidence(missing)
+    observed, service, evidence = part.observed, part.service, part.evidence(missing)
     remarks = [NO_RESULT] if missing else []  # the message says for how long
-    if not played.is_consumed and service.behind and not evidence.trace.locations:
+    if not observed.is_consumed and service.behind and not evidence.trace.locations:
         evidence, remarks = part.evidence_on_waiting(), []
     lag, place = _lag_of(evidence)
     message = f"{_standstill_text(part).removesuffix('.')}.{lag}"
     if missing:
         message += f" {_are(missing)} missing."
-    if played.end == "exits":
+    if observed.end == "exits":
         remarks.append("the service keeps exiting")
     elif part.habits.has_group and not service.has_members:
         remarks.append("its group has no member any more")
@@ -173,24 +173,26 @@ def stuck(part: Part, missing: Sequence[Output]) -> DrillFinding:
 
 
 def _standstill_text(part: Part) -> str:
-    played, waited = part.played, f"{part.played.limit_s:.0f} s"
-    if played.end == "exits":
+    observed, waited = part.observed, f"{part.observed.limit_s:.0f} s"
+    if observed.end == "exits":
         return f"The service ends again and again without progress. It {part.service.exit}"
-    if played.end == "evictions":
+    if observed.end == "evictions":
         return "The service is evicted again and again without progress"
-    if played.end == "timeout":
+    if observed.end == "timeout":
         return f"The service had not finished after {waited}"
-    if played.feed_failure is not None:
+    if observed.feed_failure is not None:
         return (
-            f"The service took no input for {waited}. The command of --feed {played.feed_failure}"
+            f"The service took no input for {waited}. The command of --feed {observed.feed_failure}"
         )
-    if played.end == "finished":
+    if observed.end == "finished":
         return "The service has no results any more"
     return f"The service made no progress for {waited}"
 
 
 def _unrecovered(part: Part, letters: Sequence[Output]) -> DrillFinding:
-    message = f"The service still sets records aside {part.played.limit_s:.0f} s after the trouble"
+    message = (
+        f"The service still sets records aside {part.observed.limit_s:.0f} s after the trouble"
+    )
     evidence = part.evidence(letters[-1:])
     story = story_fields(evidence, "was set aside", ["so were the records that came later"])
     return finding_of("stuck", message, why_stuck(evidence), letters, **story)
@@ -199,12 +201,12 @@ def _unrecovered(part: Part, letters: Sequence[Output]) -> DrillFinding:
 def _uncommitted(part: Part, _: Sequence[Output]) -> DrillFinding:
     evidence = part.evidence_on_waiting()
     lag, place = _lag_of(evidence)
-    message = f"Commits have not caught up {part.played.limit_s:.0f} s after the trouble.{lag}"
+    message = f"Commits have not caught up {part.observed.limit_s:.0f} s after the trouble.{lag}"
     story = story_fields(evidence, "never had its offset committed", [])
     return finding_of("uncommitted", message, why_uncommitted(evidence), [], **place, **story)
 
 
-def _held_back(played: Played, case: Case, waited: Waited, level: Level) -> DrillFinding:
+def _held_back(observed: Observations, case: Case, waited: Waited, level: Level) -> DrillFinding:
     """Return the finding for work that waited because another input topic had no new records.
 
     It blames the service that the trouble has hit only if the same work later ran without waiting.
@@ -220,7 +222,7 @@ def _held_back(played: Played, case: Case, waited: Waited, level: Level) -> Dril
         message += "That is right only if it joins or merges its topics."
     mistake = why_held_back(waited)
     mistake = mistake._replace(fix="") if level == "note" else mistake
-    service = played.cell.service if waited.is_avoidable else ""
+    service = observed.cell.service if waited.is_avoidable else ""
     return finding_of(case.rule, message, mistake, waited.results, service=service)
 
 
@@ -267,7 +269,7 @@ def story_fields(evidence: Evidence, what: str, remarks: Sequence[str]) -> dict[
         headline += f" {upstream_repeat_text(trace)}"
     return {
         "headline": headline,
-        "story": story_of(trace, evidence.played.began_s, remarks, evidence.service.errors),
+        "story": story_of(trace, evidence.observed.began_s, remarks, evidence.service.errors),
         "repeated_in": list(evidence.repeated_in),
     }
 

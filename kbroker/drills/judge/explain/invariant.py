@@ -15,7 +15,7 @@ from .diagnosis.repeats import why_repeated
 from .findings import finding_of, story_fields
 
 if TYPE_CHECKING:
-    from kbroker.drills.events.played import Violation
+    from kbroker.drills.events.observations import Violation
     from kbroker.drills.judge.attribute.invariant import Suspect
     from kbroker.drills.results import DrillFinding
 
@@ -37,7 +37,7 @@ def violation_finding(violation: Violation, suspect: Suspect | None = None) -> D
     message = f"The invariant does not hold. Its command {violation.failure}"
     found = finding_of("wrong", message, mistake, violation.lines, sources=[INVARIANT], **fields)
     if suspect is not None:
-        found = with_id(suspect.evidence.played, found)
+        found = with_id(suspect.evidence.observed, found)
     return with_output(found, violation)
 
 

@@ -12,7 +12,7 @@ from .levels import level_of
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Iterator, Sequence
 
-    from kbroker.drills.events.played import Waited
+    from kbroker.drills.events.observations import Waited
     from kbroker.drills.judge.compare.outputs import Output
     from kbroker.drills.options import Options
     from kbroker.drills.results import DrillFinding

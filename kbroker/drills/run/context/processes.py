@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from kbroker.client.cluster import TopicPartition
-    from kbroker.drills.events.played import Stopping
+    from kbroker.drills.events.observations import Stopping
     from kbroker.drills.plan.waiting import State
     from kbroker.drills.run.services.live_service import LiveService
     from kbroker.drills.run.system.live_system import LiveSystem

@@ -1,4 +1,4 @@
-"""Plays the troubles of a cell on a live service. It knows their properties, and none by name."""
+"""Runs the troubles of a cell on a live service. It knows their properties, and none by name."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ class RoundContext:
     def size(self, which: Size) -> float:
         return self.cell.size(which)
 
-    async def play(self) -> str | None:
+    async def run_round(self) -> str | None:
         """Make the troubles, and leave the service running. Return why it gave up, if it did.
 
         Raises ClientError or ControlError.
@@ -91,7 +91,7 @@ class RoundContext:
         return [_with_own_transaction(each, page) for each in inputs]
 
     async def _only_the_call(self, _: Context) -> None:
-        """Play a cell in which no trouble has an action of its own."""
+        """Run a cell in which no trouble has an action of its own."""
         await self.reach()
         await self.feed.write()
         await self.release()

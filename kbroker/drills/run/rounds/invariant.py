@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
-from kbroker.drills.events.played import Violation
+from kbroker.drills.events.observations import Violation
 from kbroker.drills.judge.compare.outputs import parse_lines
 from kbroker.drills.processes import run_shell
 from kbroker.drills.run.results.results_command import RESULTS_S

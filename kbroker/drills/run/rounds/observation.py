@@ -1,4 +1,4 @@
-"""Collects the facts about a round into a `Played`, which is the judge's input."""
+"""Collects the facts about a round into `Observations`, which are the judge's input."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
-from kbroker.drills.events.played import Played, ServiceRound
+from kbroker.drills.events.observations import Observations, ServiceRound
 from kbroker.drills.plan.waiting import is_consumed, timeout_of
 from kbroker.drills.results import DrillFinding, Moment
 from kbroker.drills.run.results.kafka_errors import errors_since, missing_topics
@@ -16,7 +16,7 @@ from kbroker.harness.check.incidents import EVICTION, NEW_START
 from kbroker.harness.control.reports import incident_text
 
 if TYPE_CHECKING:
-    from kbroker.drills.events.played import End
+    from kbroker.drills.events.observations import End
     from kbroker.drills.run.context.processes import RoundProcesses
     from kbroker.drills.run.services.live_service import LiveService
     from kbroker.drills.run.system.live_system import LiveSystem
@@ -26,26 +26,28 @@ _NO_TROUBLE: Final = Cell()
 POLLING_S: Final = 12.0  # longer than a stock client lets a fetch wait; kafka-go has 10 s
 
 
-def new_round(live: LiveSystem, cell: Cell = _NO_TROUBLE) -> Played:
-    """Return a `Played` for the current round, with no observations in it yet."""
+def new_round(live: LiveSystem, cell: Cell = _NO_TROUBLE) -> Observations:
+    """Return empty `Observations` for the current round."""
     services = {each.name: ServiceRound(name=each.name) for each in live.services}
-    return Played(number=live.round.number, cell=cell, services=services, target=live.round.target)
+    return Observations(
+        number=live.round.number, cell=cell, services=services, target=live.round.target
+    )
 
 
-def with_end(live: LiveSystem, played: Played, end: End) -> Played:
+def with_end(live: LiveSystem, observed: Observations, end: End) -> Observations:
     """Add how the round has ended, and how far each service has got with its input.
 
     Call this before the services are stopped, since they may then still commit offsets and leave
     their groups.
     """
     progress, options = live.progress, live.system.options
-    timeout_s = timeout_of(options.timeout_s, played.cell) or 0.0
+    timeout_s = timeout_of(options.timeout_s, observed.cell) or 0.0
     # With these ends, a service fetches records again and again without finishing them.
     is_looping = end in ("exits", "evictions", "unrecovered")
     has_all = not (is_looping or live.round.has_withheld) and is_consumed(progress.state, live.pace)
     return replace(
-        played,
-        services={e.name: _with_position(live, e, played.of(e.name), end) for e in live.services},
+        observed,
+        services={e.name: _with_position(live, e, observed.of(e.name), end) for e in live.services},
         end=end,
         limit_s=timeout_s if end == "timeout" else progress.stuck_s,
         is_consumed=end == "finished" or has_all,
@@ -71,34 +73,34 @@ def _with_position(
     )
 
 
-def with_processes(live: LiveSystem, played: Played) -> Played:
+def with_processes(live: LiveSystem, observed: Observations) -> Observations:
     """Add each service's last exit, its printed output, and whether it has skipped input."""
     for each in live.services:
         last_exit = each.instances.last_exit
         seen = replace(
-            played.of(each.name),
+            observed.of(each.name),
             exit=None if last_exit is None else last_exit.text,
             has_skipped=each.reading.has_skipped,
             output=each.instances.supervisor.output,
         )
-        played = played.with_service(seen)
-    return played
+        observed = observed.with_service(seen)
+    return observed
 
 
-def with_stop(played: Played, processes: RoundProcesses) -> Played:
+def with_stop(observed: Observations, processes: RoundProcesses) -> Observations:
     """Add how the service that was hit has reacted to SIGTERM and to a second instance."""
     stopping, shares_no_group = processes.stopping, processes.shares_no_group
-    return played.with_service(
-        replace(played.hit, stopping=stopping, shares_no_group=shares_no_group)
+    return observed.with_service(
+        replace(observed.hit, stopping=stopping, shares_no_group=shares_no_group)
     )
 
 
-def with_rate(played: Played, records_per_second: float | None) -> Played:
-    transcript = replace(played.transcript, records_per_second=records_per_second)
-    return replace(played, transcript=transcript)
+def with_rate(observed: Observations, records_per_second: float | None) -> Observations:
+    transcript = replace(observed.transcript, records_per_second=records_per_second)
+    return replace(observed, transcript=transcript)
 
 
-async def end_round(live: LiveSystem, played: Played) -> Played:
+async def end_round(live: LiveSystem, observed: Observations) -> Observations:
     """End a round, and add the checker's findings, Kafka's error responses and the timeline."""
     monitor, checking, hub = live.sandbox.monitor, live.sandbox.checking, live.sandbox.hub
     began_s, ready_s = live.round.began_s, live.sandbox.began_s + live.start_s
@@ -108,23 +110,23 @@ async def end_round(live: LiveSystem, played: Played) -> Played:
     await checking.start_afresh()
     noted = monitor.timeline.moments()
     signals = [each for each in noted if each.kind == "process" and each.text.startswith("SIG")]
-    incidents = [_as_caused(each, played.cell) for each in outcome.incidents]
+    incidents = [_as_caused(each, observed.cell) for each in outcome.incidents]
     since_s = max(began_s, ready_s)
     for each in live.services:
         tally, listener = live.round.of(each.name), each.listener
         errors = await errors_since(hub, since_s, listener)
         found = outcome.findings if listener is None else outcome.findings_of(listener)
         seen = replace(
-            played.of(each.name),
+            observed.of(each.name),
             summary=tally.summary,
             errors=errors,
             missing_topics=await missing_topics(hub, errors, since_s, ready_s, listener),
             findings=[DrillFinding(**asdict(finding), service=each.name) for finding in found],
             has_new_group=tally.has_new_group,
         )
-        played = played.with_service(seen)
+        observed = observed.with_service(seen)
     transcript = replace(
-        played.transcript,
+        observed.transcript,
         troubles=[
             *dict.fromkeys(f"{each.actor} got {each.text}" for each in signals),
             *(each.text for each in noted if each.kind == "trouble"),
@@ -139,7 +141,7 @@ async def end_round(live: LiveSystem, played: Played) -> Played:
         seconds=trio.current_time() - began_s,
     )
     return replace(
-        with_processes(live, played),
+        with_processes(live, observed),
         started_s=live.sandbox.began_s,
         began_s=began_s,
         ended_s=trio.current_time(),

@@ -1,4 +1,4 @@
-"""Plays the cells in which one input topic at a time gets no records, while the others do.
+"""Runs the cells in which one input topic at a time gets no records, while the others do.
 
 A join may rightly wait for the quiet topic, and another order of the topics may rightly change the
 results. So these copies of the seed are not compared with the calm run like others. The service is
@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
-from kbroker.drills.events.played import Waited
+from kbroker.drills.events.observations import Waited
 from kbroker.drills.plan.waiting import given_up, has_paused, round_end
 from kbroker.drills.run.context.feed import RoundFeed
 from kbroker.drills.run.context.round_context import RoundContext
@@ -37,7 +37,7 @@ from .readiness import wait_ready_for_more
 if TYPE_CHECKING:
     from collections.abc import Collection
 
-    from kbroker.drills.events.played import End, Played
+    from kbroker.drills.events.observations import End, Observations
     from kbroker.drills.judge.compare.ledger import Page
     from kbroker.drills.plan.waiting import State
     from kbroker.drills.run.system.live_system import LiveSystem
@@ -47,14 +47,14 @@ UNFINISHED: Final = "the service did not finish input whose topics came in anoth
 
 
 class QuietTurns:
-    """Plays the troubles of a cell once for each input topic, and then keeps that topic quiet."""
+    """Runs the troubles of a cell once for each input topic, and then keeps that topic quiet."""
 
-    def __init__(self, live: LiveSystem, played: Played) -> None:
-        self._live, self._played, self._cell = live, played, played.cell
+    def __init__(self, live: LiveSystem, observed: Observations) -> None:
+        self._live, self._observations, self._cell = live, observed, observed.cell
         self._topics = live.system.template.topics
 
-    async def play(self) -> Played:
-        """Play a turn for each topic, and return the round with the work that was held back.
+    async def run_round(self) -> Observations:
+        """Run a turn for each topic, and return the round with the work that was held back.
 
         The service has caught up when this returns. Raises Unreached if its later results cannot be
         judged, and ClientError or ControlError if a step of the drill fails.
@@ -70,7 +70,7 @@ class QuietTurns:
             waits.append(waited._replace(is_avoidable=is_avoidable))
             if is_avoidable:
                 break
-        return replace(self._played, waits=waits)
+        return replace(self._observations, waits=waits)
 
     async def _turn(self, topic: str, *, has_troubles: bool) -> Waited | None:
         """Write a copy of the seed in which `topic` gets no records while the others get theirs.
@@ -108,15 +108,15 @@ class QuietTurns:
         await self._live.feed(replace(page, copy=page.copy._replace(inputs=inputs)), inputs)
 
     async def _make_troubles(self, page: Page) -> None:
-        """Play the cell's troubles before the input is written.
+        """Run the cell's troubles before the input is written.
 
         With input, their waits would take a rightful wait for the quiet topic for a hang.
         """
         live = self._live
         context = RoundContext(live, self._cell, RoundFeed(live, page, Portions([], [], [], [])))
-        reason = await context.play()
-        played = with_stop(self._played, context.processes)
-        self._played = replace(played, unreached=played.unreached or reason)
+        reason = await context.run_round()
+        observed = with_stop(self._observations, context.processes)
+        self._observations = replace(observed, unreached=observed.unreached or reason)
         await wait_ready_for_more(live)
 
     async def _wait(

@@ -1,4 +1,4 @@
-"""Plays one round: writes a copy of the seed before, during and after the troubles of a cell."""
+"""Runs one round: writes a copy of the seed before, during and after the troubles of a cell."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ from .streaming import streamed
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from kbroker.drills.events.played import End, Played
+    from kbroker.drills.events.observations import End, Observations
     from kbroker.drills.judge.compare.differences import Differences
     from kbroker.drills.judge.compare.ledger import Page
     from kbroker.drills.plan.waiting import State
@@ -43,8 +43,8 @@ if TYPE_CHECKING:
 CUT_SHORT: Final = "the search had no more time for the backlog, which the service was working off"
 
 
-async def play(live: LiveSystem, cell: Cell, cut_s: float = float("inf")) -> Played:
-    """Play a cell on running services, and return what was observed.
+async def run_round(live: LiveSystem, cell: Cell, cut_s: float = float("inf")) -> Observations:
+    """Run a cell on running services, and return what was observed.
 
     The round stops waiting for a backlog at the time `cut_s`. Raises UserError or ClientError.
     """
@@ -53,21 +53,21 @@ async def play(live: LiveSystem, cell: Cell, cut_s: float = float("inf")) -> Pla
     for each in cell.troubles:
         if each.broker_settings:  # such a trouble has no action that would log it
             live.log.add(Remarked(trio.current_time(), each.story_clause))
-    played = new_round(live, cell)
-    play_input = _play_quiet if cell.load.is_quiet else _play_copy
-    played = await play_input(live, played) if live.has_read else _never_read(live, played)
+    observed = new_round(live, cell)
+    run_input = _run_quiet if cell.load.is_quiet else _run_copy
+    observed = await run_input(live, observed) if live.has_read else _never_read(live, observed)
     if live.progress.is_cut:
         live.ledger.leave_round_unjudged()
         # No service is to blame for the input that it had no time for.
-        services = {name: replace(e, has_caught_up=True) for name, e in played.services.items()}
-        played = replace(played, services=services, unreached=CUT_SHORT, is_consumed=True)
+        services = {name: replace(e, has_caught_up=True) for name, e in observed.services.items()}
+        observed = replace(observed, services=services, unreached=CUT_SHORT, is_consumed=True)
     if live.sandbox.hub.strict_refusals:
         live.log.add(StrictModeRefused(live.sandbox.began_s))
     live.round.summary.look_for(())  # the service's final SIGTERM is no evidence of a trouble
-    return await end_round(live, _checked_for_links(live, played))
+    return await end_round(live, _checked_for_links(live, observed))
 
 
-async def conclude(live: LiveSystem, rounds: Sequence[Played]) -> list[Played]:
+async def conclude(live: LiveSystem, rounds: Sequence[Observations]) -> list[Observations]:
     """Check that the service still works, wait for missing results, and stop it.
 
     Returns the rounds, updated with what was seen meanwhile.
@@ -88,11 +88,11 @@ async def conclude(live: LiveSystem, rounds: Sequence[Played]) -> list[Played]:
     return [*rounds[:-1], replace(rounds[-1], results_failures=dict(live.lines.failures))]
 
 
-def is_fit_to_go_on(played: Played, differences: Differences) -> bool:
+def is_fit_to_go_on(observed: Observations, differences: Differences) -> bool:
     """Return True if the service has recovered from a round, so the next needs no restart."""
-    hit = played.hit
+    hit = observed.hit
     rereads = hit.has_new_group or (differences.repeats_start and not hit.summary.commits)
-    is_broken = played.end != "finished" or played.violation is not None
+    is_broken = observed.end != "finished" or observed.violation is not None
     return not (is_broken or differences.lacks_end or differences.wrong or rereads)
 
 
@@ -106,9 +106,9 @@ def _limits_for(live: LiveSystem, cell: Cell) -> Limits:
     return limits
 
 
-async def _play_copy(live: LiveSystem, played: Played) -> Played:
+async def _run_copy(live: LiveSystem, observed: Observations) -> Observations:
     """Write a copy of the seed around the cell's troubles, and wait for its results."""
-    cell, progress, rate = played.cell, live.progress, None
+    cell, progress, rate = observed.cell, live.progress, None
     if cell.begins_with_backlog:
         pages = [await write_backlog(live, cell)]
         feed = RoundFeed(live, pages[0], Portions([], [], [], []))
@@ -117,21 +117,21 @@ async def _play_copy(live: LiveSystem, played: Played) -> Played:
     page = pages[0]
     if progress.end is not None:
         live.round.has_withheld = True
-        return replace(with_end(live, played, progress.end), unreached=INHERITED)
+        return replace(with_end(live, observed, progress.end), unreached=INHERITED)
     context = RoundContext(live, cell, feed)
     try:
         async with streamed(context, pages):
-            given_up = await context.play()
+            given_up = await context.run_round()
     except (ClientError, ControlError) as error:
-        return _void(played, f"a step of the drill failed: {error}")
+        return _void(observed, f"a step of the drill failed: {error}")
     if cell.exempts(Exemption.LOSS) or cell.exempts(Exemption.REPLAYS):
-        played = _with_concerned(live, played, page, feed)
+        observed = _with_concerned(live, observed, page, feed)
     if not cell.begins_with_backlog:
         await wait_ready_for_more(live)
         try:
             await feed.load.write_last(page, feed.after)
         except ControlError as error:  # such as a transaction of the input that has timed out
-            return _void(played, f"a step of the drill failed: {error}")
+            return _void(observed, f"a step of the drill failed: {error}")
     end = await (wait_drained(live, page) if cell.backlog_copies else _settle(live, cell, page))
     if end == "finished" and cell.begins_with_backlog and not cell.has_action:
         rate = records_per_second(live, page, cell.backlog_copies)
@@ -141,41 +141,43 @@ async def _play_copy(live: LiveSystem, played: Played) -> Played:
     if end == "finished" and may_probe and not live.round.summary.has_input_since_troubles:
         end = await _probe(live)
     if end == "finished" and not progress.is_cut:
-        played = replace(played, violation=await violation_of(live))
-    played = with_stop(with_end(live, played, end), context.processes)
-    return replace(with_rate(played, rate), unreached=given_up)
+        observed = replace(observed, violation=await violation_of(live))
+    observed = with_stop(with_end(live, observed, end), context.processes)
+    return replace(with_rate(observed, rate), unreached=given_up)
 
 
-async def _play_quiet(live: LiveSystem, played: Played) -> Played:
-    """Play a cell in which each input topic in turn gets no records for a while.
+async def _run_quiet(live: LiveSystem, observed: Observations) -> Observations:
+    """Run a cell in which each input topic in turn gets no records for a while.
 
     Afterwards, one ordinary copy of the seed shows whether the service still works.
     """
     try:
-        played = await QuietTurns(live, played).play()
+        observed = await QuietTurns(live, observed).run_round()
     except Unreached as error:
-        return _void(played, str(error))
+        return _void(observed, str(error))
     except (ClientError, ControlError) as error:
-        return _void(played, f"a step of the drill failed: {error}")
-    last = await _play_copy(live, new_round(live))
+        return _void(observed, f"a step of the drill failed: {error}")
+    last = await _run_copy(live, new_round(live))
     return replace(
-        with_end(live, played, last.end),
-        unreached=played.unreached or last.unreached,
+        with_end(live, observed, last.end),
+        unreached=observed.unreached or last.unreached,
         is_void=last.is_void,
         violation=last.violation,
     )
 
 
-def _with_concerned(live: LiveSystem, played: Played, page: Page, feed: RoundFeed) -> Played:
+def _with_concerned(
+    live: LiveSystem, observed: Observations, page: Page, feed: RoundFeed
+) -> Observations:
     """Record which input records had been written when the trouble ended, and which twice.
 
     A trouble excuses the loss or the repeat of only those records.
     """
     number = page.copy.number
     given = {n: range(len(each.copy.records)) for n, each in live.ledger.pages.items()}
-    if not played.cell.begins_with_backlog:
+    if not observed.cell.begins_with_backlog:
         given[number] = range(page.given_count)
-    return replace(played, given=given, doubled=feed.doubled)
+    return replace(observed, given=given, doubled=feed.doubled)
 
 
 async def _lead_up(live: LiveSystem, cell: Cell) -> tuple[list[Page], RoundFeed]:
@@ -274,38 +276,38 @@ async def _feed_unjudged(live: LiveSystem) -> None:
     await live.feed(page, page.copy.inputs, insists=True)
 
 
-def _never_read(live: LiveSystem, played: Played) -> Played:
+def _never_read(live: LiveSystem, observed: Observations) -> Observations:
     """End a round whose service has not begun to read its input.
 
     The service is blamed only if the cell's trouble is a cold start of the brokers, and it hangs
     after one of their refusals. Otherwise the round is void.
     """
     end = live.progress.end
-    if played.cell.broker_settings and live.sandbox.hub.strict_refusals and end == "stuck":
+    if observed.cell.broker_settings and live.sandbox.hub.strict_refusals and end == "stuck":
         live.open_page()
         live.round.has_withheld = True
-        return with_end(live, played, end)
+        return with_end(live, observed, end)
     late = next((each for each in live.services if not each.reading.is_reading), live.target)
     last_exit = late.instances.last_exit
     who = late.name if late.is_in_system else "the service"
     how = f"It {last_exit.text}" if last_exit else "Raise --patience"
-    return _void(played, f"{who} did not begin to read. {how}")
+    return _void(observed, f"{who} did not begin to read. {how}")
 
 
-def _checked_for_links(live: LiveSystem, played: Played) -> Played:
+def _checked_for_links(live: LiveSystem, observed: Observations) -> Observations:
     """Make a round void if the real server behind a link was down. The service is not to blame."""
     for each in live.services:
         for link, failure in each.unreachable_servers.items():
-            return _void(played, f"the server of the link {link} is gone: {failure}")
-    return played
+            return _void(observed, f"the server of the link {link} is gone: {failure}")
+    return observed
 
 
-def _void(played: Played, reason: str) -> Played:
+def _void(observed: Observations, reason: str) -> Observations:
     """Mark a round as void: the drill itself has failed, so nothing counts against the service."""
-    return replace(played, unreached=reason, is_void=True, end="stuck")
+    return replace(observed, unreached=reason, is_void=True, end="stuck")
 
 
-def _has_passed_so_far(live: LiveSystem, last: Played) -> bool:
+def _has_passed_so_far(live: LiveSystem, last: Observations) -> bool:
     """Return True if a round has all its results, and those of another copy could be told apart."""
     if not live.ledger.separates_copies or last.unreached or why_not_happened(last):
         return False
@@ -313,9 +315,9 @@ def _has_passed_so_far(live: LiveSystem, last: Played) -> bool:
     return is_fit_to_go_on(last, differences) and not differences.missing
 
 
-async def _with_another_copy(live: LiveSystem, last: Played) -> Played:
+async def _with_another_copy(live: LiveSystem, last: Observations) -> Observations:
     """Write one more copy of the seed without any trouble, and count it as part of round `last`."""
-    ended = _checked_for_links(live, await _play_copy(live, new_round(live)))
+    ended = _checked_for_links(live, await _run_copy(live, new_round(live)))
     return replace(
         with_processes(live, with_end(live, last, ended.end)),
         unreached=ended.unreached if ended.is_void else None,
@@ -325,7 +327,9 @@ async def _with_another_copy(live: LiveSystem, last: Played) -> Played:
     )
 
 
-async def _wait_for_results(live: LiveSystem, rounds: Sequence[Played]) -> Sequence[Played]:
+async def _wait_for_results(
+    live: LiveSystem, rounds: Sequence[Observations]
+) -> Sequence[Observations]:
     """Wait for the results that any round still lacks, and return the rounds.
 
     If unread records are left in a topic after the wait, the rounds that lack results are marked as
@@ -341,17 +345,19 @@ async def _wait_for_results(live: LiveSystem, rounds: Sequence[Played]) -> Seque
     # The missing results may still wait in a topic, such as one for retries.
     left, differences = with_end(live, last, end), _differences_by_round(live)
 
-    def unfinished(played: Played) -> Played:
+    def unfinished(observed: Observations) -> Observations:
         services = {
-            name: replace(played.of(name), has_caught_up=now.has_caught_up, behind=now.behind)
+            name: replace(observed.of(name), has_caught_up=now.has_caught_up, behind=now.behind)
             for name, now in left.services.items()
         }
-        return replace(played, end=end, limit_s=left.limit_s, is_consumed=False, services=services)
+        return replace(
+            observed, end=end, limit_s=left.limit_s, is_consumed=False, services=services
+        )
 
     return [unfinished(each) if differences[each.number].missing else each for each in rounds]
 
 
-def _awaits_results(live: LiveSystem, last: Played) -> bool:
+def _awaits_results(live: LiveSystem, last: Observations) -> bool:
     return last.end == "finished" and not live.ledger.is_closed
 
 

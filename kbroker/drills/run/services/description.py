@@ -32,7 +32,7 @@ class System:
     profile: Profile = field(default_factory=Profile)
     baseline: Baseline | None = None
     topology: Topology = field(default_factory=Topology)
-    can_share_start: bool = False  # many rounds can be played without restarting the services
+    can_share_start: bool = False  # many rounds can be run without restarting the services
     slowdown: float = 1.0  # how many times longer work takes, because the CPU is busy
 
     @property

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
     from kbroker.drills.events.log import EventLog
-    from kbroker.drills.events.played import Stopping
+    from kbroker.drills.events.observations import Stopping
     from kbroker.drills.events.reading import Reading
     from kbroker.drills.sandbox import Sandbox
 

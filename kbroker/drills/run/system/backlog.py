@@ -17,7 +17,7 @@ from .counting import follow_results
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Sequence
 
-    from kbroker.drills.events.played import End
+    from kbroker.drills.events.observations import End
     from kbroker.drills.judge.compare.ledger import Page
     from kbroker.drills.plan.waiting import State
     from kbroker.drills.seed.inputs import Input

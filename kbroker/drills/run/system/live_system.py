@@ -1,4 +1,4 @@
-"""Holds the running brokers and services of one start, on which one round or many are played."""
+"""Holds the running brokers and services of one start, on which one round or many are run."""
 
 from __future__ import annotations
 

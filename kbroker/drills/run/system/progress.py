@@ -28,7 +28,7 @@ from kbroker.harness.control.errors import ControlError
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from kbroker.drills.events.played import End
+    from kbroker.drills.events.observations import End
     from kbroker.drills.events.readings import Readings
     from kbroker.drills.judge.compare.ledger import Ledger
     from kbroker.drills.run.results.topic_watch import Watch

@@ -27,7 +27,7 @@ def test_a_misspelled_trouble_or_link_in_an_id_is_refused_with_a_suggestion(miss
 def test_every_symptom_that_a_cell_can_have_is_taken_as_an_id():
     findings = [own_finding("lost", ""), own_finding("stuck", "")]
     rounds = (round_with(cell=each, end="stuck") for each in legal_cells()[::7])
-    symptoms = {symptom_of(played, each) for played in rounds for each in findings}
+    symptoms = {symptom_of(observed, each) for observed in rounds for each in findings}
     assert len(symptoms) > 100
     for each in symptoms:
         check_id(each, ["db"])

@@ -9,7 +9,7 @@ import pytest
 from kbroker.drills.accepting.former import SENTENCES, former_text
 from kbroker.drills.accepting.matching import entries_covering, entries_for
 from kbroker.drills.accepting.tables import REASON, accept_text, read_accepted
-from kbroker.drills.events.played import Played
+from kbroker.drills.events.observations import Observations
 from kbroker.drills.findings import own_finding
 from kbroker.drills.judge.attribute.habits import habits_of
 from kbroker.drills.judge.attribute.part import Part
@@ -26,8 +26,8 @@ from tests.kbroker.drills.samples import (
     cell,
     checked,
     legal_cells,
+    observed,
     options,
-    played,
     profile,
     record,
     records,
@@ -103,41 +103,41 @@ def corrected(new_id, former_id):
 )
 def test_an_entry_covers_only_its_harm_from_its_cause(entry, name, finding, is_covered):
     expected = replace(finding, level="note", accepted_by=[1]) if is_covered else finding
-    assert _accepted(options(accepted=[entry]), played(name), finding) == expected
+    assert _accepted(options(accepted=[entry]), observed(name), finding) == expected
 
 
 def test_an_entry_without_a_cause_or_a_symptom_covers_its_own_cell_whichever_that_is():
     for each in legal_cells()[::7]:
         entry = replace(UNNAMED, cells=[str(each)])
-        assert entries_covering([entry], Played(cell=each), found("")), each
+        assert entries_covering([entry], Observations(cell=each), found("")), each
 
 
 def test_several_entries_together_cover_the_causes_and_places_of_a_finding():
     entries = [NAMED, replace(NAMED, where=["audit"]), replace(UNNAMED, where=[])]
     finding = found(EARLY, "", sources=["audit", "out"])
-    assert entries_covering(entries, played("db.2+reset"), finding) == [1, 2, 3]
+    assert entries_covering(entries, observed("db.2+reset"), finding) == [1, 2, 3]
 
 
 def test_an_unnamed_cause_is_not_covered_if_its_trouble_did_not_happen():
-    assert not entries_covering([UNNAMED], played("db.2+reset", unreached="no call"), found(""))
+    assert not entries_covering([UNNAMED], observed("db.2+reset", unreached="no call"), found(""))
 
 
 @pytest.mark.parametrize(("earlier", "numbers"), [("db.1+down", [1]), ("db.1+reset", [])])
 def test_the_last_cell_of_a_history_is_covered_only_after_the_others(earlier, numbers):
     entry = replace(UNNAMED, cells=["db.1+down,db.2+reset"])
-    last = played("db.2+reset", earlier=[cell(earlier)])
+    last = observed("db.2+reset", earlier=[cell(earlier)])
     assert entries_covering([entry], last, found("")) == numbers
 
 
 def test_a_cause_that_is_only_a_symptom_counts_as_unnamed():
-    stalled = played("db.2+reset", has_members=False, **STALLED)
-    part = Part(played=stalled, service=stalled.hit, habits=habits_of(profile()))
+    stalled = observed("db.2+reset", has_members=False, **STALLED)
+    part = Part(observed=stalled, service=stalled.hit, habits=habits_of(profile()))
     assert why_stuck(part.evidence([])).cause
     assert findings.stuck(part, []).causes == [""]
 
 
 def judged(missing, *entries, **fields):
-    round_ = played("db.2+reset", **fields)
+    round_ = observed("db.2+reset", **fields)
     return verdict_on(options(accepted=entries), round_, Differences(missing=missing))
 
 
@@ -177,7 +177,7 @@ def test_a_finding_without_a_known_mistake_has_the_id_of_its_symptom():
     ],
 )
 def test_the_printed_entries_have_only_ids_and_accept_their_finding(finding):
-    round_ = played("db.2+reset")
+    round_ = observed("db.2+reset")
     text = accept_text(entries_for([], round_, finding)).replace(REASON, "r")
     entries = read_accepted(tomllib.loads(text)["accept"], ["db"])
     assert all(each.id and not (each.cause or each.symptom) for each in entries)
@@ -211,5 +211,5 @@ def test_another_error_of_the_same_round_still_fails():
 )
 def test_a_history_covers_its_last_cell_only_if_the_others_came_in_its_order(earlier, numbers):
     entry = replace(UNNAMED, cells=["db.1+down,commit+sigkill,db.2+reset"])
-    last = played("db.2+reset", earlier=[cell(each) for each in earlier])
+    last = observed("db.2+reset", earlier=[cell(each) for each in earlier])
     assert entries_covering([entry], last, found("")) == numbers

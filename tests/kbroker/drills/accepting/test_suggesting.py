@@ -18,7 +18,7 @@ from kbroker.drills.search.reproducing import unconfirmed
 from kbroker.drills.verdicts import FinalVerdicts, Verdict
 from tests.kbroker.drills.failures import EARLY, EARLY_CAUSE, EARLY_ID, LOST, failure, report_on
 from tests.kbroker.drills.reports.outcomes import cases, page_of, styled, words
-from tests.kbroker.drills.samples import cell, checked, options, played
+from tests.kbroker.drills.samples import cell, checked, observed, options
 
 ENTRY = Accepted(reason="SHOP-12", harm="lost", id=EARLY_ID, cells=["db.2+reset"])
 
@@ -57,7 +57,7 @@ def test_a_bug_whose_records_have_different_ids_prints_one_entry_that_accepts_th
 
 
 def test_a_bug_whose_repeat_had_another_harm_prints_one_entry_and_one_count():
-    rounds = [Verdict(played("commit+sigkill"), [each]) for each in (EARLY, checked("stuck"))]
+    rounds = [Verdict(observed("commit+sigkill"), [each]) for each in (EARLY, checked("stuck"))]
     report = report_on([failure("commit+sigkill", EARLY, other_rounds=rounds)])
 
     (entry,) = pasted(report)["accept"]
@@ -77,7 +77,7 @@ def test_a_bug_that_was_confirmed_in_two_cells_tells_of_the_one_in_its_entry():
 
 
 def test_harm_that_was_not_confirmed_also_has_the_lines_that_would_accept_it():
-    suspect = Verdict(played("commit+sigkill"), [EARLY])
+    suspect = Verdict(observed("commit+sigkill"), [EARLY])
     report = report_on([unconfirmed(suspect)])
 
     assert not report.has_failed
@@ -88,7 +88,7 @@ def test_harm_that_was_not_confirmed_also_has_the_lines_that_would_accept_it():
 
 def test_one_unconfirmed_bug_in_several_drills_has_one_entry():
     cells = ("commit+sigkill", "write+sigkill", "write+sigterm")
-    suspects = [Verdict(played(each), [EARLY]) for each in cells]
+    suspects = [Verdict(observed(each), [EARLY]) for each in cells]
     report = report_on([*map(unconfirmed, suspects)])
 
     (entry,) = read_accepted(pasted(report)["accept"], ["db"])
@@ -97,7 +97,10 @@ def test_one_unconfirmed_bug_in_several_drills_has_one_entry():
 
 
 def test_two_unconfirmed_bugs_each_have_an_entry():
-    suspects = [Verdict(played("commit+sigkill"), [EARLY]), Verdict(played("db.2+reset"), [LOST])]
+    suspects = [
+        Verdict(observed("commit+sigkill"), [EARLY]),
+        Verdict(observed("db.2+reset"), [LOST]),
+    ]
     entries = read_accepted(pasted(report_on([*map(unconfirmed, suspects)]))["accept"], ["db"])
     assert len(entries) == 2
     assert not report_on(suspects, accepted=entries).has_failed
@@ -115,7 +118,7 @@ def test_a_round_without_results_cannot_be_accepted():
     [("stuck", "Fix it first."), ("stored-twice", "Fix it, or pass --allow stored-twice.")],
 )
 def test_a_failure_of_the_calm_run_says_what_to_do_in_place_of_accepting_it(rule, advice):
-    calm = with_advice(calm_result(options(), None, Verdict(played(), [checked(rule)])))
+    calm = with_advice(calm_result(options(), None, Verdict(observed(), [checked(rule)])))
     report = DrillReport(bugs=bugs_in([calm]), command=["x"], is_service=True, drills=[calm])
     assert advice in details(report)
     assert advice in details(with_bugs(report, options(), FinalVerdicts()))
@@ -145,7 +148,7 @@ def test_a_failure_names_an_entry_that_nearly_accepts_it(finding, changes, claus
     ("frequency", "needed"), [("3 of 3", 3), ("2 of 3", 5), ("", 5), ("1 of 1", 5)]
 )
 def test_the_rarer_a_failure_was_the_more_rounds_must_pass(frequency, needed):
-    entry, passed = replace(ENTRY, frequency=frequency), [Verdict(played("db.2+reset"))]
+    entry, passed = replace(ENTRY, frequency=frequency), [Verdict(observed("db.2+reset"))]
     early, late = (report_on(passed, rounds=n, accepted=[entry]) for n in (needed - 1, needed))
     assert [each.accepted[0].state for each in (early, late)] == ["not checked", "no longer fails"]
     assert f"it passed {needed - 1} rounds, which a race may do by luck" in details(early)
@@ -162,13 +165,13 @@ def test_only_a_failure_that_does_not_run_every_time_offers_to_be_kept():
 @pytest.mark.parametrize(
     ("verdict", "state"),
     [
-        (Verdict(played("commit+sigkill"), [EARLY]), "still fails"),
-        (Verdict(played("db.2+reset")), "no longer fails"),
-        (Verdict(played("db.2+reset"), [checked("restart-loop", "warning")]), "no longer fails"),
-        (Verdict(played("commit+sigkill")), "not checked"),
-        (Verdict(played("db.2+reset", unreached="no call")), "not checked"),
-        (Verdict(played("db.2+reset"), [LOST]), "not checked"),
-        (Verdict(played("db.2+reset"), [checked("stuck", "warning")]), "not checked"),
+        (Verdict(observed("commit+sigkill"), [EARLY]), "still fails"),
+        (Verdict(observed("db.2+reset")), "no longer fails"),
+        (Verdict(observed("db.2+reset"), [checked("restart-loop", "warning")]), "no longer fails"),
+        (Verdict(observed("commit+sigkill")), "not checked"),
+        (Verdict(observed("db.2+reset", unreached="no call")), "not checked"),
+        (Verdict(observed("db.2+reset"), [LOST]), "not checked"),
+        (Verdict(observed("db.2+reset"), [checked("stuck", "warning")]), "not checked"),
     ],
 )
 def test_a_failure_is_gone_only_if_its_own_cell_could_have_shown_it(verdict, state):
@@ -186,16 +189,16 @@ def test_a_failure_is_gone_only_if_its_own_cell_could_have_shown_it(verdict, sta
 
 
 def test_a_failure_is_not_gone_while_one_round_of_its_cell_has_that_harm_with_another_cause():
-    later = played("db.2+reset", earlier=[cell("write+reset")])
+    later = observed("db.2+reset", earlier=[cell("write+reset")])
     doubt = Verdict(later, [replace(LOST, level="warning")])
-    report = report_on([Verdict(played("db.2+reset")), doubt], rounds=5, accepted=[ENTRY])
+    report = report_on([Verdict(observed("db.2+reset")), doubt], rounds=5, accepted=[ENTRY])
     assert (report.accepted[0].state, report.accepted[0].passed_in) == ("not checked", [])
 
 
 def test_a_history_is_not_cleared_by_its_last_cell_alone():
     entry = replace(ENTRY, cells=["db.1+down,db.2+reset"])
     for earlier, state in (([], "not checked"), ([cell("db.1+down")], "no longer fails")):
-        passed = Verdict(played("db.2+reset", earlier=earlier))
+        passed = Verdict(observed("db.2+reset", earlier=earlier))
         report = report_on([passed], rounds=5, accepted=[entry])
         assert report.accepted[0].state == state
 
@@ -203,7 +206,7 @@ def test_a_history_is_not_cleared_by_its_last_cell_alone():
 def test_histories_that_end_in_the_same_cell_each_have_their_own_state():
     names = ["db.1+down", "write+down"]
     entries = [replace(ENTRY, id="", cells=[f"{each},db.2+reset"]) for each in names]
-    first, second = (played("db.2+reset", earlier=[cell(each)]) for each in names)
+    first, second = (observed("db.2+reset", earlier=[cell(each)]) for each in names)
     report = report_on([Verdict(first, [LOST]), Verdict(second)], rounds=5, accepted=entries)
     assert [each.state for each in report.accepted] == ["still fails", "no longer fails"]
 
@@ -215,7 +218,7 @@ def test_the_printed_lines_accept_all_histories_that_begin_with_the_same_cell():
 
 
 def test_no_report_shows_an_accepted_loss_as_no_loss():
-    report = report_on([Verdict(played("db.2+reset"), [EARLY])], accepted=[ENTRY])
+    report = report_on([Verdict(observed("db.2+reset"), [EARLY])], accepted=[ENTRY])
     drill, page = report.drills[1], page_of(report)
     assert " ".join(line(drill, report.drills[0]).split()[1:3]) == "accepted: lost:"
     assert "0 ok, 1 accepted, 0 failed" in details(report)
@@ -227,8 +230,8 @@ def test_no_report_shows_an_accepted_loss_as_no_loss():
 def test_the_lines_for_a_system_accept_a_bug_only_in_the_service_that_has_it():
     def in_service(name):
         failed = failure(f"{name}:commit+sigkill", replace(EARLY, service=name))
-        services = {name: replace(failed.played.hit, name=name)}
-        return replace(failed, played=replace(failed.played, services=services, target=name))
+        services = {name: replace(failed.observed.hit, name=name)}
+        return replace(failed, observed=replace(failed.observed, services=services, target=name))
 
     both = [in_service("orders"), in_service("stock")]
     entries = read_accepted(pasted(report_on(both))["accept"], [], ["orders", "stock"])
@@ -255,5 +258,5 @@ def test_the_lines_for_a_system_accept_a_bug_only_in_the_service_that_has_it():
 def test_a_cell_without_a_service_or_an_aim_stands_for_any(named, is_covered):
     name, entry = "pay:commit@billing+eviction", replace(ENTRY, id="", cells=[named])
     assert report_on([failure(name, LOST)], accepted=[entry]).has_failed is not is_covered
-    (result,) = report_on([Verdict(played(name))], rounds=5, accepted=[entry]).accepted
+    (result,) = report_on([Verdict(observed(name))], rounds=5, accepted=[entry]).accepted
     assert result.state == ("no longer fails" if is_covered else "not checked")

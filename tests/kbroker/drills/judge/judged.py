@@ -5,9 +5,9 @@ from dataclasses import replace
 from tests.kbroker.drills.samples import (
     PROMPT,
     baseline_of,
+    observed,
     options,
     page_with,
-    played,
     profile,
     records,
     verdict_on,
@@ -20,7 +20,7 @@ ONCE = {"expect": "exactly-once"}
 
 
 def outcome(outputs, name="work.45+sigkill", **facts):
-    return page_with(outputs), played(name, **facts)
+    return page_with(outputs), observed(name, **facts)
 
 
 def excusing(exemptions, outputs, **facts):

@@ -8,7 +8,7 @@ from tests.kbroker.drills.samples import (
     STALLED,
     checked,
     lines,
-    played,
+    observed,
     record,
     records,
 )
@@ -81,7 +81,7 @@ def test_errors_come_before_notes():
 def test_a_service_is_restarted_if_its_round_has_left_something_that_would_affect_the_next(
     facts, differences, is_fit
 ):
-    assert is_fit_to_go_on(played(**facts), differences) is is_fit
+    assert is_fit_to_go_on(observed(**facts), differences) is is_fit
 
 
 @pytest.mark.parametrize(

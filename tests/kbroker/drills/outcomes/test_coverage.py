@@ -17,7 +17,7 @@ from tests.kbroker.drills.plan.schedules import (
     states,
 )
 from tests.kbroker.drills.reports import outcomes
-from tests.kbroker.drills.samples import cell, played
+from tests.kbroker.drills.samples import cell, observed
 
 
 @pytest.mark.parametrize(
@@ -31,8 +31,8 @@ def test_an_essential_trouble_is_skipped_if_any_of_its_cells_is(skip, name):
 
 def test_essential_troubles_that_happened_or_were_impossible_or_missed_have_different_states():
     verdicts = {
-        cell("write+down"): Verdict(played()),
-        cell("db.2+down"): Verdict(played(unreached="no call came")),
+        cell("write+down"): Verdict(observed()),
+        cell("db.2+down"): Verdict(observed(unreached="no call came")),
     }
     results = {e.name: e for e in essential_results(scheduled(), verdicts, "it was interrupted")}
     shown = ("an outage of Kafka", "a fenced producer", "an outage of each link", "an eviction")
@@ -44,9 +44,9 @@ def test_essential_troubles_that_happened_or_were_impossible_or_missed_have_diff
     ]
 
 
-def test_a_kept_history_that_was_not_played_to_its_end_on_one_start_is_not_reached():
+def test_a_kept_history_that_was_not_run_to_its_end_on_one_start_is_not_reached():
     schedule = scheduled(kept=["db.2+long-down,commit+refused"])
-    verdicts = {each: Verdict(played()) for each in schedule.essential}
+    verdicts = {each: Verdict(observed()) for each in schedule.essential}
     kept = essential_results(schedule, verdicts, "", {schedule.histories[0]: "it was cut"})[-1]
     assert (kept.state, kept.reason) == ("not reached", "it was cut")
     kept = essential_results(schedule, verdicts, "it ended", {schedule.histories[0]: ""})[-1]
@@ -54,9 +54,9 @@ def test_a_kept_history_that_was_not_played_to_its_end_on_one_start_is_not_reach
 
 
 def test_an_essential_trouble_has_not_happened_while_any_of_its_cells_is_missing():
-    verdicts = {cell("write+sigterm"): Verdict(played())}
+    verdicts = {cell("write+sigterm"): Verdict(observed())}
     assert states(scheduled(), verdicts)["a deployment"] == "untried"
-    verdicts[cell("db.2+sigterm")] = Verdict(played(unreached="no call came"))
+    verdicts[cell("db.2+sigterm")] = Verdict(observed(unreached="no call came"))
     assert states(scheduled(), verdicts)["a deployment"] == "not reached"
     (name,) = {each.to_skip for each in essential_results(scheduled(), verdicts, "")} - {""}
     assert states(scheduled(skip=[name]), verdicts)["a deployment"] == "skipped"

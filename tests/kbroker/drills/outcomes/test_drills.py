@@ -21,8 +21,8 @@ from tests.kbroker.drills.samples import (
     cell,
     checked,
     lines,
+    observed,
     options,
-    played,
     profile,
     records,
     reference_with,
@@ -31,7 +31,7 @@ from tests.kbroker.drills.samples import (
 CALM = records("1", "2", "3")
 LOST = replace(checked("lost"), message="1 result is missing")
 WARNED = replace(checked("stuck", "warning"), message="It blocks a partition")
-CONFIRMED = Verdict(played("db.1+reset"), [LOST], failures=3, repeats=3)
+CONFIRMED = Verdict(observed("db.1+reset"), [LOST], failures=3, repeats=3)
 
 
 def result_of(name, verdicts, known=(), right=CALM, reason=None, **asked):
@@ -43,27 +43,27 @@ def result_of(name, verdicts, known=(), right=CALM, reason=None, **asked):
 
 
 def report_of(*results, untried=()):
-    drills = [calm_result(options(), None, Verdict(played())), *results]
+    drills = [calm_result(options(), None, Verdict(observed())), *results]
     return outcomes.report(*drills, command=["service"], is_service=True, untried=untried)
 
 
 @pytest.mark.parametrize(
     ("verdicts", "shown"),
     [
-        ([Verdict(played())] * 3, "ok"),
-        ([Verdict(played())], "ok the budget left time for 1 of its 3 cells"),
-        ([Verdict(played(), [LOST])], "FAILED lost: 1 result is missing"),
-        ([Verdict(played(), [WARNED])], "WARNING stuck: It blocks a partition"),
-        ([Verdict(played(unreached="no moment"))], "not reached: no moment"),
-        ([Verdict(played(unreached="no moment")), *[Verdict(played())] * 2], "ok"),
-        ([Verdict(played(), [WARNED]), CONFIRMED], "FAILED lost: 1 result is missing"),
+        ([Verdict(observed())] * 3, "ok"),
+        ([Verdict(observed())], "ok the budget left time for 1 of its 3 cells"),
+        ([Verdict(observed(), [LOST])], "FAILED lost: 1 result is missing"),
+        ([Verdict(observed(), [WARNED])], "WARNING stuck: It blocks a partition"),
+        ([Verdict(observed(unreached="no moment"))], "not reached: no moment"),
+        ([Verdict(observed(unreached="no moment")), *[Verdict(observed())] * 2], "ok"),
+        ([Verdict(observed(), [WARNED]), CONFIRMED], "FAILED lost: 1 result is missing"),
         (
-            [Verdict(played(unreached="no moment"), [WARNED])],
+            [Verdict(observed(unreached="no moment"), [WARNED])],
             "not reached: the drill's trouble did not happen, but stuck: It blocks a partition",
         ),
         ([], "untried: the budget left no time for it"),
         (
-            [Verdict(played(), [replace(checked("repeated", "note"), count=2)])] * 3,
+            [Verdict(observed(), [replace(checked("repeated", "note"), count=2)])] * 3,
             "ok 6 repeats, as at-least-once allows",
         ),
     ],
@@ -78,7 +78,9 @@ def test_a_drill_that_cannot_happen_has_the_reason_of_the_plan():
 
 @pytest.mark.parametrize(("fail_on", "has_failed"), [("error", False), ("warning", True)])
 def test_a_warning_fails_a_drill_only_on_request(fail_on, has_failed):
-    result = result_of("tombstone", [Verdict(played("idle+tombstone"), [WARNED])], fail_on=fail_on)
+    result = result_of(
+        "tombstone", [Verdict(observed("idle+tombstone"), [WARNED])], fail_on=fail_on
+    )
     report = report_of(result)
     assert (report.has_failed, result.has_warning) == (has_failed, not has_failed)
     assert ("0 ok, 1 with a warning" in details(report)) is not has_failed
@@ -87,7 +89,7 @@ def test_a_warning_fails_a_drill_only_on_request(fail_on, has_failed):
 
 
 def test_a_warning_of_the_calm_run_marks_no_drill():
-    verdict = Verdict(played(), [checked("risky-setting", "warning")])
+    verdict = Verdict(observed(), [checked("risky-setting", "warning")])
     verdicts = [verdict] * len(NAMED["zombie"].cells)
     result = result_of("zombie", verdicts, known=verdict.findings, fail_on="warning")
     assert (result.result, result.has_warning) == ("ok", False)
@@ -106,7 +108,7 @@ def test_a_failure_shows_how_often_it_recurred_and_the_command_for_its_smallest_
 
 @pytest.mark.parametrize("step", [1, -1])
 def test_one_cause_is_reported_once_under_the_cell_that_has_confirmed_it(step):
-    same = result_of("db.2+down", [Verdict(played("db.2+down"), [LOST], same_as="db.1+reset")])
+    same = result_of("db.2+down", [Verdict(observed("db.2+down"), [LOST], same_as="db.1+reset")])
     text = details(report_of(*[result_of("db.1+reset", [CONFIRMED]), same][::step]))
     assert (text.count("FAILED"), text.split("\n")[1].split()[0]) == (1, "db.1+reset")
     assert "Seen in db.1+reset and db.2+down." in text
@@ -114,7 +116,7 @@ def test_one_cause_is_reported_once_under_the_cell_that_has_confirmed_it(step):
 
 
 def test_the_cell_to_which_a_pair_was_reduced_shows_its_harm_and_not_a_reference_to_itself():
-    again = Verdict(played("db.1+reset"), [LOST], same_as="db.1+reset")
+    again = Verdict(observed("db.1+reset"), [LOST], same_as="db.1+reset")
     single = result_of("db.1+reset", [again])
     assert line(single) == line(result_of("db.1+reset", [CONFIRMED]))
     assert (single.same_as, single.confirmed_in) == (None, "db.1+reset")
@@ -124,7 +126,7 @@ def test_the_cell_to_which_a_pair_was_reduced_shows_its_harm_and_not_a_reference
 
 def test_the_report_says_what_the_budget_has_left_untried():
     untried = ["write+second-instance", "commit+second-instance"]
-    report = report_of(result_of("second-instance", [Verdict(played())]), untried=untried)
+    report = report_of(result_of("second-instance", [Verdict(observed())]), untried=untried)
     assert "Untried: write+second-instance and commit+second-instance." in details(report)
     assert "The budget had time for 1 of their 3 cells." in html_text(report)
     found = json.loads(json_text(report))
@@ -133,7 +135,7 @@ def test_the_report_says_what_the_budget_has_left_untried():
 
 
 def test_the_json_keeps_its_results_and_adds_the_cells_and_the_count():
-    warned = result_of("tombstone", [Verdict(played(), [WARNED])])
+    warned = result_of("tombstone", [Verdict(observed(), [WARNED])])
     report = report_of(result_of("db.1+reset+sigkill", [CONFIRMED]), warned)
     _, failed, warned = json.loads(json_text(report))["drills"]
     assert (warned["result"], warned["has_warning"]) == ("ok", True)
@@ -145,7 +147,7 @@ def test_the_json_keeps_its_results_and_adds_the_cells_and_the_count():
 
 
 def test_a_mistake_of_several_cells_is_listed_once():
-    verdicts = [Verdict(played(), [replace(LOST, count=each)]) for each in (1, 2, 3)]
+    verdicts = [Verdict(observed(), [replace(LOST, count=each)]) for each in (1, 2, 3)]
     assert result_of("second-instance", verdicts).findings == [LOST]
 
 
@@ -156,22 +158,22 @@ def test_a_mistake_of_several_cells_is_listed_once():
 def test_a_drill_claims_to_check_order_only_if_it_is_promised_and_the_results_have_one(
     right, is_ordered, does
 ):
-    result = result_of("zombie", [Verdict(played())], right=right, is_ordered=is_ordered)
+    result = result_of("zombie", [Verdict(observed())], right=right, is_ordered=is_ordered)
     assert ("order" in result.questions) is does
 
 
 def test_a_backlog_has_its_rate_and_says_that_results_without_ids_were_not_judged():
-    result = result_of("backlog", [Verdict(played("idle+backlog", records_per_second=150))])
+    result = result_of("backlog", [Verdict(observed("idle+backlog", records_per_second=150))])
     assert (result.reason, result.unchecked) == ("300 records at 150 per second", [BACKLOG_RESULTS])
 
 
 def test_a_failure_without_its_trouble_says_so():
-    result = result_of("zombie", [Verdict(played(unreached="no moment"), [LOST])])
+    result = result_of("zombie", [Verdict(observed(unreached="no moment"), [LOST])])
     assert result.reason == "the drill's trouble did not happen, but lost: 1 result is missing"
 
 
 def test_a_change_that_a_hanging_service_never_met_is_not_reported_as_a_failed_trouble():
-    hung = played("idle+deleted-group", unreached=WAS_MET.missing)
+    hung = observed("idle+deleted-group", unreached=WAS_MET.missing)
     del hung.hit.summary.proved[hung.cell.troubles[0], WAS_MET]
     assert result_of("zombie", [Verdict(hung, [WARNED])]).reason == (
         "no request of the service met the change; stuck: It blocks a partition"
@@ -179,7 +181,7 @@ def test_a_change_that_a_hanging_service_never_met_is_not_reported_as_a_failed_t
 
 
 def test_a_trouble_without_any_evidence_is_said_not_to_have_happened():
-    missed = played("idle+deleted-group", unreached="no group was deleted")
+    missed = observed("idle+deleted-group", unreached="no group was deleted")
     missed.hit.summary.proved.clear()
     assert result_of("zombie", [Verdict(missed, [WARNED])]).reason == (
         "the drill's trouble did not happen, but stuck: It blocks a partition"
@@ -187,18 +189,18 @@ def test_a_trouble_without_any_evidence_is_said_not_to_have_happened():
 
 
 def test_a_drill_without_a_warning_is_ok_even_if_warnings_fail():
-    assert result_of("zombie", [Verdict(played())], fail_on="warning").result == "ok"
+    assert result_of("zombie", [Verdict(observed())], fail_on="warning").result == "ok"
 
 
 def test_a_failed_calm_run_is_repeated_by_its_own_name():
-    result = calm_result(options(), None, Verdict(played(), [LOST]))
+    result = calm_result(options(), None, Verdict(observed(), [LOST]))
     assert (result.result, result.repeat) == ("failed", "kbroker drill --only calm -- service")
 
 
 def test_the_calm_run_says_how_many_results_it_saw_and_where():
     baseline = baseline_of([*records("1", "2"), *lines("1")])
     reference = reference_with(baseline, profile(seed_records=3))
-    reason = calm_result(options(), reference, Verdict(played())).reason
+    reason = calm_result(options(), reference, Verdict(observed())).reason
     assert reason == "3 records gave 2 results in out and 1 result of --results"
 
 
@@ -206,7 +208,7 @@ def test_a_failure_says_what_causes_its_troubles_in_production():
     both = cell("db.1+reset+sigkill")
     causes = zip(both.troubles, ["a proxy restarts", "memory runs out"], strict=True)
     both = replace(both, troubles=tuple(replace(e, in_production=text) for e, text in causes))
-    failed = Verdict(replace(played(), cell=both), [LOST])
+    failed = Verdict(replace(observed(), cell=both), [LOST])
     said = "In production, this happens when a proxy restarts, and when memory runs out."
     assert said in details(report_of(result_of("db.1+reset+sigkill", [failed])))
     assert said not in result_of("db.1+reset+sigkill", [replace(failed, findings=[])]).trouble
@@ -238,14 +240,14 @@ def test_the_story_of_a_history_marks_the_earlier_round_as_the_trouble():
 
 def test_a_drill_with_a_loss_is_not_ok_even_if_the_calm_run_had_it_too():
     lost = replace(LOST, level="warning")
-    verdicts = [Verdict(played(), [WARNED]), Verdict(played(), [lost]), Verdict(played())]
+    verdicts = [Verdict(observed(), [WARNED]), Verdict(observed(), [lost]), Verdict(observed())]
     result = result_of("crash-after-commit", verdicts, known=[lost])
     assert (result.outcome, result.reason) == ("warning", "lost: 1 result is missing")
     assert [each.result for each in result.cells] == ["warning", "warning", "ok"]
 
 
 def test_a_drill_tells_its_worst_harm_first():
-    verdicts = [Verdict(played(), [replace(WARNED, level="error")]), Verdict(played(), [LOST])]
+    verdicts = [Verdict(observed(), [replace(WARNED, level="error")]), Verdict(observed(), [LOST])]
     result = result_of("crash-after-commit", verdicts)
     assert [each.rule for each in result.findings] == ["lost", "stuck"]
     assert result.reason.startswith("lost")

@@ -6,7 +6,7 @@ from kbroker.drills.outcomes.coverage import essential_results
 from kbroker.drills.plan.schedule import schedule_of
 from kbroker.drills.troubles.moments import Site
 from kbroker.drills.verdicts import Verdict
-from tests.kbroker.drills.samples import DB, options, played, profile, working
+from tests.kbroker.drills.samples import DB, observed, options, profile, working
 
 LINKS = {"db": ("localhost", 1), "cache": ("localhost", 2)}
 READS = working(Site.FETCH, Site.COMMIT, count=30)
@@ -24,7 +24,7 @@ def names(cells):
 
 def states(schedule, verdicts=None, interrupted=""):
     if verdicts is None:
-        verdicts = {each: Verdict(played()) for each in schedule.essential}
+        verdicts = {each: Verdict(observed()) for each in schedule.essential}
     return {each.name: each.state for each in essential_results(schedule, verdicts, interrupted)}
 
 

@@ -79,7 +79,7 @@ def test_kept_failures_run_with_the_essential_troubles_even_if_no_plan_has_them(
     assert [states(schedule)[each] for each in kept] == ["happened", "happened", "not applicable"]
 
 
-def test_one_shard_plays_a_kept_history_whole():
+def test_one_shard_runs_a_kept_history_whole():
     history = ["db.2+long-down", "commit+refused", "write+reset", "db.1+reset"]
     shards = [scheduled(kept=[",".join(history)], shard=Shard(n, 8)) for n in range(1, 9)]
     assert [names(each) for shard in shards for each in shard.histories] == [history]

@@ -8,8 +8,8 @@ import pytest
 
 from kbroker.drills.options.services import ServiceOptions
 from kbroker.drills.options.values import Shard
-from kbroker.drills.plan.dealing import in_fair_order
 from kbroker.drills.plan.planning import chosen_drills, why_impossible
+from kbroker.drills.plan.round_robin import in_fair_order
 from kbroker.drills.plan.schedule import schedule_of
 from kbroker.drills.troubles.cells import why_illegal
 from kbroker.drills.troubles.moments import Site

@@ -22,9 +22,9 @@ ORDERS = 10
 FETCH_S = 1e-6  # so that on a virtual clock, a fetch is later than the trouble before it
 
 
-def judged(live, played):
+def judged(live, observed):
     """Return the verdict on a round by its results alone, since no request is scripted."""
-    start = Start(rounds=[played], ledger=live.ledger, steps={UNNAMED: Steps()})
+    start = Start(rounds=[observed], ledger=live.ledger, steps={UNNAMED: Steps()})
     (verdict,) = judge_start(live.system.options, live.system.reference, start)
     return verdict
 

@@ -1,4 +1,4 @@
-"""A scripted service and scripted brokers, on which the product's rounds can play any cell."""
+"""A scripted service and scripted brokers, on which the product's rounds can run any cell."""
 
 from collections import defaultdict
 from contextlib import nullcontext
@@ -90,7 +90,7 @@ class World(Scripted):
             self.troubles = tried.troubles
             for callee in callees if self.makes_calls else ():
                 nursery.start_soon(self._call, Site.COMMIT if callee is Site.DUE_COMMIT else callee)
-            ended = await round_runner.play(live, tried, cut_s)
+            ended = await round_runner.run_round(live, tried, cut_s)
             nursery.cancel_scope.cancel()
         return judged(live, ended)
 
@@ -155,4 +155,4 @@ async def nothing(*_, **__):
 
 
 def ended_with(verdict):
-    return verdict.played.unreached, [each.rule for each in verdict.findings]
+    return verdict.observed.unreached, [each.rule for each in verdict.findings]

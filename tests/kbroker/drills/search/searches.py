@@ -10,10 +10,19 @@ from kbroker.drills.judge.compare.ledger import Ledger
 from kbroker.drills.plan.schedule import Schedule
 from kbroker.drills.results import Accepted
 from kbroker.drills.run.services.description import System
-from kbroker.drills.search import player
+from kbroker.drills.search import cell_runner
 from kbroker.drills.search.search import Search
 from kbroker.drills.troubles.moments import Link, Site
-from tests.kbroker.drills.samples import DB, Books, cell, invoice, options, played, profile, working
+from tests.kbroker.drills.samples import (
+    DB,
+    Books,
+    cell,
+    invoice,
+    observed,
+    options,
+    profile,
+    working,
+)
 
 RESETS = [f"db.{number}+reset" for number in range(1, 21)]
 
@@ -33,8 +42,8 @@ class World:
     """A service that loses the second of three orders in the cells that `loses` accepts."""
 
     def __init__(self, monkeypatch):
-        for name in ("start_system", "play", "conclude"):
-            monkeypatch.setattr(player, name, getattr(self, name))
+        for name in ("start_system", "run_round", "conclude"):
+            monkeypatch.setattr(cell_runner, name, getattr(self, name))
         self.books, self.starts, self.nodes = Books(), [], []
         self.open_count = 0
         self.loses = lambda name: False
@@ -52,7 +61,7 @@ class World:
             yield live
             self.open_count -= 1
 
-    async def play(self, live, cell, cut_s=None, **fields):
+    async def run_round(self, live, cell, cut_s=None, **fields):
         await trio.sleep(self.round_s + cell.is_drawn * cell.wait_s)
         live.names.append(name := str(cell))
         self.books.ledger = live.ledger
@@ -62,7 +71,7 @@ class World:
         self.books.add(*map(invoice, orders))
         live.ledger.end_round(number := len(live.names))
         usual = {"findings": self.findings(name), "output": "printed"}
-        return played(name, number=number, **usual | fields)
+        return observed(name, number=number, **usual | fields)
 
     async def conclude(self, live, rounds):
         if live.late and self.delay_s is not None and self.delay_s <= live.limits.lost_s:

@@ -17,9 +17,9 @@ from kbroker.drills.plan.schedule import Schedule
 from kbroker.drills.reports.text import brief, details
 from kbroker.drills.results import Accepted, DrillReport
 from kbroker.drills.run.services.description import System
-from kbroker.drills.search import player
+from kbroker.drills.search import cell_runner
 from kbroker.drills.verdicts import Verdict
-from tests.kbroker.drills.samples import STALLED, cell, checked, options, played
+from tests.kbroker.drills.samples import STALLED, cell, checked, observed, options
 
 from .searches import World
 
@@ -45,16 +45,16 @@ def run(monkeypatch):
     async def run(names, end_of, essential=(), **asked):
         """Drill a service. `end_of` gets the cells of a start, and returns None if all is well."""
 
-        async def play(live, cell, cut_s=None):
+        async def run_round(live, cell, cut_s=None):
             end = end_of([*live.names, str(cell)])
             world.loses = lambda _: end is not None
-            return await world.play(live, cell, **end or {})
+            return await world.run_round(live, cell, **end or {})
 
         world = run.world = World(monkeypatch)
-        monkeypatch.setattr(player, "play", play)
+        monkeypatch.setattr(cell_runner, "run_round", run_round)
         await world.run(names, budget_s=10_000, essential=essential, **asked)
         given, verdicts = options(**asked), world.search.verdicts
-        calm = calm_result(given, None, Verdict(played()))
+        calm = calm_result(given, None, Verdict(observed()))
         reference = System(options=given, template=None, baseline=world.books.baseline).reference
         drills = [
             calm,

@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 import trio
 
-from kbroker.drills.events.played import Played
+from kbroker.drills.events.observations import Observations
 from kbroker.drills.events.summary import RoundSummary
 from kbroker.drills.judge.compare.ledger import Ledger, Page
 from kbroker.drills.judge.inputs import CalmRound
@@ -48,23 +48,23 @@ class Rounds:
         yield self
 
     async def _at_once(self, live):
-        return self._play("at once")
+        return self._run_round("at once")
 
     async def _in_portions(self, live, first):
-        return self._play("in portions")
+        return self._run_round("in portions")
 
     async def _stop(self, live, rounds):
         self._show()
         return rounds
 
-    def _play(self, kind):
+    def _run_round(self, kind):
         self.kinds.append(kind)
         page = self.ledger.open_page(Page(self.system.template.copy({"in": 1})))
         self._held += self.results_of(kind, [each.value.decode() for each in page.copy.records])
         if not self.shows_results_late:
             self._show()
-        played = round_with(findings=self.findings.get(kind, ()))
-        return CalmRound(played=played, page=page, is_committed=self.commits)
+        observed = round_with(findings=self.findings.get(kind, ()))
+        return CalmRound(observed=observed, page=page, is_committed=self.commits)
 
     def _show(self):
         while self._held:
@@ -155,7 +155,7 @@ async def test_results_that_appear_only_at_the_stop_need_a_new_start_for_each_ro
     rounds.shows_results_late = True
     verdict, system = await run(WITH_IDS)
     assert (verdict.findings, system.can_share_start) == ([], False)
-    assert "only when the service had stopped" in verdict.played.transcript.unchecked[-1]
+    assert "only when the service had stopped" in verdict.observed.transcript.unchecked[-1]
 
 
 @pytest.mark.parametrize(
@@ -224,7 +224,7 @@ async def test_after_a_round_without_results_the_next_one_waits_for_results_beyo
 ):
     system = Scripted()
     live, late = system.live, []
-    first = CalmRound(played=Played(), page=Page(live.system.template.copy({"in": 1})))
+    first = CalmRound(observed=Observations(), page=Page(live.system.template.copy({"in": 1})))
     add = live.ledger.add
     monkeypatch.setattr(live.ledger, "add", late.append)
 
@@ -245,9 +245,9 @@ async def test_a_failure_of_the_results_command_at_the_stop_is_given_to_both_rou
 
     live = Scripted().live
     live.stop = stop
-    both = [CalmRound(played=Played(), page=live.open_page()) for _ in range(2)]
+    both = [CalmRound(observed=Observations(), page=live.open_page()) for _ in range(2)]
     stopped = await calm._stop(live, both)
-    assert [each.played.results_failures[""] for each in stopped] == ["exited with status 1"] * 2
+    assert [each.observed.results_failures[""] for each in stopped] == ["exited with status 1"] * 2
 
 
 @pytest.mark.parametrize(("first_commits", "is_planned"), [(0, False), (1, True)])
@@ -258,7 +258,7 @@ async def test_a_commit_that_only_the_second_round_has_met_is_no_moment_for_a_tr
     live, summary = system.live, RoundSummary((), commits=first_commits)
     system.on_look = lambda: live.round.calls.update([Site.COMMIT])
     page = Page(live.system.template.copy({"in": 1}))
-    await calm._in_portions(live, CalmRound(played=round_with(summary=summary), page=page))
+    await calm._in_portions(live, CalmRound(observed=round_with(summary=summary), page=page))
     essential = [
         e for each in fixed_part(live.profile, [], [], has_cluster=True) for e in each.cells
     ]
@@ -269,7 +269,7 @@ async def test_a_commit_that_only_the_second_round_has_met_is_no_moment_for_a_tr
 async def test_a_calm_round_ends_beside_a_busy_group_that_never_commits(autojump_clock):
     system = Scripted()
     live, look = system.live, system.live.watch.look_at_brokers
-    first = CalmRound(played=Played(), page=Page(live.system.template.copy({"in": 1})))
+    first = CalmRound(observed=Observations(), page=Page(live.system.template.copy({"in": 1})))
     first.page.records += [record("a result")] * ORDERS
 
     async def look_beside_a_health_check():
@@ -280,4 +280,4 @@ async def test_a_calm_round_ends_beside_a_busy_group_that_never_commits(autojump
 
     live.watch.look_at_brokers = look_beside_a_health_check
     with trio.fail_after(200):
-        assert (await calm._in_portions(live, first)).played.end == "finished"
+        assert (await calm._in_portions(live, first)).observed.end == "finished"

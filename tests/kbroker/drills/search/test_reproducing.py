@@ -5,7 +5,7 @@ import pytest
 from kbroker.drills.search.allowance import Allowance
 from kbroker.drills.search.reproducing import Rerun, recurs, reproduce
 from kbroker.drills.verdicts import Verdict
-from tests.kbroker.drills.samples import cell, checked, played
+from tests.kbroker.drills.samples import cell, checked, observed
 
 PAIR, FAULT, KILL = "db.1+reset+sigkill", "db.1+reset", "db.1+sigkill"
 
@@ -20,10 +20,10 @@ async def confirmed(failures, parts=(), slow_s=None, rule="lost"):
     async def rerun(cell, *, is_thorough):
         repeats.append(is_thorough)
         turn = next(turns[str(cell)])
-        round_ = played(str(cell), unreached="no call came" if turn == "-" else None)
+        round_ = observed(str(cell), unreached="no call came" if turn == "-" else None)
         return Rerun(Verdict(round_, [checked(rule)] * (turn == "1")), slow_s)
 
-    suspect = Verdict(played(PAIR), [checked(rule)])
+    suspect = Verdict(observed(PAIR), [checked(rule)])
     endless = Allowance(math.inf, lambda *_: 1)
     return *await reproduce(suspect, [cell(each) for each in parts], rerun, endless), repeats
 
@@ -66,14 +66,14 @@ async def test_a_failure_that_never_comes_again_is_a_warning_that_says_so():
 )
 async def test_a_failure_is_reduced_to_the_fewest_troubles_that_reproduce_it(failures, name):
     verdict, *_ = await confirmed(failures, [FAULT, KILL])
-    assert (str(verdict.played.cell), verdict.failures) == (name, 3)
+    assert (str(verdict.observed.cell), verdict.failures) == (name, 3)
 
 
 @pytest.mark.parametrize("rule", ["lost", "stuck", "uncommitted"])
 async def test_a_service_that_is_only_slow_passes(rule):
     verdict, slow_s, _ = await confirmed({PAIR: "000"}, slow_s=20, rule=rule)
     assert (verdict.findings, slow_s) == ([], 20)
-    (doubt,) = verdict.played.transcript.unchecked
+    (doubt,) = verdict.observed.transcript.unchecked
     assert f"{PAIR}, one round ended with this: {rule}" in doubt
 
 
@@ -89,8 +89,8 @@ async def test_a_race_gets_twice_the_chances_to_recur_and_another_harm_does_not_
 ):
     async def rerun(*cells, is_thorough):
         asked.append(cells)
-        return Rerun(Verdict(played(), [checked("stuck")]))
+        return Rerun(Verdict(observed(), [checked("stuck")]))
 
     asked = []
-    assert not await recurs(Verdict(played(), [checked("lost")], failures, 3), rerun)
+    assert not await recurs(Verdict(observed(), [checked("lost")], failures, 3), rerun)
     assert len(asked) == chances

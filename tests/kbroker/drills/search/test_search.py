@@ -9,7 +9,7 @@ import trio
 from kbroker.drills.judge.grade.facts import Fact
 from kbroker.drills.judge.grade.levels import CHECKER, level_of
 from kbroker.drills.judge.rounds import judge_start
-from kbroker.drills.search import player
+from kbroker.drills.search import cell_runner
 from kbroker.drills.search.search import GIVING_WAY_S
 from kbroker.drills.search.suspicions import CONFIRMATIONS_MAX
 from tests.kbroker.drills.samples import cell, checked, invoice
@@ -57,7 +57,7 @@ async def test_a_slow_service_that_is_too_slow_only_beside_other_jobs_does_not_f
     async def conclude(live, rounds):
         return rounds if world.open_count > 1 else await world.conclude(live, rounds)
 
-    monkeypatch.setattr(player, "conclude", conclude)
+    monkeypatch.setattr(cell_runner, "conclude", conclude)
     world.loses, world.delay_s = lambda name: name == RESETS[0], 10
     assert failed(await world.run(RESETS, jobs=2)) == {}
 
@@ -65,14 +65,14 @@ async def test_a_slow_service_that_is_too_slow_only_beside_other_jobs_does_not_f
 async def test_a_round_that_turns_out_slow_does_not_keep_all_jobs_waiting_for_a_confirmation(
     autojump_clock, world, monkeypatch
 ):
-    async def play(live, cell, cut_s=None):
+    async def run_round(live, cell, cut_s=None):
         began_s.append(trio.current_time())
         if str(cell) == RESETS[3]:
             await trio.sleep(150)
-        return await world.play(live, cell)
+        return await world.run_round(live, cell)
 
     began_s = []
-    monkeypatch.setattr(player, "play", play)
+    monkeypatch.setattr(cell_runner, "run_round", run_round)
     world.loses = lambda name: name == RESETS[4]
     verdicts = await world.run(RESETS, jobs=3)
     assert (set(verdicts), failed(verdicts)) == (set(RESETS), {RESETS[4]: (3, None)})
@@ -89,7 +89,7 @@ async def test_a_start_that_is_cancelled_for_another_job_still_reports_its_loss(
         return rounds
 
     slow = []
-    monkeypatch.setattr(player, "conclude", conclude)
+    monkeypatch.setattr(cell_runner, "conclude", conclude)
     world.loses = lambda name: name in (RESETS[1], "cache.1+reset")
     verdicts = await world.run([RESETS[1], "cache.1+reset"], jobs=2, budget_s=5)
     assert verdicts[RESETS[1]].has_loss
@@ -105,16 +105,16 @@ async def test_only_one_of_several_jobs_starts_a_cluster(autojump_clock, world):
 async def test_an_essential_cell_that_was_missed_beside_other_jobs_is_retried_alone(
     autojump_clock, world, monkeypatch
 ):
-    async def play(live, cell, cut_s=None):
-        found = await world.play(live, cell)
+    async def run_round(live, cell, cut_s=None):
+        found = await world.run_round(live, cell)
         is_missed = str(cell) == RESETS[0] and world.open_count > 1
         return (
             replace(found, unreached="too late", end="stuck", is_void=True) if is_missed else found
         )
 
-    monkeypatch.setattr(player, "play", play)
+    monkeypatch.setattr(cell_runner, "run_round", run_round)
     verdicts = await world.run(RESETS, essential=RESETS, jobs=3)
-    assert (len(verdicts), verdicts[RESETS[0]].played.unreached) == (len(RESETS), None)
+    assert (len(verdicts), verdicts[RESETS[0]].observed.unreached) == (len(RESETS), None)
 
 
 async def test_without_ids_each_round_has_a_new_start(autojump_clock, world):
@@ -167,7 +167,7 @@ async def test_a_failure_of_two_troubles_is_reduced_to_the_one_that_fails_alone(
 ):
     world.loses = lambda name: "sigkill" in name
     (verdict,) = (await world.run(["db.1+reset+sigkill"])).values()
-    assert (str(verdict.played.cell), verdict.failures) == ("db.1+sigkill", 3)
+    assert (str(verdict.observed.cell), verdict.failures) == ("db.1+sigkill", 3)
 
 
 async def test_two_troubles_are_tried_last_if_one_of_them_has_failed_alone(autojump_clock, world):
@@ -215,16 +215,16 @@ async def test_a_wrong_result_in_any_round_is_checked_by_another_calm_round(
     async def learn_varying_fields(service):
         calm_rounds.append(len(world.starts))
 
-    async def play(live, cell, cut_s=None):
-        played = await world.play(live, cell)
+    async def run_round(live, cell, cut_s=None):
+        observed = await world.run_round(live, cell)
         for each in live.late:
             live.ledger.add(invoice(each, minute=2))
-        live.ledger.end_round(played.number)
-        return played
+        live.ledger.end_round(observed.number)
+        return observed
 
     calm_rounds, world.loses = [], lambda name: name == RESETS[1]
-    monkeypatch.setattr(player, "learn_varying_fields", learn_varying_fields)
-    monkeypatch.setattr(player, "play", play)
+    monkeypatch.setattr(cell_runner, "learn_varying_fields", learn_varying_fields)
+    monkeypatch.setattr(cell_runner, "run_round", run_round)
     world.books.baseline.may_differ = has_invariant
     await world.run(RESETS[:2])
     assert calm_rounds == after_starts
@@ -242,9 +242,9 @@ async def test_the_time_of_another_calm_round_does_not_count_as_a_wait_for_resul
         await trio.sleep(1)
 
     times_s, calm_rounds_s = [], []
-    monkeypatch.setattr(player, "judge_start", judge)
-    monkeypatch.setattr(player, "learn_varying_fields", learn_varying_fields)
-    monkeypatch.setattr(player.Rounds, "has_wrong_results", lambda _: True)
+    monkeypatch.setattr(cell_runner, "judge_start", judge)
+    monkeypatch.setattr(cell_runner, "learn_varying_fields", learn_varying_fields)
+    monkeypatch.setattr(cell_runner.Rounds, "has_wrong_results", lambda _: True)
     await world.run(RESETS[:1])
     assert max(times_s) <= calm_rounds_s[0]
 
@@ -253,23 +253,25 @@ async def test_the_time_of_another_calm_round_does_not_count_as_a_wait_for_resul
 async def test_a_cell_is_tried_once_more_if_its_round_has_shown_nothing(
     autojump_clock, world, monkeypatch, failures, is_reached
 ):
-    async def play(live, cell, cut_s=None):
-        played = await world.play(live, cell)
+    async def run_round(live, cell, cut_s=None):
+        observed = await world.run_round(live, cell)
         is_void = len(world.starts) <= failures
         return (
-            replace(played, is_void=True, unreached="no start", end="stuck") if is_void else played
+            replace(observed, is_void=True, unreached="no start", end="stuck")
+            if is_void
+            else observed
         )
 
-    monkeypatch.setattr(player, "play", play)
+    monkeypatch.setattr(cell_runner, "run_round", run_round)
     (verdict,) = (await world.run(RESETS[:1])).values()
-    assert (verdict.played.unreached is None, len(world.starts)) == (is_reached, 2)
-    assert verdict.played.hit.output == ("" if is_reached else "printed")
+    assert (verdict.observed.unreached is None, len(world.starts)) == (is_reached, 2)
+    assert verdict.observed.hit.output == ("" if is_reached else "printed")
 
 
 async def test_only_the_rounds_that_a_report_shows_keep_their_output(autojump_clock, world):
     world.findings = lambda name: [checked(NEW, "warning")] * (name == RESETS[1])
     verdicts = await world.run(RESETS[:3], detailed=RESETS[:1])
-    assert [each.played.hit.output for each in verdicts.values()] == ["printed", "printed", ""]
+    assert [each.observed.hit.output for each in verdicts.values()] == ["printed", "printed", ""]
 
 
 async def test_a_failing_pair_of_troubles_is_blamed_on_the_one_that_does_that_harm_alone(
@@ -303,7 +305,9 @@ async def test_a_loss_that_an_earlier_round_has_caused_is_blamed_on_that_round(
     assert failed(verdicts) == {history[0]: (3, None)}
     assert [str(each) for each in verdicts[history[0]].history] == history
     assert verdicts[history[-1]].findings == []
-    assert sum(each.played.transcript.seconds for each in verdicts.values()) == trio.current_time()
+    assert (
+        sum(each.observed.transcript.seconds for each in verdicts.values()) == trio.current_time()
+    )
 
 
 async def test_a_loss_that_does_not_recur_after_the_same_rounds_is_only_a_warning(
@@ -339,9 +343,9 @@ async def test_a_cells_time_includes_its_last_wait_and_reruns_and_slow_work_is_a
         return rounds
 
     told, world.loses = [], lambda name: name == RESETS[1]
-    monkeypatch.setattr(player, "conclude", conclude)
+    monkeypatch.setattr(cell_runner, "conclude", conclude)
     verdicts = await world.run(RESETS[:2], on_long_work=told.append)
-    assert [each.played.transcript.seconds for each in verdicts.values()] == [1, 3 * 40]
+    assert [each.observed.transcript.seconds for each in verdicts.values()] == [1, 3 * 40]
     assert [each for each in told if each.startswith("Still")][:3] == [
         "Still waiting for the last results of db.2+reset, after 30 s.",
         "Still confirming the failure in db.2+reset, after 30 s.",
@@ -451,7 +455,7 @@ async def test_jobs_that_meet_the_same_bug_do_not_wait_for_its_confirmation(auto
     world.loses = lambda name: name in RESETS[:3]
     verdicts = await world.run(RESETS[:12], jobs=3)
     assert sorted(count for count, _ in failed(verdicts).values()) == [0, 0, 3]
-    # One round, three repeats and the last one. Meanwhile two jobs have played nine cells.
+    # One round, three repeats and the last one. Meanwhile two jobs have run nine cells.
     assert (len(verdicts), trio.current_time()) == (12, pytest.approx(7, abs=1))
 
 
@@ -485,10 +489,10 @@ async def test_the_first_failure_of_the_search_is_confirmed_after_the_budget(aut
 async def test_an_essential_trouble_that_failed_to_happen_is_tried_twice_more(
     autojump_clock, world, monkeypatch
 ):
-    async def play(live, cell, cut_s=None):
-        return replace(await world.play(live, cell), unreached="no call came")
+    async def run_round(live, cell, cut_s=None):
+        return replace(await world.run_round(live, cell), unreached="no call came")
 
-    monkeypatch.setattr(player, "play", play)
+    monkeypatch.setattr(cell_runner, "run_round", run_round)
     await world.run(RESETS[:2], essential=RESETS[:1])
     assert world.starts == [*[RESETS[:1]] * 3, RESETS[1:2]]
 
@@ -496,11 +500,11 @@ async def test_an_essential_trouble_that_failed_to_happen_is_tried_twice_more(
 async def test_an_essential_trouble_that_was_missed_in_a_false_alarm_is_tried_again(
     autojump_clock, world, monkeypatch
 ):
-    async def play(live, cell, cut_s=None):
+    async def run_round(live, cell, cut_s=None):
         reason = "too slow" if len(world.starts) == 1 else None
-        return replace(await world.play(live, cell), unreached=reason)
+        return replace(await world.run_round(live, cell), unreached=reason)
 
-    monkeypatch.setattr(player, "play", play)
+    monkeypatch.setattr(cell_runner, "run_round", run_round)
     world.loses = lambda _: len(world.starts) == 1
     await world.run(RESETS[:1], essential=RESETS[:1])
     assert world.search.verdicts.reached == {cell(RESETS[0])}
@@ -509,16 +513,16 @@ async def test_an_essential_trouble_that_was_missed_in_a_false_alarm_is_tried_ag
 async def test_the_last_try_of_an_essential_trouble_waits_as_long_as_the_user_allows(
     autojump_clock, world, monkeypatch
 ):
-    async def play(live, cell, cut_s=None):
+    async def run_round(live, cell, cut_s=None):
         reason = "too slow" if live.limits.stuck_s < 60 else None
-        return replace(await world.play(live, cell), unreached=reason)
+        return replace(await world.run_round(live, cell), unreached=reason)
 
-    monkeypatch.setattr(player, "play", play)
+    monkeypatch.setattr(cell_runner, "run_round", run_round)
     (verdict,) = (await world.run(RESETS[:1], essential=RESETS[:1])).values()
-    assert verdict.played.unreached is None
+    assert verdict.observed.unreached is None
 
 
-async def test_a_kept_history_is_played_on_one_start_whatever_the_budget(autojump_clock, world):
+async def test_a_kept_history_is_run_on_one_start_whatever_the_budget(autojump_clock, world):
     history = [RESETS[3], RESETS[1]]
     world.loses = lambda _: world.starts[-1] == history
     verdicts = await world.run(RESETS, budget_s=0, essential=RESETS[:4], histories=[history])
@@ -536,12 +540,12 @@ async def test_a_kept_history_is_played_on_one_start_whatever_the_budget(autojum
 async def test_a_kept_history_has_not_happened_unless_one_start_met_all_its_troubles(
     autojump_clock, world, monkeypatch, can_share_start, missed, reason
 ):
-    async def play(live, cell, cut_s=None):
+    async def run_round(live, cell, cut_s=None):
         is_missed = str(cell) == missed and len(world.starts) == 1
-        found = await world.play(live, cell)
+        found = await world.run_round(live, cell)
         return replace(found, unreached="no call came") if is_missed else found
 
-    monkeypatch.setattr(player, "play", play)
+    monkeypatch.setattr(cell_runner, "run_round", run_round)
     names = RESETS[:2]
     await world.run(names, can_share_start=can_share_start, essential=names, histories=[names])
     assert world.search.missed_histories.get(tuple(map(cell, names))) == reason
@@ -550,11 +554,11 @@ async def test_a_kept_history_has_not_happened_unless_one_start_met_all_its_trou
 async def test_a_kept_history_stays_whole_although_its_first_cell_was_missed_before(
     autojump_clock, world, monkeypatch
 ):
-    async def play(live, cell, cut_s=None):
-        found = await world.play(live, cell)
+    async def run_round(live, cell, cut_s=None):
+        found = await world.run_round(live, cell)
         return replace(found, unreached="too late") if live.names == RESETS[:1] else found
 
-    monkeypatch.setattr(player, "play", play)
+    monkeypatch.setattr(cell_runner, "run_round", run_round)
     histories = [[RESETS[0], each] for each in RESETS[1:4]]
     await world.run(RESETS[:4], essential=RESETS[:4], histories=histories, jobs=2)
     assert histories[2] in world.starts
@@ -607,7 +611,7 @@ async def test_a_pass_in_one_kept_history_does_not_replace_a_finding_of_the_same
     verdicts = await world.run(RESETS[:3], essential=RESETS[:3], histories=histories)
     assert [each.rule for each in verdicts[RESETS[2]].findings] == [NEW]
     rounds = world.search.verdicts.on_rounds(cell(RESETS[2]))
-    assert [(str(*e.played.earlier), len(e.findings)) for e in rounds] == [
+    assert [(str(*e.observed.earlier), len(e.findings)) for e in rounds] == [
         (RESETS[0], 1),
         (RESETS[1], 0),
     ]
@@ -623,7 +627,7 @@ async def test_two_kept_histories_that_fail_after_the_same_first_cell_each_keep_
     assert [[*map(str, each.history)] for each in rounds if each.errors] == histories
 
 
-async def test_a_kept_history_is_untried_although_other_histories_have_played_its_cells(
+async def test_a_kept_history_is_untried_although_other_histories_have_run_its_cells(
     autojump_clock, world
 ):
     histories, world.interrupted_at_s = [RESETS[:2], RESETS[1::-1]], 2.5

@@ -34,9 +34,9 @@ from tests.kbroker.drills.readers import FIRST, group
 from tests.kbroker.drills.samples import (
     baseline_of,
     cell,
+    observed,
     options,
     page_with,
-    played,
     profile,
     records,
     verdict_on,
@@ -79,7 +79,7 @@ class Followed:
         differences = baseline_of(records(1, 2, 3)).differences_in(
             self.page, records(1) + self.page.outputs
         )
-        found = verdict_on(options(), played(), differences, SHARED).findings
+        found = verdict_on(options(), observed(), differences, SHARED).findings
         return [(each.rule, each.level, each.message.partition(":")[0]) for each in found]
 
 
@@ -241,8 +241,8 @@ def test_the_heartbeat_with_which_a_member_joins_is_a_moment():
     ],
 )
 def test_a_mistake_is_named_only_if_the_acknowledgements_show_it(why, words, cause):
-    round_, habits = played(), habits_of(SHARED)
-    found = why(Evidence(played=round_, service=round_.hit, habits=habits, trace=trace(words)))
+    round_, habits = observed(), habits_of(SHARED)
+    found = why(Evidence(observed=round_, service=round_.hit, habits=habits, trace=trace(words)))
     assert (cause in found.cause, bool(found.cause)) == (True, bool(cause))
     assert "offset" not in found.fix
 

@@ -3,7 +3,7 @@
 import pytest
 import trio
 
-from kbroker.drills.search import player
+from kbroker.drills.search import cell_runner
 from kbroker.drills.search.suspicions import REDUCTION_S
 from tests.kbroker.drills.samples import cell, checked
 
@@ -159,11 +159,11 @@ async def test_an_accepted_cell_covers_larger_sizes_and_added_loads_but_not_less
 async def test_only_a_non_essential_backlog_has_a_time_limit_and_a_large_one_forces_a_restart(
     autojump_clock, world, monkeypatch
 ):
-    async def play(live, tried, cut_s=None):
+    async def run_round(live, tried, cut_s=None):
         cuts.append(cut_s - trio.current_time())
-        return await world.play(live, tried)
+        return await world.run_round(live, tried)
 
     cuts, names = [], ["idle+backlog:copies=3", "idle+backlog:copies=30000", "idle+backlog"]
-    monkeypatch.setattr(player, "play", play)
+    monkeypatch.setattr(cell_runner, "run_round", run_round)
     await world.run(names, essential=names[:1])
     assert (cuts, world.starts) == ([float("inf"), 60, 299], [[each] for each in names])

@@ -7,13 +7,13 @@ import pytest
 
 from kbroker.drills.search.suspicions import CONFIRMATIONS_MAX, REDUCTION_S, Ruling, Suspicions
 from kbroker.drills.verdicts import Verdict
-from tests.kbroker.drills.samples import cell, checked, played
+from tests.kbroker.drills.samples import cell, checked, observed
 
 ESSENTIAL, OTHER, DRAWN = "db.1+reset", "db.2+reset", "write+down:lasts=48s"
 
 
 def failing(name, rule="lost"):
-    return Verdict(played(name), [checked(rule)])
+    return Verdict(observed(name), [checked(rule)])
 
 
 @pytest.fixture
@@ -30,7 +30,7 @@ def test_reruns_for_an_already_confirmed_kind_of_harm_must_fit_into_the_budget(s
 @pytest.mark.parametrize(("attempts", "left_s"), [(1, 0), (CONFIRMATIONS_MAX, 100)])
 def test_false_alarms_end_the_reruns_of_all_but_essential_cells(suspicions, attempts, left_s):
     for _ in range(attempts):
-        suspicions.note_attempt(cell(OTHER), Ruling(Verdict(played(OTHER))), left_s)
+        suspicions.note_attempt(cell(OTHER), Ruling(Verdict(observed(OTHER))), left_s)
     times = [suspicions.time_to_confirm_s(failing(each), 9, left_s) for each in (OTHER, ESSENTIAL)]
     assert times == [0, math.inf]
 
@@ -64,5 +64,5 @@ def test_a_cell_that_passes_its_reruns_no_longer_postpones_cells_that_include_it
 
 def test_a_failure_is_reported_under_the_cell_with_its_smallest_sizes(suspicions):
     verdict, elsewhere = suspicions.rule(failing(DRAWN), failing("write+down"))
-    assert (verdict.same_as, elsewhere.played.cell) == ("write+down", cell("write+down"))
+    assert (verdict.same_as, elsewhere.observed.cell) == ("write+down", cell("write+down"))
     assert [where for _, where in suspicions.known_errors(failing(DRAWN))] == [cell("write+down")]

@@ -10,7 +10,7 @@ from kbroker.drills.search import untroubled
 from kbroker.drills.search.untroubled import UNTROUBLED_S_MAX, try_without_trouble
 from kbroker.drills.verdicts import FinalVerdicts, Verdict
 from tests.kbroker.drills.run.worlds import World, nothing
-from tests.kbroker.drills.samples import cell, checked, played, record
+from tests.kbroker.drills.samples import cell, checked, observed, record
 
 HARMLESS = ("fetch+short", "idle+backlog")
 REPEAT, LOSS = checked("repeated", "warning"), checked("lost")
@@ -48,13 +48,13 @@ def lose(world):
 
 
 def seen(name, *findings, age_s=20.0, **more):
-    return Verdict(played(name, ended_s=age_s), findings, **more)
+    return Verdict(observed(name, ended_s=age_s), findings, **more)
 
 
 def verdicts_of(*found):
     verdicts = FinalVerdicts()
     for each in found:
-        verdicts.add(each.played.cell, (), each, 1.0)
+        verdicts.add(each.observed.cell, (), each, 1.0)
     return verdicts
 
 
@@ -72,7 +72,7 @@ async def test_a_timer_that_repeats_records_is_one_failure_and_no_trouble_is_bla
     assert trio.current_time() < 20
     found.clear(verdicts)
     assert [[e.rule for e in each.findings] for each in verdicts.values()] == [[], [], ["lost"]]
-    assert "even without any trouble" in verdicts[cell(HARMLESS[0])].played.unreached
+    assert "even without any trouble" in verdicts[cell(HARMLESS[0])].observed.unreached
 
 
 async def test_a_loss_by_a_timer_is_not_blamed_on_earlier_rounds(autojump_clock, world):
@@ -109,7 +109,7 @@ async def test_a_correct_service_passes_in_a_bounded_time(autojump_clock, world,
         ),  # a timer that calm rounds could meet fires more often
     ],
 )
-async def test_no_calm_rounds_are_played_for_harm_that_a_trouble_explains(
+async def test_no_calm_rounds_are_run_for_harm_that_a_trouble_explains(
     autojump_clock, world, verdict
 ):
     assert await try_without_trouble(world.live.system, verdicts_of(verdict)) is None

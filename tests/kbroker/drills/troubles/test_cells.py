@@ -49,7 +49,7 @@ def test_each_cell_of_a_moment_has_a_sentence_of_its_own():
         ("idle+sigkill+backlog", None),
     ],
 )
-def test_a_list_of_troubles_that_no_round_can_play_has_a_reason(name, reason):
+def test_a_list_of_troubles_that_no_round_can_run_has_a_reason(name, reason):
     assert why_illegal(cell(name)) == reason
 
 
@@ -95,7 +95,7 @@ def test_only_a_trouble_of_the_first_work_needs_a_new_broker(name, does):
     assert cell(name).needs_new_broker is does
 
 
-def test_a_trouble_without_a_moment_gets_an_example_that_can_be_played():
+def test_a_trouble_without_a_moment_gets_an_example_that_can_be_run():
     for name in TROUBLES:
         example = why_misspelled(name, ["db"]).split(" as in ")[1].removesuffix(".")
         assert why_illegal(parse_cell(example, ["db"])) is None, example

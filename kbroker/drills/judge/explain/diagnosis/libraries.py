@@ -49,8 +49,8 @@ def unless_of_library(harm: str) -> Callable[[Diagnosis[P]], Diagnosis[P]]:
 
 def _met(evidence: Evidence, bug: KnownBug) -> Mistake | None:
     """Return a known bug as a Mistake if the round shows it, and otherwise None."""
-    sign, played = bug.sign, evidence.played
-    if sign is None or played.unreached is not None:
+    sign, observed = bug.sign, evidence.observed
+    if sign is None or observed.unreached is not None:
         return None
     versions = _versions_of(evidence, bug.product)
     if not (_uses(evidence, bug.product, sign) and (bug.product.row or versions)):
@@ -59,7 +59,7 @@ def _met(evidence: Evidence, bug: KnownBug) -> Mistake | None:
     if versions and not affected:
         return None
     cells = filter(None, (parse_cell(each, []) for each in bug.cells))
-    if not (any(_is_like(played.cell, each, sign) for each in cells) and _shows(evidence, sign)):
+    if not (any(_is_like(observed.cell, each, sign) for each in cells) and _shows(evidence, sign)):
         return None
     verb = "is" if sign.is_conclusive and versions and affected == versions else "may be"
     subject = bug.subject.replace("The ", "the ")

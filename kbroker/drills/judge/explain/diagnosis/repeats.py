@@ -90,7 +90,7 @@ def _has_aborted(evidence: Evidence) -> bool:
 
 @unless_of_library("repeated")
 def why_repeated(evidence: Evidence) -> Mistake:
-    played, trace = evidence.played, evidence.trace
+    observed, trace = evidence.observed, evidence.trace
     if evidence.service.has_new_group:
         return new_group("handles", "so every restart and every instance handles the whole topic")
     if evidence.service.shares_no_group:
@@ -121,7 +121,9 @@ def why_repeated(evidence: Evidence) -> Mistake:
         return _why_come_again(evidence)
     # A retry in an earlier round does not explain a repeat that was made in this round.
     attempts = evidence.stored if evidence.topic is not None else trace.own_calls()
-    since_s = played.began_s if any(each.time_s > played.began_s for each in attempts) else -EVER
+    since_s = (
+        observed.began_s if any(each.time_s > observed.began_s for each in attempts) else -EVER
+    )
     found = _why_made_again(evidence, since_s) or _why_late(evidence) or _why_come_again(evidence)
     return found.in_place_of(_why_made_again(evidence, -EVER) or found)
 

@@ -10,7 +10,7 @@ from .libraries import unless_of_library
 from .mistakes import SYMPTOM, UNKNOWN, Mistake, bad_record_name, fix_for, missing_topic, of_checker
 
 if TYPE_CHECKING:
-    from kbroker.drills.events.played import Waited
+    from kbroker.drills.events.observations import Waited
     from kbroker.drills.judge.attribute.evidence import Evidence
 
 _EXPLAIN_STUCK: Final = ("eviction-loop", "partition-without-owner", "producers-fence-each-other")
@@ -51,33 +51,33 @@ def why_stuck(evidence: Evidence) -> Mistake:
 
 
 def _why_stuck(evidence: Evidence) -> Mistake:
-    played, trace = evidence.played, evidence.trace
+    observed, trace = evidence.observed, evidence.trace
     if found := of_checker(evidence, _EXPLAIN_STUCK):
         return found
     if evidence.bad_value is not None:
-        has_exited = played.end == "exits"
+        has_exited = observed.end == "exits"
         does = "exits at every start" if has_exited else "does not get past it"
         cannot = Mistake(
             f"bad-record-{'exits' if has_exited else 'blocks'}:{bad_record_name(evidence)}",
             f"The service cannot handle {evidence.bad_value}, and {does}.",
             fix_for(evidence, "bad_record"),
         )
-        if played.is_evicted_in_backlog(evidence.service):
+        if observed.is_evicted_in_backlog(evidence.service):
             return _slow_batch(evidence).in_place_of(cannot)
-        if played.cell.backlog_copies and not has_exited:
+        if observed.cell.backlog_copies and not has_exited:
             cause = f"The service may be unable to handle {evidence.bad_value}, or the backlog."
             cannot = cannot._replace(cause=cause)
         # Another trouble may have stopped the service before it came to the bad record.
-        is_unread = played.cell.has_action and trace.locations and not trace.deliveries
+        is_unread = observed.cell.has_action and trace.locations and not trace.deliveries
         return UNKNOWN.in_place_of(cannot) if is_unread and not has_exited else cannot
-    hints = [each.hints for each in played.cell.troubles]
+    hints = [each.hints for each in observed.cell.troubles]
     of_start = (each.why_never_reads for each in hints if each.why_never_reads)
     if not trace.deliveries and (known := next(of_start, None)) is not None:
         waits = Mistake(*known)
         return UNKNOWN.in_place_of(waits) if trace.has_joined_since_start else waits
-    if played.end in ("exits", "unrecovered"):  # the trace shows no cause for these
+    if observed.end in ("exits", "unrecovered"):  # the trace shows no cause for these
         return UNKNOWN
-    if played.end == "evictions":
+    if observed.end == "evictions":
         return _slow_batch(evidence)
     known = next((each.why_stuck for each in hints if each.why_stuck), None)
     if known is not None and trace.deliveries:
@@ -125,7 +125,7 @@ def _why_stuck(evidence: Evidence) -> Mistake:
 
 def _slow_batch(evidence: Evidence) -> Mistake:
     # Amid bad records, those may be what makes a batch slow.
-    is_of_load = evidence.played.cell.backlog_copies and evidence.bad_value is None
+    is_of_load = evidence.observed.cell.backlog_copies and evidence.bad_value is None
     return Mistake(
         "slow-batch",
         f"{'With many records at once' if is_of_load else 'Each time'}, a batch takes longer than "

@@ -3,7 +3,7 @@
 from dataclasses import replace
 
 from kbroker.drills.events.log import EventLog, mark_of
-from kbroker.drills.events.played import ServiceRound
+from kbroker.drills.events.observations import ServiceRound
 from kbroker.drills.events.trace import Location
 from kbroker.drills.judge.attribute.blame import Blame
 from kbroker.drills.judge.compare.baseline import Baseline
@@ -23,7 +23,7 @@ from kbroker.drills.troubles.events import (
     Wrote,
 )
 from kbroker.drills.troubles.moments import Link
-from tests.kbroker.drills.samples import Books, played, profile, record, reference_with
+from tests.kbroker.drills.samples import Books, observed, profile, record, reference_with
 
 SERVICES = {
     "orders": Connections({"in"}, {"placed"}),
@@ -117,7 +117,7 @@ class Shop:
         for each in self.orders[1:]:
             self.handle(each)
         self.books.ledger.end_round(1)
-        round_ = played(self.cell, **fields)
+        round_ = observed(self.cell, **fields)
         services = {e: ServiceRound(name=e, **(own or {}).get(e, {})) for e in SERVICES}
         services[target] = replace(services[target], summary=round_.hit.summary)
         cell = replace(round_.cell, service="" if self.hits_all else target)

@@ -24,8 +24,8 @@ from tests.kbroker.drills.samples import (
     Books,
     checked,
     invoice,
+    observed,
     options,
-    played,
     profile,
     record,
     records,
@@ -54,7 +54,7 @@ def found_in(name, done, steps=lambda _: (), seen=(), asked=(), more=(), **facts
     books.add(*(invoice(orders[at]) for at in done))
     books.add(*(invoice(orders[at], changed=True) for at in more))
     number = page.copy.number
-    round_ = played(name, given={number: range(2)}, doubled={number: {0}}, **facts)
+    round_ = observed(name, given={number: range(2)}, doubled={number: {0}}, **facts)
     differences = books.baseline.differences_in(page, page.outputs)
     asked, seen = options(**dict(asked)), profile(**dict(seen))
     verdict = verdict_on(asked, round_, differences, seen, books, [FETCH, *steps(orders)])
@@ -197,7 +197,7 @@ def test_without_commits_a_total_that_is_too_low_after_an_excused_stop_is_a_warn
     books.add(record({"round": orders[0], "total": 1}))
     differences = books.baseline.differences_in(page, page.outputs)
     verdict = verdict_on(
-        options(), played("idle+tombstone"), differences, profile(pace=NEVER), books
+        options(), observed("idle+tombstone"), differences, profile(pace=NEVER), books
     )
     assert [(each.rule, each.level) for each in verdict.findings] == [("wrong", "warning")]
 
@@ -213,7 +213,7 @@ def test_a_stop_after_a_trouble_at_which_stock_frameworks_also_stop_is_a_warning
 )
 def test_rejected_writes_fail_a_service_only_if_it_loses_records(fields, rule, level):
     differences = Differences(missing=records("1"))
-    verdict = verdict_on(options(), played("write+rejection", **fields), differences)
+    verdict = verdict_on(options(), observed("write+rejection", **fields), differences)
     assert [(each.rule, each.level) for each in verdict.findings] == [(rule, level)]
 
 

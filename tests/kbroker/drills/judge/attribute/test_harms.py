@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from kbroker.drills.events.played import Waited
+from kbroker.drills.events.observations import Waited
 from kbroker.drills.events.summary import RoundSummary
 from kbroker.drills.judge.attribute.tracing import Traces
 from kbroker.drills.judge.compare.differences import Differences
@@ -15,8 +15,8 @@ from tests.kbroker.drills.samples import (
     NEVER,
     STALLED,
     checked,
+    observed,
     options,
-    played,
     record,
     records,
     verdict_on,
@@ -92,7 +92,7 @@ def test_at_least_once_does_not_allow_starting_over_after_a_failed_offset_fetch(
     words, level, monkeypatch
 ):
     facts = {"errors": [("OffsetFetch", "X")], "summary": RoundSummary((), rewinds={IN: 0})}
-    round_ = played("start.offsets+old-coordinator", **facts)
+    round_ = observed("start.offsets+old-coordinator", **facts)
     monkeypatch.setattr(Traces, "behind", lambda *_: trace(words))
     verdict = verdict_on(options(), round_, Differences(repeated=CALM))
     assert summary(verdict.findings) == [("repeated", level)]
@@ -195,7 +195,7 @@ def test_a_commit_that_goes_back_is_no_warning_if_commits_have_failed(name, has_
     [("db.1+record-down", []), ("write+rejection", []), ("db.1+reset", ["restart-loop"])],
 )
 def test_a_service_may_restart_again_and_again_only_while_a_trouble_lasts(name, rules):
-    looped = played(name, findings=[checked("restart-loop")])
+    looped = observed(name, findings=[checked("restart-loop")])
     assert [e.rule for e in verdict_on(options(), looped).findings] == rules
 
 
@@ -214,6 +214,6 @@ def test_waiting_for_a_quiet_topic_fails_only_if_the_service_later_works_without
     results, rule, is_separate, is_avoidable, has_state, fail_on, level
 ):
     waited = Waited("payments", results, 60, is_separate, has_state, is_avoidable)
-    ended = played("idle+sigterm+quiet-topic", waits=[waited])
+    ended = observed("idle+sigterm+quiet-topic", waits=[waited])
     (found,) = verdict_on(options(fail_on=fail_on), ended).findings
     assert (found.rule, found.level) == (rule, level)

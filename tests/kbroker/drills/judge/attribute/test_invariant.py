@@ -1,6 +1,6 @@
 """Which service of a system is suspected when the invariant fails."""
 
-from kbroker.drills.events.played import Violation
+from kbroker.drills.events.observations import Violation
 from tests.kbroker.drills.judge.attribute.shop import Shop, charge, errors
 from tests.kbroker.drills.samples import record
 

@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from kbroker.drills.events.played import Played, ServiceRound
+from kbroker.drills.events.observations import Observations, ServiceRound
 from kbroker.drills.judge.attribute.handovers import Handovers
 from kbroker.drills.judge.attribute.system_tracing import SystemTraces
 from kbroker.drills.troubles.events import (
@@ -63,7 +63,7 @@ def test_in_a_recreated_topic_a_waiting_service_is_shown_at_the_new_record_of_it
     shop.ends["placed"] = 0
     shop.place(new)
     services = {name: ServiceRound(name=name) for name in SERVICES}
-    round_ = Played(services=services, target="payments", ended_s=shop.time_s)
+    round_ = Observations(services=services, target="payments", ended_s=shop.time_s)
     reference, start = shop.observed(round_)
     trace = SystemTraces(Handovers(reference, start), start, "payments").at(
         round_, ("placed", 0), 0

@@ -4,7 +4,7 @@ import pytest
 
 from kbroker.drills.events import log as module
 from kbroker.drills.events.log import EventLog, mark_of
-from kbroker.drills.events.played import Played
+from kbroker.drills.events.observations import Observations
 from kbroker.drills.events.trace import Location
 from kbroker.drills.judge.attribute.blame import Blame
 from kbroker.drills.judge.attribute.tracing import Traces
@@ -35,8 +35,8 @@ from tests.kbroker.drills.samples import (
     given,
     invoice,
     lines,
+    observed,
     options,
-    played,
     record,
     reference_with,
 )
@@ -53,7 +53,7 @@ def start_with(ledger, *steps):
     for each in steps:
         log.add(each)
     return Start(
-        rounds=[Played(number=41)], ledger=ledger, steps={UNNAMED: log.kept()}, observed_s=20
+        rounds=[Observations(number=41)], ledger=ledger, steps={UNNAMED: log.kept()}, observed_s=20
     )
 
 
@@ -84,7 +84,7 @@ def test_the_story_follows_the_lost_record_that_the_trouble_hit():
     _, orders = books.open()
     steps = Fetched(1, IN, range(10, 13)), Called(5, DB, {orders[1]}, LinkEffect(resets=True))
     traces = traces_of(books, *steps)
-    trace = traces.behind(played(), [*map(invoice, orders)])
+    trace = traces.behind(observed(), [*map(invoice, orders)])
     assert (trace.subject.name, trace.locations) == (f"Record {orders[1]}", [Location(IN, 11)])
     assert (trace.later_rounds, trace.waited_s, trace.has_blind_calls) == (40, 15, False)
 
@@ -92,23 +92,26 @@ def test_the_story_follows_the_lost_record_that_the_trouble_hit():
 def test_without_ids_a_record_is_named_by_a_unique_word_and_its_write_is_found_by_content():
     results = [record("bill o1"), record("bill o2")]
     wrote = Wrote(2, 1, ("out", 0), {mark_of(b"k", b"bill o2"): 0}, failure="REFUSED")
-    trace = without_ids(results, wrote, Called(3, DB, ())).behind(played(), results)
+    trace = without_ids(results, wrote, Called(3, DB, ())).behind(observed(), results)
     assert (trace.subject.name, trace.steps, trace.has_blind_calls) == ("o2", [wrote], True)
 
 
 def test_a_total_is_explained_by_a_record_of_its_key_that_came_twice():
     steps = Fetched(1, IN, range(3)), Fetched(2, IN, range(2, 3))
-    subject = without_ids(lines("bob|2"), *steps).behind(played(), lines("bob|3")).subject
+    subject = without_ids(lines("bob|2"), *steps).behind(observed(), lines("bob|3")).subject
     assert (subject.name, subject.is_exact) == ("o3", False)
 
 
 def test_a_result_that_names_no_record_and_no_key_has_no_subject():
-    assert without_ids(lines("3")).behind(played(), lines("4")).subject.name == ""
+    assert without_ids(lines("3")).behind(observed(), lines("4")).subject.name == ""
 
 
 def test_the_record_at_an_offset_is_named_if_it_is_of_the_seed():
     traces = without_ids([])
-    assert [traces.at(played(), IN, at).subject.name for at in (1, 9)] == ["o2", "Offset 9 of in-0"]
+    assert [traces.at(observed(), IN, at).subject.name for at in (1, 9)] == [
+        "o2",
+        "Offset 9 of in-0",
+    ]
 
 
 def with_offsets_used_again(*steps, results=("o1", "o2", "o3")):
@@ -124,17 +127,17 @@ def test_a_trace_leaves_out_the_steps_of_other_records_that_have_used_the_same_o
     old = [Fetched(2, IN, range(2)), Committed(3, IN, 2)]
     new = [Skipped(7, IN, 1), Fetched(8, IN, range(1)), Committed(9, IN, 1)]
     traces = with_offsets_used_again(*old, *new)
-    assert traces.behind(played(), [record("bill o1")]).steps == old
-    assert traces.behind(played(), [record("bill o3")]).steps == new
+    assert traces.behind(observed(), [record("bill o1")]).steps == old
+    assert traces.behind(observed(), [record("bill o3")]).steps == new
 
 
 @pytest.mark.parametrize(("ended_s", "name"), [(4, "o1"), (10, "o3")])
 def test_the_record_at_an_offset_is_the_one_that_lay_there_at_the_end_of_the_round(ended_s, name):
-    assert with_offsets_used_again().at(played(ended_s=ended_s), IN, 0).subject.name == name
+    assert with_offsets_used_again().at(observed(ended_s=ended_s), IN, 0).subject.name == name
 
 
 def test_an_unknown_record_does_not_inherit_the_steps_of_the_earlier_one_at_its_offset():
-    trace = with_offsets_used_again(Fetched(2, IN, range(2))).at(played(ended_s=10), IN, 1)
+    trace = with_offsets_used_again(Fetched(2, IN, range(2))).at(observed(ended_s=10), IN, 1)
     assert (trace.subject.name, trace.steps) == ("Offset 1 of in-0", [])
 
 
@@ -176,7 +179,7 @@ def test_checking_a_backlog_for_overtaken_records_takes_linear_time():
 
 def test_input_that_a_truncation_has_removed_is_not_passed_over():
     traces = with_offsets_used_again(Fetched(7, IN, range(1)), Fetched(8, OTHER, range(1)))
-    assert not traces.at(played(), IN, 0).is_passed_over
+    assert not traces.at(observed(), IN, 0).is_passed_over
 
 
 def found(books, steps, round_, **differences):
@@ -186,7 +189,7 @@ def found(books, steps, round_, **differences):
 def test_a_result_of_aborted_input_is_blamed_on_the_client():
     books = Books()
     _, orders = books.open(is_aborted=True)
-    finding = found(books, [], played("idle+aborted-input"), additional=[invoice(orders[0])])
+    finding = found(books, [], observed("idle+aborted-input"), additional=[invoice(orders[0])])
     assert "records of aborted transactions" in finding.cause
 
 
@@ -194,20 +197,20 @@ def test_without_ids_a_result_too_many_amid_aborted_input_is_blamed_on_the_clien
     results = [record("bill o1")]
     books, steps = books_without_ids(results), [Fetched(1, IN, range(3))]
     findings = findings_on(
-        books, steps, played("idle+aborted-input"), Differences(repeated=results)
+        books, steps, observed("idle+aborted-input"), Differences(repeated=results)
     )
     assert "aborted transactions" in findings[0].cause
 
 
 def test_a_repeat_does_not_get_the_story_of_an_unrelated_record_that_is_waiting():
     books, waiting = Books(), STALLED | {"behind": [("g", IN, 1)]}
-    finding = found(books, [Fetched(1, IN, range(3))], played(**waiting), repeated=lines("7"))
+    finding = found(books, [Fetched(1, IN, range(3))], observed(**waiting), repeated=lines("7"))
     assert (finding.rule, finding.headline) == ("repeated", "")
 
 
 def test_a_record_that_is_merely_waiting_is_not_said_to_lack_its_result():
     books, waiting = Books(), STALLED | {"behind": [("g", IN, 1)]}
-    finding = found(books, [Fetched(1, IN, range(3))], played(**waiting), missing=lines("7"))
+    finding = found(books, [Fetched(1, IN, range(3))], observed(**waiting), missing=lines("7"))
     assert [each.text for each in finding.story] == ["fetched from in-0, offset 1"]
 
 
@@ -215,7 +218,7 @@ def test_a_repeat_is_not_explained_by_the_steps_of_a_later_round():
     books = Books()
     _, orders = books.open()
     steps = Fetched(1, IN, range(10, 13)), Called(2, DB, {orders[0]}), Fetched(9, IN, range(10, 13))
-    finding = found(books, steps, played(ended_s=5), repeated=[invoice(orders[0])])
+    finding = found(books, steps, observed(ended_s=5), repeated=[invoice(orders[0])])
     assert (finding.cause, len(finding.story)) == ("", 2)
 
 
@@ -223,7 +226,7 @@ def test_the_story_of_a_loss_is_about_a_record_that_lacks_a_result_in_the_first_
     books = Books()
     _, orders = books.open()
     steps = Fetched(1, IN, range(10, 13)), Called(2, DB, {orders[1]}, LinkEffect(resets=True))
-    finding = found(books, steps, played(), missing=[invoice(orders[0]), *lines(str(orders[1]))])
+    finding = found(books, steps, observed(), missing=[invoice(orders[0]), *lines(str(orders[1]))])
     assert finding.headline == f"Record {orders[0]} was lost."
 
 
@@ -232,7 +235,7 @@ def test_a_finding_has_no_story_if_the_log_has_dropped_the_first_steps_of_its_ro
     books = Books()
     _, orders = books.open()
     steps = Fetched(1, IN, range(10, 13)), Committed(2, IN, 13)
-    assert found(books, steps, played(), missing=[invoice(orders[0])]).story == []
+    assert found(books, steps, observed(), missing=[invoice(orders[0])]).story == []
 
 
 @pytest.mark.parametrize(
@@ -249,7 +252,7 @@ def test_a_partition_is_passed_over_if_it_has_records_left_and_others_are_fetche
     books = Books()
     books.open()
     steps = [Fetched(at, where, range(*span)) for at, (where, *span) in enumerate(fetches)]
-    trace = traces_of(books, *steps).at(played(), IN, 10)
+    trace = traces_of(books, *steps).at(observed(), IN, 10)
     assert trace.is_passed_over is is_passed_over
 
 
@@ -257,7 +260,7 @@ def test_a_stuck_finding_gives_the_wait_in_its_message_but_not_in_its_story():
     books = Books()
     _, orders = books.open()
     steps = [Fetched(1, IN, range(10, 13))]
-    finding = found(books, steps, played(**STALLED), missing=[invoice(orders[0])])
+    finding = found(books, steps, observed(**STALLED), missing=[invoice(orders[0])])
     assert (finding.story[-1].text, "for 60 s" in finding.message) == ("no result came", True)
 
 
@@ -269,7 +272,7 @@ def test_the_story_and_the_message_are_about_the_partition_of_the_bad_record(end
     start = start_with(books.ledger, *steps)
     page.locations[2] = Location(OTHER, 5)
     behind = {"end": end, "behind": [("g", IN, 10), ("g", OTHER, 4)]}
-    round_ = played("idle+unreadable", **STALLED | behind)
+    round_ = observed("idle+unreadable", **STALLED | behind)
     blame = Blame(options(), reference_with(books.baseline), start)
     (finding,) = judge_round(
         options(), round_, Differences([*map(invoice, orders)]), blame

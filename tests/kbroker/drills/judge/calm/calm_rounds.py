@@ -16,7 +16,7 @@ CALM = records("1", "2", "3")
 
 def outcome(outputs, **facts):
     own = {each.name: facts.pop(each.name) for each in fields(CalmRound) if each.name in facts}
-    return CalmRound(played=round_with(**facts), page=page_with(outputs), **own)
+    return CalmRound(observed=round_with(**facts), page=page_with(outputs), **own)
 
 
 def unchecked(baseline, seen):

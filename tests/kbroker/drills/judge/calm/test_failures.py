@@ -1,6 +1,6 @@
 import pytest
 
-from kbroker.drills.events.played import Violation
+from kbroker.drills.events.observations import Violation
 from kbroker.drills.judge.calm.failures import calm_difference, calm_failure
 from kbroker.drills.judge.calm.unchecked import masked_fields, masked_text
 from tests.kbroker.drills.judge.calm.calm_rounds import CALM, outcome

@@ -2,7 +2,7 @@
 
 from dataclasses import fields
 
-from kbroker.drills.events.played import Played, ServiceRound
+from kbroker.drills.events.observations import Observations, ServiceRound
 from kbroker.drills.judge.attribute.evidence import Evidence
 from kbroker.drills.judge.attribute.habits import habits_of
 from kbroker.drills.troubles.profile import Profile
@@ -28,8 +28,10 @@ def mistake(why, words, facts):
     of_trace = {key: left.pop(key) for key in OF_TRACE if key in left}
     of_habits, of_round = (
         {each.name: left.pop(each.name) for each in its_fields if each.name in left}
-        for its_fields in (fields(Profile), fields(Played) + fields(ServiceRound))
+        for its_fields in (fields(Profile), fields(Observations) + fields(ServiceRound))
     )
-    played, habits = round_with(**of_round), habits_of(profile(**of_habits))
+    observed, habits = round_with(**of_round), habits_of(profile(**of_habits))
     its_trace = trace(words, **of_trace)
-    return why(Evidence(played=played, service=played.hit, habits=habits, trace=its_trace, **left))
+    return why(
+        Evidence(observed=observed, service=observed.hit, habits=habits, trace=its_trace, **left)
+    )

@@ -18,8 +18,8 @@ from tests.kbroker.drills.samples import (
     STALLED,
     cell,
     checked,
+    observed,
     options,
-    played,
     profile,
     record,
     verdict_on,
@@ -120,7 +120,7 @@ def test_a_library_is_not_blamed_unless_all_three_fit(why, words, facts):
 
 def findings_at_panic(**given):
     loop = checked("restart-loop", fix="catch the failure")
-    ended = played("idle+empty-markers", **STALLED | PANIC, findings=[loop])
+    ended = observed("idle+empty-markers", **STALLED | PANIC, findings=[loop])
     differences = Differences(missing=[record("a")])
     return verdict_on(options(**given), ended, differences, profile(reader="kafka-go")).findings
 

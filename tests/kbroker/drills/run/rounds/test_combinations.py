@@ -61,7 +61,7 @@ async def blame_in(monkeypatch, tried, **service):
     verdict = await world.verdict_on(tried)
     # It has a result for each record that it gets, also for one that it gets twice.
     found = [e.message for e in verdict.findings if (e.rule, e.level) != ("repeated", "note")]
-    return [*found, *filter(None, [verdict.played.unreached])]
+    return [*found, *filter(None, [verdict.observed.unreached])]
 
 
 @pytest.mark.parametrize(
@@ -133,7 +133,7 @@ async def test_a_round_notes_the_records_that_are_stored_twice_in_all_copies_of_
     world = StoredWorld(monkeypatch)
     doubled = (
         await world.verdict_on(cell("idle+upstream-duplicates+backlog:copies=30"))
-    ).played.doubled
+    ).observed.doubled
     pages, counts = world.live.ledger.pages, Counter(e.value for e in visible(world.entries))
     noted = {
         pages[n].copy.records[at].value for n, positions in doubled.items() for at in positions

@@ -34,8 +34,8 @@ from tests.kbroker.drills.samples import (
     cell,
     has_opposite_needs,
     legal_cells,
+    observed,
     options,
-    played,
     profile,
     verdict_on,
 )
@@ -78,7 +78,7 @@ ONE_OR_ALL = pytest.mark.parametrize(
 
 
 @ONE_OR_ALL
-async def test_a_cell_is_played_and_leaves_the_evidence_of_each_trouble(
+async def test_a_cell_is_run_and_leaves_the_evidence_of_each_trouble(
     autojump_clock, new_world, share
 ):
     cells = cells_of(share)
@@ -98,12 +98,12 @@ async def test_a_cell_is_not_ok_if_nothing_that_the_drill_does_has_an_effect(
         world.processes.tells_instances_apart = False
         world.live.sandbox.hub.strict_refusals.clear()
         world.live.feed = nothing
-        assert (await world.verdict_on(each)).played.unreached is not None, each
+        assert (await world.verdict_on(each)).observed.unreached is not None, each
 
 
 def test_no_cell_is_ok_without_any_one_of_its_proofs_or_without_work_afterwards():
     def judged(round_):
-        return verdict_on(asked, round_, its_profile=seen, books=books).played.unreached
+        return verdict_on(asked, round_, its_profile=seen, books=books).observed.unreached
 
     def judged_with(**changes):
         return judged(whole.with_service(replace(whole.hit, summary=replace(summary, **changes))))
@@ -111,7 +111,7 @@ def test_no_cell_is_ok_without_any_one_of_its_proofs_or_without_work_afterwards(
     asked, seen, books = options(), profile(), Books()
     assert len(legal_cells()) > 1000
     for each in legal_cells():
-        whole = played(str(each))
+        whole = observed(str(each))
         summary = whole.hit.summary
         assert judged(whole) is None, each
         for left_out in summary.proved:
@@ -143,8 +143,8 @@ async def test_a_service_is_killed_while_its_backlog_waits(autojump_clock, new_w
     world.works = lambda: world.live.instances.running and len(world.live.log.steps()) > 1
     verdict = await world.verdict_on(cell("idle+sigkill+backlog"))
     assert (ended_with(verdict), len(world.orders)) == ((None, []), 100 * ORDERS)
-    assert verdict.played.transcript.troubles == ["instance 1 got SIGKILL"]
-    assert verdict.played.transcript.records_per_second is None
+    assert verdict.observed.transcript.troubles == ["instance 1 got SIGKILL"]
+    assert verdict.observed.transcript.records_per_second is None
 
 
 @pytest.mark.parametrize("recovers", [True, False])
@@ -163,7 +163,7 @@ async def test_a_service_that_had_all_its_input_before_the_trouble_gets_more(
     assert ended_with(verdict) == (None, [] if recovers else ["stuck"])
 
 
-async def test_a_new_definition_is_planned_chosen_played_and_reported(
+async def test_a_new_definition_is_planned_chosen_run_and_reported(
     autojump_clock, new_world, monkeypatch
 ):
     async def elect(context):
@@ -211,10 +211,10 @@ async def test_a_round_stays_ok_if_only_a_later_one_never_gets_its_results(
 ):
     world = new_world()
     live, add = world.live, world.live.ledger.add
-    first = await round_runner.play(live, cell("idle+sigkill"))
+    first = await round_runner.run_round(live, cell("idle+sigkill"))
     numbers = count()
     live.ledger.add = lambda each: next(numbers) != 4 and add(each)
-    second = await round_runner.play(live, cell("idle+sigterm"))
+    second = await round_runner.run_round(live, cell("idle+sigterm"))
     live.reading.ends[FIRST] += 1  # so that the missing result may still be on its way
     live.watch.note_change()
     assert [each.end for each in await round_runner.conclude(live, [first, second])] == [
@@ -225,7 +225,7 @@ async def test_a_round_stays_ok_if_only_a_later_one_never_gets_its_results(
 
 async def test_a_round_notes_the_records_that_its_trouble_concerns(autojump_clock, new_world):
     world = new_world()
-    ended = (await world.verdict_on(cell("idle+upstream-duplicates"))).played
+    ended = (await world.verdict_on(cell("idle+upstream-duplicates"))).observed
     number = min(ended.doubled)
     count = len(world.live.ledger.pages[number].copy.records)
     assert set() < ended.doubled[number] < set(ended.given[number]) < set(range(count))

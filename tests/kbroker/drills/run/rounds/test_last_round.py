@@ -20,32 +20,32 @@ def _without_brokers(monkeypatch):
         monkeypatch.setattr(leftovers, name, nothing)
 
 
-async def last_verdict(live, played):
+async def last_verdict(live, observed):
     """Return why the round is not reached, and the rule and the count of each finding."""
-    (played,) = await round_runner.conclude(live, [played])
-    verdict = judged(live, played)
-    return verdict.played.unreached, [(each.rule, each.count) for each in verdict.findings]
+    (observed,) = await round_runner.conclude(live, [observed])
+    verdict = judged(live, observed)
+    return verdict.observed.unreached, [(each.rule, each.count) for each in verdict.findings]
 
 
 async def test_a_correct_service_gets_one_more_copy_after_the_last_round(autojump_clock):
     system = Scripted()
-    played = await round_runner.play(system.live, cell("idle+sigkill"))
-    assert await last_verdict(system.live, played) == (None, [])
+    observed = await round_runner.run_round(system.live, cell("idle+sigkill"))
+    assert await last_verdict(system.live, observed) == (None, [])
     assert len(system.orders) == 2 * ORDERS
 
 
 async def test_the_last_round_fails_if_the_service_drops_later_input(autojump_clock):
     live = Scripted().live
-    played = await round_runner.play(live, cell("idle+sigkill"))
+    observed = await round_runner.run_round(live, cell("idle+sigkill"))
     live.ledger.add = lambda _: None
-    assert await last_verdict(live, played) == (None, [("lost", ORDERS)])
+    assert await last_verdict(live, observed) == (None, [("lost", ORDERS)])
 
 
 async def test_the_last_round_fails_if_the_service_takes_no_later_input(autojump_clock):
     system = Scripted()
-    played = await round_runner.play(system.live, cell("idle+sigkill"))
+    observed = await round_runner.run_round(system.live, cell("idle+sigkill"))
     system.works = lambda: False
-    _, findings = await last_verdict(system.live, played)
+    _, findings = await last_verdict(system.live, observed)
     assert [rule for rule, _ in findings] == ["stuck"]
 
 
@@ -60,10 +60,10 @@ async def test_a_last_round_that_lacks_a_result_gets_another_copy_only_once_that
     system, withheld = Scripted(), []
     live, add = system.live, system.live.ledger.add
     live.ledger.add = lambda each: add(each) if withheld else withheld.append(each)
-    played = await round_runner.play(live, cell("idle+sigkill"))
+    observed = await round_runner.run_round(live, cell("idle+sigkill"))
     due_s = trio.current_time() + 5
     live.ledger.add, system.on_look = lambda _: None, add_withheld
-    assert await last_verdict(live, played) == (None, [("lost", lost)])
+    assert await last_verdict(live, observed) == (None, [("lost", lost)])
     assert len(system.orders) == copies * ORDERS
 
 
@@ -81,16 +81,16 @@ async def test_a_result_that_comes_after_a_lease_is_awaited_only_with_a_given_pa
     live.limits = limits_of(live.pace, patience_s, is_thorough=True)
     live.ledger.add = lambda each: add(each) if leased else leased.append(each)
     system.on_look = end_lease
-    played = await round_runner.play(live, cell("idle+sigkill"))
-    assert await last_verdict(live, played) == (None, found)
+    observed = await round_runner.run_round(live, cell("idle+sigkill"))
+    assert await last_verdict(live, observed) == (None, found)
     assert trio.current_time() < (45 if patience_s else 25)
 
 
 async def test_no_further_copy_comes_if_its_results_could_not_be_told_apart(autojump_clock):
     system = Scripted()
-    played = await round_runner.play(system.live, cell("idle+sigkill"))
+    observed = await round_runner.run_round(system.live, cell("idle+sigkill"))
     system.live.ledger = Ledger(None)
-    await round_runner.conclude(system.live, [played])
+    await round_runner.conclude(system.live, [observed])
     assert len(system.orders) == ORDERS
 
 
@@ -102,6 +102,6 @@ async def test_the_final_sigterm_does_not_count_as_the_last_rounds_trouble(autoj
     system = Scripted()
     supervisor = system.live.instances.supervisor
     stop, supervisor.begin_stop = supervisor.begin_stop, stop_in_vain
-    played = await round_runner.play(system.live, cell("idle+sigterm"))
+    observed = await round_runner.run_round(system.live, cell("idle+sigterm"))
     supervisor.begin_stop = stop
-    assert await last_verdict(system.live, played) == ("no SIGTERM was sent", [])
+    assert await last_verdict(system.live, observed) == ("no SIGTERM was sent", [])

@@ -71,7 +71,7 @@ async def test_a_service_that_misses_a_new_partition_is_restarted_unless_it_had_
 ):
     monkeypatch.setattr(brokers, "has_request", nothing)
     verdict = await world.verdict_on(cell(f"idle+more-partitions:lasts={lasts_s}s"))
-    assert any("SIGTERM" in each for each in verdict.played.transcript.troubles) == is_restarted
+    assert any("SIGTERM" in each for each in verdict.observed.transcript.troubles) == is_restarted
     assert trio.current_time() >= lasts_s
 
 
@@ -124,7 +124,7 @@ async def test_a_backlog_that_outlasts_the_budget_is_not_reached_and_no_failure(
     world._look = world.live.watch.look_at_brokers = look
     verdict = await world.verdict_on(tried, cut_s=20)
     assert ended_with(verdict) == (round_runner.CUT_SHORT, [])
-    assert verdict.played.hit.has_caught_up  # or in a system, the service would count as stuck
+    assert verdict.observed.hit.has_caught_up  # or in a system, the service would count as stuck
     assert trio.current_time() < 25
 
 

@@ -42,9 +42,9 @@ async def verdict_on(system, name):
     live = system.live
     async with trio.open_nursery() as nursery:
         nursery.start_soon(call_for_ever, live.interceptor)
-        played = await round_runner.play(live, cell(name))
+        observed = await round_runner.run_round(live, cell(name))
         nursery.cancel_scope.cancel()
-    return judged(live, played)
+    return judged(live, observed)
 
 
 async def call_for_ever(interceptor):
@@ -65,7 +65,7 @@ def rules(verdict):
 async def test_input_comes_while_a_killed_service_is_down(autojump_clock):
     system = Scripted()
     verdict = await verdict_on(system, "idle+sigkill")
-    assert (rules(verdict), verdict.played.unreached, len(system.orders)) == ([], None, ORDERS)
+    assert (rules(verdict), verdict.observed.unreached, len(system.orders)) == ([], None, ORDERS)
     assert system.written_while_down == 6
 
 
@@ -162,7 +162,11 @@ async def test_exits_during_an_outage_do_not_count_against_a_service(autojump_cl
     system.works = lambda: not relay._is_down and not 0 < trio.current_time() < OUTAGE_S + 1
     verdict = await verdict_on(system, "db.1+down+eviction")
     assert instances.exit_count > 20
-    assert (verdict.played.end, verdict.played.unreached, rules(verdict)) == ("finished", None, [])
+    assert (verdict.observed.end, verdict.observed.unreached, rules(verdict)) == (
+        "finished",
+        None,
+        [],
+    )
 
 
 async def test_the_time_of_an_outage_is_not_taken_from_the_patience(autojump_clock):
@@ -187,7 +191,7 @@ async def test_three_evictions_without_a_commit_end_a_backlog(autojump_clock):
     system.works, system.on_look = lambda: False, evict_every_ten_seconds
     await system.live.watch.look()
     verdict = await verdict_on(system, "idle+backlog")
-    assert (verdict.played.end, rules(verdict)) == ("evictions", ["stuck"])
+    assert (verdict.observed.end, rules(verdict)) == ("evictions", ["stuck"])
     assert 30 <= trio.current_time() <= 30.5 + REREAD_S_MAX
 
 
@@ -217,7 +221,7 @@ async def test_a_cell_with_an_eviction_is_not_reached_if_the_group_was_empty(
     with_link(system)
     monkeypatch.setattr(brokers, "perform", perform)
     verdict = await verdict_on(system, "db.1+reset+eviction")
-    assert (verdict.played.unreached, rules(verdict)) == ("no member was there to be evicted", [])
+    assert (verdict.observed.unreached, rules(verdict)) == ("no member was there to be evicted", [])
 
 
 async def test_a_service_is_not_blamed_if_the_server_behind_a_link_has_gone(autojump_clock):
@@ -226,7 +230,7 @@ async def test_a_service_is_not_blamed_if_the_server_behind_a_link_has_gone(auto
     system.works = lambda: False
     verdict = await verdict_on(system, "db.1+reset")
     assert rules(verdict) == []
-    assert verdict.played.unreached == "the server of the link db is gone: Connection refused"
+    assert verdict.observed.unreached == "the server of the link db is gone: Connection refused"
 
 
 @pytest.mark.parametrize(
@@ -241,8 +245,8 @@ async def test_a_service_that_never_reads_is_stuck_only_if_it_hangs_in_a_cold_st
     system.live.instances.last_exit = Exit(3, "exited") if end == "exits" else None
     system.live.sandbox.hub.strict_refusals["Metadata"] += 1
     verdict = await verdict_on(system, name)
-    assert (rules(verdict), verdict.played.unreached is None) == (found, bool(found))
-    assert ("--patience" in str(verdict.played.unreached)) == (end == "stuck" and not found)
+    assert (rules(verdict), verdict.observed.unreached is None) == (found, bool(found))
+    assert ("--patience" in str(verdict.observed.unreached)) == (end == "stuck" and not found)
 
 
 @pytest.mark.parametrize(
@@ -260,7 +264,7 @@ async def test_a_busy_service_gets_whole_copies_also_while_it_is_down(autojump_c
     system = Scripted()
     verdict = await verdict_on(system, "busy+sigkill")
     copies, rest = divmod(len(system.orders), ORDERS)
-    assert (rules(verdict), verdict.played.unreached, rest) == ([], None, 0)
+    assert (rules(verdict), verdict.observed.unreached, rest) == ([], None, 0)
     assert (copies > 3, system.written_while_down > 0) == (True, True)
 
 
@@ -310,14 +314,14 @@ async def test_a_round_shows_nothing_if_the_service_has_not_begun_to_read(autoju
     system = Scripted()
     system.live.has_read = False
     verdict = await verdict_on(system, "commit+sigkill")
-    assert ("did not begin to read" in verdict.played.unreached, verdict.findings) == (True, ())
+    assert ("did not begin to read" in verdict.observed.unreached, verdict.findings) == (True, ())
 
 
 async def test_a_thorough_round_waits_longer_for_the_call_that_it_should_hit(autojump_clock):
     async def waited_s(is_thorough):
         live, began_s = Scripted().live, trio.current_time()
         live.limits = limits_of(live.profile.pace, None, is_thorough=is_thorough)
-        assert "did not come" in (await round_runner.play(live, cell("write+reset"))).unreached
+        assert "did not come" in (await round_runner.run_round(live, cell("write+reset"))).unreached
         return trio.current_time() - began_s
 
     assert await waited_s(True) - await waited_s(False) == pytest.approx(LOST_S - SUSPECT_LOST_S)

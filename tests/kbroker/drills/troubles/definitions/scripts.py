@@ -1,4 +1,4 @@
-"""Plays a cell on the scripted service, and writes down what the drill does to it.
+"""Runs a cell on the scripted service, and writes down what the drill does to it.
 
 | step | meaning |
 |---|---|
@@ -53,15 +53,19 @@ class Script:
         """Return the steps, without a first `reach`, and with the reason if the drill gives up."""
         self.verdict = await self.world.verdict_on(cell(name))
         steps = [step for step, _ in groupby(self._steps)]
-        steps += filter(None, [self.verdict.played.unreached])
+        steps += filter(None, [self.verdict.observed.unreached])
         return "; ".join(steps[1:] if steps[0] == "reach" else ["first", *steps])
 
     def _follow_context(self):
-        play, reach, write_rest = RoundContext.play, RoundContext.reach, RoundFeed.write_rest
+        run_round, reach, write_rest = (
+            RoundContext.run_round,
+            RoundContext.reach,
+            RoundFeed.write_rest,
+        )
 
         async def playing(context):
             self._is_on = True
-            return await play(context)
+            return await run_round(context)
 
         async def reaching(context, **arguments):
             self._is_on = False
@@ -76,7 +80,7 @@ class Script:
         def sleep(_, seconds, since_moment=False):
             return seconds >= PAUSE_S and "until " * since_moment + f"{seconds:g}s"
 
-        self._patch(RoundContext, "play", playing)
+        self._patch(RoundContext, "run_round", playing)
         self._patch(RoundContext, "reach", reaching)
         self._patch(RoundFeed, "write_rest", ending)
         self._spy(RoundContext, "release", lambda context: context.call and "release")

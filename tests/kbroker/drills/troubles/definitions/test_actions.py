@@ -109,7 +109,7 @@ async def test_an_operation_that_changes_nothing_is_not_reached(autojump_clock, 
     script, real = Script(monkeypatch), brokers.perform
     monkeypatch.setattr(brokers, "perform", perform)
     await script.of(name)
-    assert script.verdict.played.unreached is not None
+    assert script.verdict.observed.unreached is not None
 
 
 def test_a_change_that_a_request_should_meet_is_not_reached_without_one():

@@ -12,7 +12,7 @@ from .faults import CONDITIONS, FLAKY, HANGS, LINKS, REQUESTS
 
 
 class Calls:
-    """Plays a cell, and notes the times and effects of the calls that were hit."""
+    """Runs a cell, and notes the times and effects of the calls that were hit."""
 
     def __init__(self, monkeypatch):
         self.world, self.hits, self.longest_s = World(monkeypatch), [], 0
@@ -20,7 +20,7 @@ class Calls:
         interceptor.on_request = self._noting(interceptor.on_request, lambda e: e and e.effect)
         interceptor.on_link = self._noting(interceptor.on_link, lambda e: any(e) and e)
 
-    async def play(self, name):
+    async def run_round(self, name):
         """Return for how long calls were hit, and their effects."""
         assert ended_with(await self.world.verdict_on(cell(name))) == (None, [])
         times, effects = zip(*self.hits, strict=True) if self.hits else ([0], [])
@@ -44,7 +44,7 @@ def about(seconds):
 @pytest.mark.parametrize("name", REQUESTS)
 async def test_requests_get_the_effect_for_the_time_in_the_row(autojump_clock, monkeypatch, name):
     (lasts_s, *effects), calls = REQUESTS[name], Calls(monkeypatch)
-    assert await calls.play(name) == (about(lasts_s), *effects)
+    assert await calls.run_round(name) == (about(lasts_s), *effects)
     assert lasts_s or len(calls.hits) == 1
 
 
@@ -55,7 +55,7 @@ async def test_a_state_of_the_brokers_lasts_as_its_row_says(autojump_clock, monk
 
     calls, performed = Calls(monkeypatch), []
     monkeypatch.setattr(RoundBrokers, "perform", perform)
-    lasts_s, first, *_ = await calls.play(name)
+    lasts_s, first, *_ = await calls.run_round(name)
     assert (lasts_s, first.after) == (about(CONDITIONS[name]), False)
     # No session can expire while no coordinator runs.
     is_paused = "no-coordinator" in name or "loading-coordinator" in name
@@ -67,7 +67,7 @@ async def test_calls_on_a_link_get_the_effect_for_the_time_in_the_row(
     autojump_clock, monkeypatch, name
 ):
     (lasts_s, *effects), calls = LINKS[name], Calls(monkeypatch)
-    assert await calls.play(f"db.1+{name}") == (about(lasts_s), effects[-1])
+    assert await calls.run_round(f"db.1+{name}") == (about(lasts_s), effects[-1])
     assert lasts_s or len(calls.hits) == 1
     assert cell(f"db.1+{name}").fault.link_effect(is_http=False) == effects[0]
 
@@ -75,11 +75,11 @@ async def test_calls_on_a_link_get_the_effect_for_the_time_in_the_row(
 @pytest.mark.parametrize("name", HANGS)
 async def test_a_delayed_call_hangs_and_is_not_changed(autojump_clock, monkeypatch, name):
     calls = Calls(monkeypatch)
-    assert (await calls.play(name), calls.longest_s) == ((0,), about(7))
+    assert (await calls.run_round(name), calls.longest_s) == ((0,), about(7))
 
 
 async def test_flaky_brokers_hit_several_apis_within_their_time(autojump_clock, monkeypatch):
-    lasts_s, *effects = await Calls(monkeypatch).play(FLAKY)
+    lasts_s, *effects = await Calls(monkeypatch).run_round(FLAKY)
     assert (lasts_s <= 8, trio.current_time() >= 7, len(effects) > 1) == (True,) * 3
 
 

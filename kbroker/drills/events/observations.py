@@ -1,4 +1,4 @@
-"""Defines `Played`: the observations of one round, apart from its results and its steps."""
+"""Defines `Observations`: the observations of one round, apart from its results and its steps."""
 
 from __future__ import annotations
 
@@ -81,7 +81,7 @@ _ONLY_SERVICE: Final = ServiceRound()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Played:
+class Observations:
     """The observations of one finished round: its cell, how it ended, and what services did."""
 
     number: int = 1  # within its start of the services
@@ -124,15 +124,15 @@ class Played:
         """Return the observations of the named service, or of the target if the name is empty."""
         return self.services[service or self.target]
 
-    def with_service(self, changed: ServiceRound) -> Played:
+    def with_service(self, changed: ServiceRound) -> Observations:
         return replace(self, services={**self.services, changed.name: changed})
 
-    def with_unchecked(self, sentences: Sequence[str]) -> Played:
+    def with_unchecked(self, sentences: Sequence[str]) -> Observations:
         """Return a copy with `sentences` added to the list of what could not be checked."""
         unchecked = [*self.transcript.unchecked, *sentences]
         return replace(self, transcript=replace(self.transcript, unchecked=unchecked))
 
-    def with_seconds(self, seconds: float) -> Played:
+    def with_seconds(self, seconds: float) -> Observations:
         return replace(self, transcript=replace(self.transcript, seconds=seconds))
 
     def is_evicted_in_backlog(self, service: ServiceRound) -> bool:

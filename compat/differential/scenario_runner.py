@@ -54,7 +54,7 @@ class Side:
 
 
 @dataclass
-class Played:
+class Observations:
     """The transcript of one scenario on one broker. `end` says why it stopped early, if it did."""
 
     names: Names
@@ -79,9 +79,9 @@ def askable(left: Served, right: Served) -> Served:
     return found
 
 
-def playable(scenarios: Sequence[Scenario], versions: Served) -> list[Scenario]:
+def runnable(scenarios: Sequence[Scenario], versions: Served) -> list[Scenario]:
     """Return the scenarios whose APIs are all served, at the versions that they need."""
-    return [s for s in scenarios if s.is_playable(versions)]
+    return [s for s in scenarios if s.is_runnable(versions)]
 
 
 @contextmanager
@@ -97,14 +97,14 @@ def without_collection() -> Iterator[None]:
 
 
 @without_collection()
-def play_all(
+def run_all(
     scenarios: Sequence[Scenario],
     sides: Mapping[str, Side],
     versions: Served,
     seed: str,
     *,
     at_once: int,
-) -> list[dict[str, Played]]:
+) -> list[dict[str, Observations]]:
     """Run each scenario on all sides at once, `at_once` at a time, and the `alone` ones last.
 
     A side's key is a letter that keeps its names apart, in case two sides are the same broker.
@@ -115,24 +115,24 @@ def play_all(
     keeping = [each for each in together if DeleteTopicsRequest not in each.requests]
     deleting = [each for each in together if DeleteTopicsRequest in each.requests]
     together = keeping + deleting
-    played: list[dict[str, Played]] = []
+    observed: list[dict[str, Observations]] = []
     # Apache Kafka verifies concurrent transactional writes together, and the version of the first
     # one selects the error code of all. So such scenarios take turns.
     with ThreadPoolExecutor(at_once) as pool, ThreadPoolExecutor(1) as in_turn:
         for phase in (keeping, deleting):
             running = [
                 (in_turn if _is_transactional(one) else pool).submit(
-                    _play, one, sides, versions, seed
+                    _run_scenario, one, sides, versions, seed
                 )
                 for one in phase
             ]
             try:
-                played += [each.result() for each in running]
+                observed += [each.result() for each in running]
             finally:  # an interrupt must not wait for the scenarios that have not begun
                 for each in running:
                     each.cancel()
-    played += [_play(scenario, sides, versions, seed) for scenario in alone]
-    found = dict(zip([s.name for s in together + alone], played, strict=True))
+    observed += [_run_scenario(scenario, sides, versions, seed) for scenario in alone]
+    found = dict(zip([s.name for s in together + alone], observed, strict=True))
     return [found[scenario.name] for scenario in scenarios]
 
 
@@ -141,9 +141,9 @@ def _is_transactional(scenario: Scenario) -> bool:
     return any(request.API_KEY in keys for request in scenario.requests)
 
 
-def _play(
+def _run_scenario(
     scenario: Scenario, sides: Mapping[str, Side], versions: Served, seed: str
-) -> dict[str, Played]:
+) -> dict[str, Observations]:
     now_ms = time.time_ns() // 1_000_000
     title = scenario.name.replace("_", "-").replace(".", "-")
     peers = {
@@ -152,10 +152,10 @@ def _play(
     }
     ends = dict.fromkeys(peers, "")
 
-    def play(letter: str) -> None:
+    def run(letter: str) -> None:
         peer = peers[letter]
         try:
-            scenario.play(peer)
+            scenario.run(peer)
         except Exception as error:  # an exception is one of a scenario's results
             last = traceback.extract_tb(error.__traceback__)[-1]
             ends[letter] = f"{type(error).__name__}: {error} ({last.name})".replace(
@@ -164,7 +164,7 @@ def _play(
         finally:
             peer.close()
 
-    threads = [threading.Thread(target=play, args=(letter,)) for letter in peers]
+    threads = [threading.Thread(target=run, args=(letter,)) for letter in peers]
     for thread in threads:
         thread.start()
         if scenario.in_turn:
@@ -172,7 +172,7 @@ def _play(
     for thread in threads:
         thread.join()
     return {
-        letter: Played(
+        letter: Observations(
             Names(
                 peer.host,
                 peer.port,

@@ -1,4 +1,4 @@
-"""Starts the service, plays rounds on it and judges them, for the search and for its reruns."""
+"""Starts the service, runs rounds on it and judges them, for the search and for its reruns."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from kbroker.drills.judge.attribute.blame import Blame
 from kbroker.drills.judge.inputs import Start
 from kbroker.drills.judge.rounds import judge_round, judge_start
 from kbroker.drills.plan.waiting import Limits, limits_of
-from kbroker.drills.run.rounds.round_runner import conclude, is_fit_to_go_on, play
+from kbroker.drills.run.rounds.round_runner import conclude, is_fit_to_go_on, run_round
 from kbroker.drills.run.system.system_start import start_system
 from kbroker.drills.verdicts import Verdict
 from kbroker.harness.control.triggers.steps import CLUSTER_NODES_MIN
@@ -24,7 +24,7 @@ from .reproducing import Rerun
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Collection, Iterable, Sequence
 
-    from kbroker.drills.events.played import Played
+    from kbroker.drills.events.observations import Observations
     from kbroker.drills.judge.compare.differences import Differences
     from kbroker.drills.judge.compare.ledger import Page
     from kbroker.drills.run.services.description import System
@@ -36,7 +36,7 @@ SLOW_MARGIN: Final = 1.5  # times the longest silence from which the service has
 
 
 class Rounds:
-    """Plays and judges the rounds of one start of the service.
+    """Runs and judges the rounds of one start of the service.
 
     A result may arrive after its round has ended, so each round is judged twice: at once, to choose
     what to do next, and finally when the service has stopped.
@@ -45,7 +45,7 @@ class Rounds:
     def __init__(self, system: System, live: LiveSystem, detailed: Collection[Cell]) -> None:
         self._system, self._reference, self._live = system, system.reference, live
         self._detailed = detailed
-        self._played: list[Played] = []
+        self._observations: list[Observations] = []
         self._lacking: set[int] = set()  # the rounds that ended without all their results
         self._stopped_s = math.inf  # when the service was stopped
         self.can_go_on = True
@@ -54,32 +54,32 @@ class Rounds:
 
     @property
     def cells(self) -> list[Cell]:
-        return [each.cell for each in self._played]
+        return [each.cell for each in self._observations]
 
     @property
     def longest_wait_s(self) -> float:
         return self._live.progress.longest_wait_s
 
-    async def play(self, cell: Cell, cut_s: float = math.inf) -> Verdict:
-        """Play a cell, and return a provisional verdict that is based on the results so far.
+    async def run_round(self, cell: Cell, cut_s: float = math.inf) -> Verdict:
+        """Run a cell, and return a provisional verdict that is based on the results so far.
 
         The round stops waiting for a backlog at the time `cut_s`. Raises UserError or ClientError.
         """
-        played = replace(await play(self._live, cell, cut_s), earlier=self.cells)
+        observed = replace(await run_round(self._live, cell, cut_s), earlier=self.cells)
         options = self._system.options
-        differences = self._differences(self._live.ledger.last_changed)[played.number]
-        blame = Blame(options, self._reference, self._observed([*self._played, played]))
-        verdict = self._slimmed(judge_round(options, played, differences, blame))
-        self._played.append(verdict.played)
+        differences = self._differences(self._live.ledger.last_changed)[observed.number]
+        blame = Blame(options, self._reference, self._observed([*self._observations, observed]))
+        verdict = self._slimmed(judge_round(options, observed, differences, blame))
+        self._observations.append(verdict.observed)
         if differences.missing:
-            self._lacking.add(played.number)
-        is_fit = self._system.can_share_start and is_fit_to_go_on(played, differences)
+            self._lacking.add(observed.number)
+        is_fit = self._system.can_share_start and is_fit_to_go_on(observed, differences)
         self.can_go_on = is_fit and not cell.is_last
         return verdict
 
     async def conclude(self) -> None:
         """Wait for late results of all rounds, and stop the service."""
-        self._played = await conclude(self._live, self._played)
+        self._observations = await conclude(self._live, self._observations)
         self._stopped_s = trio.current_time()
 
     def has_wrong_results(self) -> bool:
@@ -91,13 +91,13 @@ class Rounds:
         """Judge all rounds again with the results that came late, and store them in `verdicts`."""
         differences = self._differences(self._live.ledger.pages.values())
         self.has_late_results = any(not differences[each].missing for each in self._lacking)
-        start = self._observed(self._played)
+        start = self._observed(self._observations)
         self.verdicts = judge_start(self._system.options, self._reference, start)
 
     def _differences(self, pages: Iterable[Page]) -> dict[int, Differences]:
         return self._reference.baseline.differences_by_round(pages, self._live.readings.read_topics)
 
-    def _observed(self, rounds: Sequence[Played]) -> Start:
+    def _observed(self, rounds: Sequence[Observations]) -> Start:
         """Collect the rounds, results and requests of this start as input for the judge."""
         live = self._live
         return Start(
@@ -114,22 +114,24 @@ class Rounds:
 
         Otherwise a long search would keep them in memory for thousands of rounds.
         """
-        played = verdict.played
+        observed = verdict.observed
         has_finding = any(each.level != "note" for each in verdict.findings)
-        if played.cell in self._detailed or has_finding or played.is_void:
+        if observed.cell in self._detailed or has_finding or observed.is_void:
             return verdict
-        told = played.transcript
+        told = observed.transcript
         left_out = told.moments_left_out + len(told.timeline)
         transcript = replace(told, timeline=(), moments_left_out=left_out)
-        services = {name: replace(each, output="") for name, each in played.services.items()}
-        return replace(verdict, played=replace(played, services=services, transcript=transcript))
+        services = {name: replace(each, output="") for name, each in observed.services.items()}
+        return replace(
+            verdict, observed=replace(observed, services=services, transcript=transcript)
+        )
 
 
-class Player:
+class CellRunner:
     """Starts the service for each job and each rerun, and learns how long to wait for it."""
 
     def __init__(self, system: System, detailed: Collection[Cell]) -> None:
-        """Create a player. Rounds of `detailed` cells keep their timeline even if they pass."""
+        """Create a runner. Rounds of `detailed` cells keep their timeline even if they pass."""
         self._system, self._detailed = system, detailed
         pace, patience_s = system.profile.pace, system.options.patience_s
         self._limits = limits_of(pace, patience_s, is_thorough=False)
@@ -158,17 +160,17 @@ class Player:
         self.has_late_results |= rounds.has_late_results
 
     async def rerun(self, *cells: Cell, is_thorough: bool, cut_s: float = math.inf) -> Rerun:
-        """Play cells in order on one fresh service, and return the verdict on the last.
+        """Run cells in order on one fresh service, and return the verdict on the last.
 
         A backlog that the service is still working off at the time `cut_s` is not reached.
         """
         async with self.start(cells[0], is_thorough=is_thorough) as rounds:
             for cell in cells:
                 if rounds.can_go_on:
-                    await rounds.play(cell, cut_s)
+                    await rounds.run_round(cell, cut_s)
         last, wait_s = rounds.verdicts[-1], rounds.longest_wait_s
         # If an earlier round has ended the start, the last cell has shown nothing.
-        verdict = last if len(rounds.verdicts) == len(cells) else Verdict(last.played)
+        verdict = last if len(rounds.verdicts) == len(cells) else Verdict(last.observed)
         return Rerun(verdict, wait_s if wait_s >= min(self._limits) else None)
 
     def wait_longer(self, silence_s: float) -> None:
