@@ -8,8 +8,8 @@
    service. It runs the trouble's action, and then restores the service.
 3. `run_round` writes the last portion, and waits for the results. Each wait goes through
    `Progress`, which has the `Watch` read the brokers and enter new results into the ledger.
-4. `observation.py` sums up the round as `Observations`. The judge gets those and the ledger's
-   pages.
+4. `rounds/observation.py` sums up the round as `Observations`. The judge gets those and the
+   ledger's pages.
 
 After the last cell of a start, `round_runner.conclude` waits for late results and stops the
 service.

@@ -1,0 +1,1 @@
+"""Runs one round on a started system, and collects the observations for the judge."""

@@ -1,0 +1,1 @@
+"""Starts the brokers and all services, gives them input, and follows their progress."""
