@@ -26,9 +26,9 @@ from kbroker.drills.search import suspicions
 from kbroker.drills.suite import command, plans, runs
 from kbroker.drills.troubles import trouble
 from kbroker.drills.troubles.definitions import loads
-from kbroker.harness.control import journal, rules
+from kbroker.harness.control import journal, rules, seed
 from kbroker.harness.control.chaos import cautions, director
-from kbroker.harness.control.operations import parameters, records, state
+from kbroker.harness.control.operations import clock, parameters, records, state
 from kbroker.security.authentication import settings
 from kbroker.security.authentication.sasl import endpoint, exchange, signed_tokens
 from kbroker.security.authentication.tls import contexts, trust
@@ -38,6 +38,7 @@ from kbroker.services.registry.api import app, call
 from kbroker.services.registry.formats import protobuf_parser
 from kbroker.services.web import guards
 from kbroker.services.web.console import lag, rows, scan
+from kbroker.services.web.console.app import CALL_TIMEOUT_S
 
 _PREFIXES = {"Gi": 1 << 30, "Mi": 1 << 20, "Ki": 1 << 10}
 _PERIODS_S = {"year": 365 * 86_400, "hour": 3600}
@@ -143,6 +144,10 @@ def _console() -> dict[str, str]:
             f"{_time(scan.SCAN_S)}; beyond that, records are in order only within each partition"
         ),
         "groups searched for a topic's consumers": f"the first {lag.GROUPS_MAX:,}",
+        "headers of an opened record": (
+            f"{rows.DETAIL.headers:,} headers, {_size(rows.DETAIL.header_bytes)} each"
+        ),
+        "the wait for the cluster or the registry": _time(CALL_TIMEOUT_S),
     }
 
 
@@ -156,7 +161,12 @@ def _control() -> dict[str, str]:
             "object"
         ),
         "active fault rules": f"{rules.RULES_MAX:,}",
+        "a gap or a batch": f"{seed.GAP_MAX:,} offsets, and {seed.SKIPPED_MAX:,} before a batch",
         "a wait or a delay": _time(parameters.WAIT_MAX_S),
+        "the clock": (
+            f"{_time(clock.STEP_MAX_S)} per advance, {clock.STEPS_MAX:,} advances and expiries "
+            "between resets"
+        ),
         "snapshots": (
             f"{state.SNAPSHOTS_MAX:,} snapshots, and {_size(state.SNAPSHOT_BYTES_MAX)} in total; "
             "they are kept in memory"

@@ -63,6 +63,36 @@ def test_a_step_stops_at_a_failure_and_only_reports_an_exceeded_budget(tmp_path)
     assert run("readme-start") == (1, ["begins", "failed"])
     assert run("readme-test") == (0, ["begins", "exceeded", "passed"])
 
+    # A step of several commands, whose first one fails: shellcheck lacks its files.
+    (tmp_path / ".ci/lint").write_text("#!/bin/sh\n")
+    (tmp_path / ".ci/lint").chmod(0o755)
+    assert run("lint") == (1, ["begins", "failed"])
+
+
+@pytest.mark.parametrize(
+    ("paths", "passed", "remark"),
+    [([], 1, "These were the core tests."), (["tests"], 3, "Left out 1 tests that .ci/full runs.")],
+)
+def test_slow_tests_run_only_with_a_path_and_the_run_says_what_it_left_out(
+    paths, passed, remark, tmp_path
+):
+    (tmp_path / "tests/core").mkdir(parents=True)
+    shutil.copy(ROOT / "tests/tiers.py", tmp_path)
+    files = {
+        "pytest.ini": "[pytest]\ntestpaths = tests/core\nmarkers = full",
+        "conftest.py": "from tiers import Tiers\n"
+        "def pytest_configure(config): config.pluginmanager.register(Tiers())",
+        "tests/test_other.py": "def test_other(): pass",
+        "tests/core/test_core.py": "import pytest\ndef test_quick(): pass\n"
+        "@pytest.mark.slow\ndef test_slow(): pass\n@pytest.mark.full\ndef test_full(): pass",
+    }
+    for name, text in files.items():
+        (tmp_path / name).write_text(text)
+    command = [sys.executable, "-m", "pytest", "-q", *paths]
+    shown = subprocess.check_output(command, cwd=tmp_path, text=True)
+    assert f"\n{passed} passed" in shown
+    assert remark in shown
+
 
 @on_linux
 def test_every_path_that_the_parts_or_testpaths_name_exists(pytestconfig):

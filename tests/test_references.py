@@ -80,7 +80,7 @@ def test_every_pytest_command_in_the_docs_selects_tests():
         for _, code in code_in_pages()
         if (found := re.search(r"pytest ((?:tests|compat)\b[^#]*)", code))
     }
-    assert "tests/storage" in commands
+    assert "tests/upgrades" in commands
     for command in commands:
         wanted = [f"def test\\w*{word}" for word in re.findall(r"-k (\w+)", command)]
         wanted += [r"mark\.full"] * ("-m full" in command)

@@ -1,5 +1,8 @@
 """Leaves the long tests out of a run, and says so. CONTRIBUTING.md explains the marks."""
 
+import os
+import sys
+
 import pytest
 
 # These folders need Java and more, so they run only if they are named (see pyproject.toml).
@@ -8,7 +11,7 @@ WITH_OTHER_SOFTWARE = ("bench", "compat", "interop")
 NOT_IN_TESTPATHS = """\
 These were the core tests. Left out are the slow ones, and the other folders of tests/: simulated
 clusters, most releases' data, the commands, the drills, security, the registry and the docs.
-Run all tests that need only Python with: pytest -n auto tests
+Run those too with: {pytest} -n auto tests
 Those with Java and other software are in .ci/run, and the longest in .ci/full."""
 
 
@@ -47,9 +50,16 @@ class Tiers:
     @pytest.hookimpl(trylast=True)
     def pytest_terminal_summary(self, terminalreporter, config):
         if config.args_source is pytest.Config.ArgsSource.TESTPATHS:
-            terminalreporter.write_line(NOT_IN_TESTPATHS)
+            terminalreporter.write_line(NOT_IN_TESTPATHS.format(pytest=_own_command()))
         elif self.left_out:
             terminalreporter.write_line(f"Left out {self.left_out:,} tests that .ci/full runs.")
+
+
+def _own_command():
+    """Return the path of this pytest, since the README's command activates no environment."""
+    return os.path.join(os.path.dirname(sys.executable), "pytest").removeprefix(
+        os.getcwd() + os.sep
+    )
 
 
 def _has_paths(config):
