@@ -2,7 +2,7 @@
 
 It corresponds to Kafka's LogLoader and LogSegment.recover.
 
-Unlike in Kafka, a log is not read after a clean stop if its segments still have their sizes. Lost
-records are reported, but never fetched again. A batch whose offset goes back counts as a torn
-write.
+After a clean stop, Kafka reads the end of each log. We read no segment if all still have their
+sizes. Unlike in Kafka, records that are lost between segments are reported, and a batch whose
+offset goes back counts as a torn write.
 """

@@ -3,9 +3,9 @@
 Kafka's LogLoader. Files left by an interrupted deletion or compaction are cleaned up, and missing
 indexes are rebuilt. Otherwise only the directory is read.
 
-A transaction index may be incomplete if it does not match its witness (`txn_index`), or if an
-offset or time index is missing. It is then compared with the segment's abort markers. If it lacks a
-transaction that still has records, the log is recovered from that segment on.
+A transaction index may be incomplete if it does not match its witness (`transaction_index`), or if
+an offset or time index is missing. It is then compared with the segment's abort markers. If it
+lacks a transaction that still has records, the log is recovered from that segment on.
 """
 
 from __future__ import annotations

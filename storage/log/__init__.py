@@ -3,7 +3,7 @@
 It corresponds to Kafka's UnifiedLog, LocalLog and LogValidator. `unified_log.Log` has the frequent
 operations, and the other modules have the rest as functions of a log.
 
-Unlike in Kafka, the high watermark belongs to the partition, and is passed in. An append decodes
-records only if a setting requires it. Work that waits for the disk is yielded in steps, which the
-broker runs in threads.
+Unlike in Kafka, the high watermark belongs to the partition, and is passed in. An append usually
+checks only the batch's header and CRC, and not its records (`validator`). Work that waits for the
+disk is yielded in steps, which the broker runs in threads.
 """

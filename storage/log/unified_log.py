@@ -132,7 +132,7 @@ class Log:
         epochs.verify = None if is_tail_known else self.verify_tail
         self.loaded_producers = producers
         self.offline_error: DiskError | None = None
-        # Below this offset there is one record of each key (`cleaning`). None: it was not cleaned.
+        # Below this offset there is one record of each key (`cleaner`). None: it was not cleaned.
         self.cleaned_to: int | None = None
         # Lets the partition fit its high watermark to the log (`reconcile`).
         self.on_reconciled: Callable[[], None] | None = None

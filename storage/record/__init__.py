@@ -3,6 +3,6 @@
 It corresponds to Kafka's DefaultRecordBatch, DefaultRecord, AbstractLegacyRecordBatch,
 MemoryRecordsBuilder and the package org.apache.kafka.common.compress.
 
-Unlike in Kafka, batches stay views of bytes, and their records are decoded only on demand. The
-decompressed size of a batch has a limit.
+As in Kafka, a batch is a view of bytes, and its records are decoded only on demand. Unlike in
+Kafka, the decompressed size of a batch has a limit.
 """

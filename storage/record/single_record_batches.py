@@ -25,7 +25,7 @@ _SIZE_MAX = 0x3FFF  # of a varint of two bytes
 
 
 class LoneRecords(NamedTuple):
-    """The records that `single_record_batches` read, and where it stopped."""
+    """The records that `lone_records` read, and where it stopped."""
 
     found: list[KeyValue]
     position: int  # the first unread byte

@@ -76,7 +76,7 @@ class _Link:
 
 
 class Producer:
-    """Writes to one partition until the context finishes, and reports to the model."""
+    """Writes to one partition until the run finishes, and reports to the model."""
 
     def __init__(
         self, context: Context, where: Where, name: str, rng: Random, pause_s: float

@@ -1,7 +1,7 @@
 """Decides whether a round without any harm counts as `ok`.
 
 A round is `ok` only if the log shows that each of its troubles happened, and that the service
-worked afterwards. Only events count as evidence, and not what the code that run the round
+worked afterwards. Only events count as evidence, and not what the code that ran the round
 intended.
 """
 

@@ -17,7 +17,7 @@ SMALL = {"offsets.topic.num.partitions": 1, "group.initial.rebalance.delay.ms": 
 pytestmark = pytest.mark.kafka(topics=["t:2"], settings=SMALL)
 
 
-class SceneOf:
+class ContextOf:
     """Lets the action of a trouble change the configs of a fixture's broker."""
 
     def __init__(self, kafka):
@@ -68,7 +68,7 @@ def test_an_instance_id_of_a_consumer_group_is_taken_until_its_occupant_is_evict
 @pytest.mark.parametrize("configs", [STANDBYS, OF_STANDBYS])
 async def test_a_trouble_gives_a_group_other_configs_and_then_its_old_ones(kafka, configs):
     before = kafka.configs.get(group="g")
-    async with configured(SceneOf(kafka), ["g"], configs, kind="group"):
+    async with configured(ContextOf(kafka), ["g"], configs, kind="group"):
         assert kafka.configs.get(group="g") == before | configs != before
     assert kafka.configs.get(group="g") == before
 
