@@ -13,6 +13,7 @@ from kbroker.drills.options.services import UNNAMED
 from kbroker.drills.results import Accepted
 from kbroker.drills.troubles.events import Fetched
 
+from .encoding import encode
 from .replay import FOLDER, SUFFIX, load, names, replay, report_of
 from .scenarios import CRASH, SCENARIOS
 
@@ -263,6 +264,12 @@ def drill_in(report, name):
 
 def test_each_recording_has_a_scenario_and_its_verdicts():
     assert names() == sorted(SCENARIOS) == sorted(VERDICTS)
+
+
+def test_a_new_recording_keeps_the_stored_names_of_renamed_classes_and_fields():
+    text = json.dumps(encode(load(names()[0])._asdict()))
+    found = re.findall(r'"(Played|played|Observations|observed)"', text)
+    assert set(found) == {"Played", "played"}
 
 
 @pytest.mark.parametrize("name", VERDICTS)

@@ -230,7 +230,10 @@ def test_a_kill_during_a_rebuild_does_not_leave_one_new_index_beside_an_old_one(
         return disk
 
     whole = indexes(closed())
+    renamed_last = file_names.file_name(0, file_names.OFFSET_INDEX)
     for step, disk in enumerate(interrupted(make_disk, None)):
+        if indexes(disk).get(renamed_last) == whole[renamed_last]:
+            assert indexes(disk) == whole, step
         start_and_read(disk, clean=False)
         assert indexes(disk) == whole, step
 
