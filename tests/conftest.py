@@ -66,6 +66,12 @@ def pytest_configure(config: pytest.Config) -> None:
     turns.watch()  # before tests are collected: pytest-trio takes trio.run then
 
 
+@pytest.hookimpl(wrapper=True)
+def pytest_xdist_auto_num_workers() -> Generator[None, int, int]:
+    """Add a worker to `-n auto`, since tests with real processes mostly wait."""
+    return (yield) + 1
+
+
 def pytest_collection_finish() -> None:
     """Freeze the collected tests, so that the garbage collector does not walk them again."""
     gc.collect()

@@ -22,6 +22,10 @@ class SharedCompiling:
 
     @pytest.hookimpl(wrapper=True)  # before other plugins order the tests
     def pytest_collection_modifyitems(self, items):
-        """Give all workers the same order, as pytest-xdist requires."""
-        items.sort(key=lambda item: item.path.parts)
+        """Give all workers the same order, as pytest-xdist requires.
+
+        The whole runs at the top of tests/ come first. They mostly wait, which would leave the
+        cores idle at the end.
+        """
+        items.sort(key=lambda item: (len(item.path.parts), item.path.parts))
         return (yield)
