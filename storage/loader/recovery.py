@@ -94,7 +94,9 @@ class Recovery:
     def recover(self, recovery_point: int, log_start_offset: int) -> int:
         """Check and repair from the recovery point's segment on. Return the end offset."""
         suspects = Segments(self._found.segments).from_offset(recovery_point)
-        epochs = self.epochs = self._load_epochs(log_start_offset, suspects[0].base_offset)
+        epochs = self.epochs = self._load_epochs(
+            log_start_offset, suspects[0].base_offset, recovery_point
+        )
         epoch_replay = EpochReplay(epochs, suspects[0].base_offset)
         producers = self.producers = self._new_producers()
         end_offset = suspects[0].base_offset
@@ -270,7 +272,9 @@ class Recovery:
                 f"leader epoch {header.leader_epoch} follows leader epoch {leader_epoch}"
             )
 
-    def _load_epochs(self, log_start_offset: int, checked_from: int) -> LeaderEpochCache:
+    def _load_epochs(
+        self, log_start_offset: int, checked_from: int, recovery_point: int
+    ) -> LeaderEpochCache:
         """Load the epochs, and add those that are missing in the segments before `checked_from`."""
         try:
             epochs = LeaderEpochCache(self._disk, self._directory)
@@ -286,7 +290,7 @@ class Recovery:
             or known[0][1] > start_offset
             or (known[-1][1] < checked_from and lacks_last_epoch(epochs, synced, start_offset))
         ):
-            add_missing_epochs(epochs, synced)
+            add_missing_epochs(epochs, synced, flushed_to=recovery_point)
         return epochs
 
     def drop_corrupt_topic_id(self) -> None:
@@ -315,7 +319,7 @@ class Recovery:
         if self.producers is None:
             self.producers = self._new_producers()
         if self.epochs is None:
-            self.epochs = self._load_epochs(base_offset, 0)
+            self.epochs = self._load_epochs(base_offset, 0, 0)
         self._drop(list(self._found.segments), reason)
         self.epochs.clear()
         self.producers.truncate_fully_and_start_at(base_offset)

@@ -35,7 +35,6 @@ class EpochReplay:
     def __init__(self, epochs: LeaderEpochCache, from_offset: int) -> None:
         """Begin at `from_offset`. `epochs` is incomplete until `finish`, and is not written."""
         self._epochs = epochs
-        self._first = next(iter(epochs.entries), None)
         self._stored = deque(each for each in epochs.entries if each[1] >= from_offset)
         epochs.truncate_from_end(from_offset, write=False)
 
@@ -44,8 +43,6 @@ class EpochReplay:
         epoch, stored = header.leader_epoch, self._stored
         if epoch < 0:
             return
-        if self._first and header.last_offset < self._first[1] and epoch > self._first[0]:
-            return  # a lower epoch has replaced it, as behind a segment from a backup
         while stored and stored[0][1] <= header.last_offset:
             stored_epoch, start_offset = stored.popleft()
             # Our file is written later than Kafka's, so it may still have an epoch that was
@@ -58,10 +55,16 @@ class EpochReplay:
                 self._extend(stored_epoch, start_offset)
         self._extend(epoch, header.base_offset)
 
-    def finish(self, end_offset: int) -> None:
-        """Take the remaining stored epochs that begin below `end_offset`."""
+    def finish(self, end_offset: int, *, flushed_to: int = -1) -> None:
+        """Take the remaining stored epochs that begin below `end_offset`.
+
+        Those up to `flushed_to` are not outdated, so a lower one replaces the epochs before it, as
+        it did behind a segment from a backup.
+        """
         for epoch, start_offset in self._stored:
-            if start_offset < end_offset:
+            if start_offset <= flushed_to:
+                self._epochs.assign(epoch, start_offset, write=False)
+            elif start_offset < end_offset:
                 self._extend(epoch, start_offset)
 
     def _extend(self, epoch: int, start_offset: int) -> None:
@@ -90,7 +93,9 @@ def lacks_last_epoch(
     return True
 
 
-def add_missing_epochs(epochs: LeaderEpochCache, segments: Iterable[LogSegment]) -> None:
+def add_missing_epochs(
+    epochs: LeaderEpochCache, segments: Iterable[LogSegment], *, flushed_to: int = -1
+) -> None:
     """Read all batch headers of a log's first segments, and add the epochs that are missing."""
     replay = EpochReplay(epochs, 0)
     try:
@@ -102,4 +107,5 @@ def add_missing_epochs(epochs: LeaderEpochCache, segments: Iterable[LogSegment])
             except CorruptBatch as error:
                 logger.warning("%s: %s", segment.path(file_names.LOG), error)
     finally:
-        replay.finish(INT64_MAX)  # also if descriptors are short, since the caller tries again
+        # Also if descriptors are short, since the caller tries again.
+        replay.finish(INT64_MAX, flushed_to=flushed_to)

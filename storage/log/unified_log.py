@@ -14,7 +14,7 @@ dropped pages. Only a restart with its recovery can go on.
 from __future__ import annotations
 
 import logging
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from functools import partial
 from operator import call
 from typing import TYPE_CHECKING, TypeVar
@@ -324,6 +324,7 @@ class Log:
             if self.segments.active.should_roll(
                 self.config, append_bytes, max_timestamp, last_offset, now_ms
             ):
+                self._save_epochs()
                 self.roll(now_ms, first_offset=first_offset)
             self.segments.active.txn_index.append(*aborted)
 
@@ -352,6 +353,7 @@ class Log:
         """
         segment = self.segments.active
         if segment.should_roll(self.config, len(batches), max_timestamp, last_offset, now_ms):
+            self._save_epochs()
             self.roll(now_ms, first_offset=first_offset)
             segment = self.segments.active
         segment.append(batches, last_offset, max_timestamp, offset_of_max_timestamp)
@@ -450,7 +452,6 @@ class Log:
         # After DiskFull it may be tried again, whether the segment has been begun or not.
         with self.offline_after_error(but_disk_full=True):
             self.checkpoint_queue[self] = None
-            self._save_epochs()
             self.directory.roll(self.segments, base_offset, self.config, now_ms)
             producers = self.producers
             producers.map_end_offset = base_offset
@@ -460,14 +461,13 @@ class Log:
         return True
 
     def _save_epochs(self) -> None:
-        """Sync the leader epochs before a roll, if the leader has changed since the last flush.
+        """Sync the leader epochs before an append rolls, if they have changed since the last flush.
 
         A power loss may take the old segment and spare the new one. A leader that did not know the
         epochs in that gap would make its followers truncate them.
         """
         if self.epochs.has_several:
-            with suppress(DiskFull):  # retention rolls to free space
-                self.epochs.flush(self.log_end_offset)
+            self.epochs.flush(self.log_end_offset)
 
     def begin_cut(self) -> None:
         """Abort any cleaning before a truncation. The caller syncs the directory."""

@@ -338,6 +338,7 @@ class History:
             elif partition is self._last_leader:  # it may have committed more before it resigned
                 self._commit(replica, min(partition.high_watermark, partition.log_end_offset))
             self._check_start(replica, partition)
+            replica.epochs.forget_from(partition.log_end_offset)  # also before it serves
         serving = [each for each in opened if _serves(*each)]
         for replica, partition in serving:
             self._compare(replica, partition.high_watermark)
@@ -552,7 +553,8 @@ class History:
     def _check_epochs(self, replica: Replica, partition: Partition) -> None:
         epochs = partition.log.epochs
         rewinds, replica.rewinds = self._rewinds[replica.rewinds :], len(self._rewinds)
-        replica.epochs.forget_from(min([partition.log_end_offset, *(at for _, at in rewinds)]))
+        for _, offset in rewinds:
+            replica.epochs.forget_from(offset)
         if epochs.verify is not None:
             return  # the log compares the file with its batches when it is first used
         for offset, epoch in replica.epochs.bounds(partition.log_start_offset):

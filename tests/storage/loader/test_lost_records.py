@@ -13,7 +13,7 @@ from kbroker.storage.checkpoint.checkpoint_files import (
     RECOVERY_POINT_CHECKPOINT,
     write_offsets,
 )
-from kbroker.storage.errors import DiskError
+from kbroker.storage.errors import DiskError, DiskFull
 from kbroker.storage.loader.clean_shutdown_sizes import SIZES_FILE
 from kbroker.storage.log.retention import delete_old_segments
 from kbroker.storage.log.truncation import increment_log_start_offset
@@ -406,6 +406,17 @@ def test_after_a_kill_offsets_that_were_compacted_under_an_earlier_policy_are_no
     disk = killed_with_a_gap(COMPACTED)
     write_offsets(disk, f"/data/{CLEANER_OFFSET_CHECKPOINT}", {("t", 0): 5})
     assert (readable(open_in(start(disk), PAIRS)), caplog.text) == ([0, 5], "")
+
+
+def test_an_append_does_not_roll_while_the_disk_has_no_space_for_new_epochs():
+    disk = new_disk()
+    log = open_in(start(disk))
+    append(log, leader_epoch=0), append(log, leader_epoch=1)
+    disk.fail_next("append", errno.ENOSPC, "leader-epoch-checkpoint")
+    with pytest.raises(DiskFull):
+        append(log, leader_epoch=1)
+    assert base_offsets(log) == [0]
+    assert append(log, leader_epoch=1).first_offset == 2
 
 
 def test_a_killed_copy_of_a_log_that_was_once_compacted_reports_no_loss(caplog):

@@ -212,8 +212,17 @@ def test_stored_epochs_are_kept_behind_segments_of_a_higher_one_from_a_backup(
         ([(1, 0), (4, 6)], [(1, 0), (3, 6), (5, 9)]),
         ([(1, 0), (3, 4), (4, 7)], [(1, 0), (3, 4), (5, 9)]),
         ([], [(1, 0), (3, 6), (5, 9)]),
+        ([(2, 97)], [(1, 0), (3, 6), (5, 9)]),
     ],
-    ids=["all", "not the last", "not the first", "one replaced", "one within a batch", "none"],
+    ids=[
+        "all",
+        "not the last",
+        "not the first",
+        "one replaced",
+        "one within a batch",
+        "none",
+        "lost end",
+    ],
 )
 def test_stored_epochs_are_kept_unless_a_batch_contradicts_them_and_missing_ones_are_added(
     stored: list[tuple[int, int]], expected: list[tuple[int, int]], how: str
