@@ -33,9 +33,19 @@ class HeldEpochs:
             if first < end_offset
         }
 
-    def bounds(self, start_offset: int) -> Iterator[tuple[int, int]]:
-        """Yield (offset, epoch) for both ends of each epoch, from `start_offset` on."""
-        for epoch, (first, last) in self._spans.items():
-            if last >= start_offset:
-                yield max(first, start_offset), epoch
-                yield last, epoch
+    def forget_below(self, start_offset: int) -> None:
+        """Forget the deleted offsets.
+
+        A kill can bring them back. As in Apache Kafka, the file may no longer have their epochs.
+        """
+        self._spans = {
+            epoch: (max(first, start_offset), last)
+            for epoch, (first, last) in self._spans.items()
+            if last >= start_offset
+        }
+
+    def bounds(self) -> Iterator[tuple[int, int]]:
+        """Yield (offset, epoch) for both ends of each epoch."""
+        for epoch, span in self._spans.items():
+            for offset in span:
+                yield offset, epoch

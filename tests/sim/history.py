@@ -557,7 +557,8 @@ class History:
             replica.epochs.forget_from(offset)
         if epochs.verify is not None:
             return  # the log compares the file with its batches when it is first used
-        for offset, epoch in replica.epochs.bounds(partition.log_start_offset):
+        replica.epochs.forget_below(partition.log_start_offset)
+        for offset, epoch in replica.epochs.bounds():
             self._count("an offset keeps its epoch")
             found = epochs.epoch_for_offset(offset)
             # Unlike Kafka, a log stores its only epoch no sooner than its records, so a fault can
