@@ -66,7 +66,7 @@ def pytest_configure(config: pytest.Config) -> None:
     turns.watch()  # before tests are collected: pytest-trio takes trio.run then
 
 
-@pytest.hookimpl(wrapper=True)
+@pytest.hookimpl(wrapper=True, optionalhook=True)
 def pytest_xdist_auto_num_workers() -> Generator[None, int, int]:
     """Add a worker to `-n auto`, since tests with real processes mostly wait."""
     return (yield) + 1
