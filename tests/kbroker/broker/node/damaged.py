@@ -4,7 +4,6 @@ import trio
 
 from kbroker.compat.kit import request_for
 from kbroker.storage import file_names
-from kbroker.storage.record.any_format import batches, records
 from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.messages.incremental_alter_configs import IncrementalAlterConfigsResponse
@@ -104,14 +103,6 @@ def assert_whole(cluster, count=COUNT):
     assert log_of(cluster.node(A)) == log_of(cluster.node(B))
 
 
-def latest_values(node):
-    return {
-        record.key: record.value
-        for header, batch in batches(memoryview(log_of(node)))
-        for record in records(batch, header)
-    }
-
-
 async def append(cluster, key, sequence, value=BIG):
     record = NewRecord(cluster.node(A).clock.wall_ms(), key, value)
     batch = build_batch(
@@ -130,15 +121,6 @@ async def end(cluster, *, is_commit):
     request = WriteTxnMarkersRequest(markers=[marker])
     response = await ask(cluster, A, request, WriteTxnMarkersResponse)
     assert response.markers[0].topics[0].partitions[0].error_code == 0
-
-
-def bases(cluster, node_id):
-    return [each.base_offset for each in replica(cluster, node_id).log.segments]
-
-
-def aborted(cluster, node_id):
-    log = replica(cluster, node_id).log
-    return [each[:3] for segment in log.segments for each in segment.txn_index.records()]
 
 
 async def cleaner_off(cluster, *node_ids):
