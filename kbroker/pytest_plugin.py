@@ -103,7 +103,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     group.addoption(
         "--kafka-check",
         action="store_true",
-        help="fail tests whose Kafka clients lose, repeat or reorder records by a mistake",
+        help="fail tests whose Kafka clients lose, duplicate or reorder records by a mistake",
     )
     group.addoption(
         "--kafka-allow",

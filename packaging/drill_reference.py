@@ -11,7 +11,7 @@ from kbroker.drills.troubles.essentials import ESSENTIALS
 from kbroker.drills.troubles.moments import ANY_LINK, ANYWHERE, Site
 from kbroker.drills.troubles.trouble import Concerns, Exemption, Target, Trouble
 
-_OF_RECORDS = {Exemption.LOSS: "loss", Exemption.REPLAYS: "repeats"}
+_OF_RECORDS = {Exemption.LOSS: "loss", Exemption.REPLAYS: "duplicates"}
 _CONCERNED = {
     Concerns.DOUBLED: "that batch",
     Concerns.CALL: "that call's records",

@@ -95,7 +95,7 @@ def test_the_drill_of_the_example_finds_its_bug_and_tells_the_story_of_the_tutor
     found = shell(steps["example"], tmp_path)
     assert found.returncode == 65, found.stderr
     assert without_numbers(story) in without_numbers(found.stdout), found.stdout
-    assert "Repeat it: kbroker drill --example --only " in found.stdout
+    assert "Rerun it: kbroker drill --example --only " in found.stdout
     assert without_numbers(indent(entry, "    ")) in without_numbers(found.stdout)
 
 

@@ -28,7 +28,7 @@ COMMANDS = {
     "serve": "run a broker until it is stopped",
     "format": "format the directories of a broker before its first start",
     "run": "start a broker, run a command with it, and stop it",
-    "drill": "find out whether a test suite or a service loses, repeats or reorders records",
+    "drill": "find out whether a test suite or a service loses, duplicates or reorders records",
     "stop": "stop the broker or the cluster that runs in a data directory",
     "wait": "wait for a condition, such as a broker that is ready",
     "control": "inject faults, advance the clock and take snapshots of a broker for tests",

@@ -71,7 +71,7 @@ class DrillFinding(Finding):
     accepted_by: list[int] = field(default_factory=list)
     library_bug: str = ""  # a sentence, if this is a library's known bug; `fix` is then that bug's
     service: str = ""  # in a system, the service that is to blame
-    # The topics between two services in which its record was repeated, as it may be.
+    # The topics between two services in which its record was duplicated, as it may be.
     repeated_in: list[str] = field(default_factory=list)
     is_of_setup: bool = False  # a command could not start in the calm run, which shows no bug
 
@@ -262,7 +262,7 @@ class DrillReport:
     services: list[ServiceResult] = field(default_factory=list)  # empty without [services]
     # The groups and transactional producers that no trouble has hit, such as "the group audit".
     never_hit: list[str] = field(default_factory=list)
-    # Harms that are only warnings, such as "repeats at a clean restart".
+    # Harms that are only warnings, such as "duplicates at a clean restart".
     tolerated: list[str] = field(default_factory=list)
     order: int | None = None  # the number for --order, if the run has a search
     shard: str | None = None  # such as "2/8"; `untried` then has only cells of this shard

@@ -33,7 +33,7 @@ class Verdict:
     same_as: str | None = None  # the cell in which its cause was confirmed
     history: Sequence[Cell] = ()  # the cells to run in a row, if the failure needs several
     suspected: Sequence[DrillFinding] = ()  # errors that were not confirmed, and are warnings now
-    # The other failed repeats, followed by the rounds that led to them. Their errors may differ
+    # The other failed reruns, followed by the rounds that led to them. Their errors may differ
     # from this verdict's.
     other_rounds: Sequence[Verdict] = ()
     account: Account = field(default_factory=dict)  # empty until the start has ended

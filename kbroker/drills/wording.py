@@ -38,7 +38,7 @@ _HARMS: Final = {
     "lost": "records are lost",
     "wrong": "results are wrong",
     "stuck": "the work gets stuck",
-    "repeated": "records are repeated",
+    "repeated": "records are duplicated",
     "reordered": "records are reordered",
 }
 
@@ -189,7 +189,7 @@ def conclusion(report: DrillReport) -> str:
         _tally(report),
         never_hit_text(report),
         _tolerated_text(report),
-        "" if report.order is None else f"--order {report.order} repeats the search.",
+        "" if report.order is None else f"--order {report.order} reruns the search.",
     ]
     return " ".join(filter(None, sentences))
 
@@ -249,7 +249,7 @@ def confirmation_of(drill: DrillResult) -> str:
     """Say how often a failure came again, or return an empty string if it was not repeated."""
     if not drill.failures:
         return ""
-    repeats = count_text(drill.repeats, "repeat")
+    repeats = count_text(drill.repeats, "rerun")
     return f"It failed again in {drill.failures} of {repeats} on a fresh service."
 
 

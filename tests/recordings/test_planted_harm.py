@@ -17,7 +17,7 @@ from .replay import load, names, replay
 PROMISES = {
     "loss": "at-least-once",
     "changed value": "at-least-once",
-    "repeat": "exactly-once",
+    "duplicate": "exactly-once",
     "swap": "ordered",
 }
 DRAWS = 1

@@ -162,7 +162,7 @@ def test_a_repeat_in_a_compacted_topic_fails_the_calm_run_only_if_no_value_would
     assert "only the last record of each key counts" in found.reference.blind_spots[0]
     (error,) = replay(recording.with_options(invariant="true")).calm.errors
     assert error.message == (
-        "exactly-once cannot be checked: a repeat in invoices would not be noticed."
+        "exactly-once cannot be checked: a duplicate in invoices would not be noticed."
     )
 
 
@@ -179,7 +179,7 @@ def test_exactly_once_fails_the_calm_run_only_if_none_of_its_places_would_show_a
     found = replay(recording.with_options(expect="exactly-once", invariant="true"))
 
     assert len(found.calm.errors) == errors
-    assert any(re.match("A repeat in .*retries", each) for each in found.reference.blind_spots)
+    assert any(re.match("A duplicate in .*retries", each) for each in found.reference.blind_spots)
 
 
 @pytest.mark.parametrize("invariant", [None, "true"])

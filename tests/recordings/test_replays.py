@@ -170,7 +170,7 @@ VERDICTS = {
         "fetch+short": [],
         "commit+eviction": ["error stuck: stands-still:consumer", "warning stalled-member"],
     },
-    # At-least-once delivery allows repeats, but these are avoidable.
+    # At-least-once delivery allows duplicates, but these are avoidable.
     "random-group-id": {"commit+sigterm": ["warning repeated: new-group-id:handles"]},
     "handler-error-swallowed": {
         "write+down": ["error lost: failed-write-skipped:commit", "warning write-abandoned"]
@@ -295,7 +295,7 @@ def test_no_recording_contains_an_absolute_path():
 
 def test_a_repeat_after_a_crash_is_an_error_only_if_exactly_once_is_expected():
     allowed = drill_in(report_of("billing-crashes"), CRASH)
-    assert (allowed.outcome, allowed.reason) == ("ok", "1 repeat, as at-least-once allows")
+    assert (allowed.outcome, allowed.reason) == ("ok", "1 duplicate, as at-least-once allows")
     strict = verdicts_of("billing-crashes", expect="exactly-once")
     assert {cell: found for cell, found in strict.items() if found} == {
         CRASH: ["error repeated: redelivery:output"],

@@ -29,7 +29,7 @@ def test_a_loss_that_the_checker_sees_too_prints_one_entry():
 @pytest.mark.parametrize(
     ("name", "harm"),
     [
-        ("no-commit", "repeats at a clean restart"),
+        ("no-commit", "duplicates at a clean restart"),
         ("exits-at-bad-record", "a stop at an unreadable record"),
     ],
 )

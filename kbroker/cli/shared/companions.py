@@ -71,7 +71,7 @@ def add_companion_options(parser: argparse.ArgumentParser) -> None:
         "--check",
         action="append_const",
         const="kbroker.check=true",
-        help="report the mistakes by which clients lose, repeat or reorder records",
+        help="report the mistakes by which clients lose, duplicate or reorder records",
         **as_key,
     )
     parser.add_argument(

@@ -65,8 +65,8 @@ class OwnKeys(Keyed):
         "kbroker.check",
         BOOLEAN,
         False,
-        doc="Whether the requests of clients are checked for mistakes that lose, repeat or reorder "
-        "records. For tests only.",
+        doc="Whether the requests of clients are checked for mistakes that lose, duplicate or "
+        "reorder records. For tests only.",
     )
     kbroker_check_allow = Key[Strings](
         "kbroker.check.allow",

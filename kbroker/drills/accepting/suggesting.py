@@ -49,7 +49,7 @@ def with_advice(calm: DrillResult) -> DrillResult:
 
 
 def confirmed_error(verdict: Verdict, finding: DrillFinding) -> Error:
-    """Wrap a finding as an Error whose frequency says how many repeats of its cell had its harm."""
+    """Wrap a finding as an Error whose frequency says how many reruns of its cell had its harm."""
     if not verdict.failures or all(each.rule != finding.rule for each in verdict.errors):
         return Error(verdict, verdict.observed, finding)
     repeats = verdict.other_rounds[: verdict.failures - 1]

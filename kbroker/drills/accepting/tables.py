@@ -76,7 +76,7 @@ def read_accepted(
             check_id(each, links)
         frequency = _text(table, "frequency") if "frequency" in table else ""
         if frequency and counts_in(frequency) is None:
-            raise InvalidArgument('frequency must count failed repeats, as in "2 of 3".')
+            raise InvalidArgument('frequency must count failed reruns, as in "2 of 3".')
         return Accepted(
             reason=reason,
             harm=harm,

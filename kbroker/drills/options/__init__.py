@@ -173,7 +173,7 @@ class Options:
     expect: Literal["at-least-once", "exactly-once"] = option(
         "--expect",
         Choice("expectation", ("at-least-once", "exactly-once")),
-        "with exactly-once, repeated results fail a drill (default: at-least-once)",
+        "with exactly-once, duplicate results fail a drill (default: at-least-once)",
         default="at-least-once",
     )
     is_ordered: bool = option(
@@ -182,7 +182,7 @@ class Options:
     exactly_once: Sequence[str] = option(
         "--exactly-once TOPIC,...",
         "names",
-        "repeated records in these topics fail a drill, even between two services",
+        "duplicate records in these topics fail a drill, even between two services",
     )
     invariant: str | None = option(
         "--invariant SHELL",

@@ -31,7 +31,9 @@ if TYPE_CHECKING:
     from kbroker.drills.verdicts import Verdict
 
 UNTRIED: Final = "the budget left no time for it"
-BACKLOG_RESULTS: Final = "The results of the backlog, because its records repeat those of the seed."
+BACKLOG_RESULTS: Final = (
+    "The results of the backlog, because its records duplicate those of the seed."
+)
 _WORST_FIRST: Final = ("failed", "warning", "ok", "not reached", "untried")
 
 
@@ -234,7 +236,7 @@ def _reason(worst: Verdict, verdicts: Sequence[Verdict], known: Sequence[DrillFi
     is_system = worst.observed.is_system
     why_allowed = "where they are allowed" if is_system else "as at-least-once allows"
     remarks = [
-        f"{count_text(repeated, 'repeat')}, {why_allowed}" if repeated else "",
+        f"{count_text(repeated, 'duplicate')}, {why_allowed}" if repeated else "",
         f"{count_text(set_aside, 'record')} set aside" if set_aside else "",
     ]
     return "; ".join(filter(None, remarks))

@@ -32,6 +32,6 @@ def _harms_in(verdict: Verdict) -> Iterator[str]:
         and cell.does(Does.STOP_GRACEFULLY)
         and not cell.exempts(Exemption.REPEATS)
     ):
-        yield "repeats at a clean restart"
+        yield "duplicates at a clean restart"
     if "stuck" in rules and cell.bad_record is not None:
         yield "a stop at an unreadable record"

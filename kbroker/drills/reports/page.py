@@ -137,7 +137,7 @@ def _bug(bug: DrillBug, title: str, number: int, services: Sequence[ServiceResul
         ("Put through", _list(first_of(drill.troubles, LIST_MAX))),
         ("Confirmed", wording.confirmation_of(drill)),
         ("Seen in", _list(first_of(wording.places_of(bug), LIST_MAX), "names")),
-        ("Repeat it", element("code", printable(bug.repeat), class_="repeat")),
+        ("Rerun it", element("code", printable(bug.repeat), class_="repeat")),
         ("Before you accept it", " ".join(map(one_line, drill.on_accepting))),
         ("Accept it", _pasted(bug.to_accept)),
         ("Keep it", _pasted(bug.to_keep)),

@@ -19,7 +19,7 @@ Status: TypeAlias = Literal["failed", "unclear", "warning", "ok", "measured", "n
 # The question in words, the answer if all is well, and the answer after an error.
 QUESTIONS: Final[dict[Question, tuple[str, str, str]]] = {
     "availability": ("Does it work through trouble?", "No stall seen", "Stops working"),
-    "duplicates": ("Does it repeat records?", "No repeats seen", "Repeats records"),
+    "duplicates": ("Does it duplicate records?", "No duplicates seen", "Duplicates records"),
     "loss": ("Does it lose records?", "No loss seen", "Loses records"),
     "order": ("Does it keep each key's order?", "No reordering seen", "Reorders records"),
     "backlog": ("Does it catch up?", "Catches up", "Does not catch up"),
@@ -59,8 +59,8 @@ HARMS: Final[dict[str, tuple[Question, ...]]] = {
 }
 # These rules show harm that was really done. They are no errors only if the options allow it.
 _ALLOWED: Final = {
-    "repeated": "Repeats, as allowed",
-    "stored-twice": "Repeats, as allowed",
+    "repeated": "Duplicates, as allowed",
+    "stored-twice": "Duplicates, as allowed",
     "reordered": "Reorders, as allowed",
 }
 

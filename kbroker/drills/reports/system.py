@@ -33,7 +33,12 @@ LIST_MAX: Final = 50  # services in the text, and names of one kind for each
 LINE_CHARACTERS_MAX: Final = 26  # a longer name takes two lines, and then loses its middle
 NARROW_WIDTH_MAX: Final = 440  # of a drawing that leaves room for the story beside it
 RESULTS: Final = ":results"
-_HARMS: Final = {"lost": "lost", "repeated": "repeated", "reordered": "reordered", "wrong": "wrong"}
+_HARMS: Final = {
+    "lost": "lost",
+    "repeated": "duplicated",
+    "reordered": "reordered",
+    "wrong": "wrong",
+}
 _CHARACTER, _LINE, _PADDING, _HEAD = 7.3, 16, 5, 7  # pixels; the font is monospaced
 
 
@@ -127,8 +132,8 @@ def _marks(bug: DrillBug) -> Iterator[_Mark]:
     findings = wording.errors_in(bug.example)
     harmed = {source for each in findings for source in each.sources}
     for name in (e for each in findings for e in each.repeated_in if e not in harmed):
-        line = _Line("repeated, as it may be", "allowed")
-        yield _Mark(_Node("topic", name), line, f"A record was repeated in {name}, as it may be.")
+        line = _Line("duplicated, as it may be", "allowed")
+        yield _Mark(_Node("topic", name), line, f"A record was duplicated in {name}, as it may be.")
     if name := wording.service_to_blame(bug):
         yield _Mark(_Node("service", name), _Line("✕ to blame", "blamed"), f"{name} is to blame.")
     for finding in findings:

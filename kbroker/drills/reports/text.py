@@ -252,7 +252,7 @@ def _failure_lines(
     evidence = f"{seen} {wording.confirmation_of(drill)}".strip()
     lines += filter(None, [*circumstances, evidence])
     # The command is never cut, since it would then be another one.
-    lines.append(f"Repeat it: {printable(drill.repeat)}")
+    lines.append(f"Rerun it: {printable(drill.repeat)}")
     return [f"{one_line(drill.name)} FAILED. {one_line(drill.trouble)}", *_indented(lines)]
 
 

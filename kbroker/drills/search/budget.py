@@ -77,7 +77,11 @@ class Budget:
         schedule, sentences = self._schedule, []
         essential = schedule.essential
         others = [each for each in schedule.cells if each not in essential]
-        again = "" if schedule.order is None else f" --order {schedule.order} repeats their order."
+        again = (
+            ""
+            if schedule.order is None
+            else f" --order {schedule.order} reruns them in this order."
+        )
         if schedule.search_s == math.inf and schedule.cells:
             count = count_text(len(schedule.cells), "cell")
             return f"Trying {count}, for about {self._time_text(schedule.cells)}.{again}"

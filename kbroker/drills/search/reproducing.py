@@ -210,7 +210,7 @@ def _cleared(suspect: Verdict, slow: Rerun, *, is_out_of_time: bool) -> Rerun:
     until = f" before {_OUT_OF_TIME}" if is_out_of_time else ""
     doubt = (
         f"In {suspect.observed.cell}, one round ended with this: {first.rule}: {first.message}. "
-        f"No repeat did{until}, but one took {slow.slow_s:.0f} s to go on, so this counts as "
+        f"No rerun did{until}, but one took {slow.slow_s:.0f} s to go on, so this counts as "
         "slowness."
     )
     return slow._replace(verdict=replace(slow.verdict, observed=observed.with_unchecked([doubt])))
@@ -218,9 +218,7 @@ def _cleared(suspect: Verdict, slow: Rerun, *, is_out_of_time: bool) -> Rerun:
 
 def unconfirmed(suspect: Verdict, *, is_out_of_time: bool = False) -> Verdict:
     """Return a verdict with its errors turned into warnings, since no rerun has confirmed them."""
-    how = (
-        f"not in {count_text(suspect.repeats, 'repeat')}" if suspect.repeats else "was not repeated"
-    )
+    how = f"not in {count_text(suspect.repeats, 'rerun')}" if suspect.repeats else "was not rerun"
     if is_out_of_time:
         how += f" before {_OUT_OF_TIME}"
     findings = [

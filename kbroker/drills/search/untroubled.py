@@ -37,7 +37,7 @@ UNTROUBLED_S_MAX: Final = 90.0  # enough for a timer of a minute
 MARGIN: Final = 1.25
 MARGIN_S: Final = 3.0  # for results that came while the service was being stopped
 ROUND_S_MIN: Final = 0.25  # between the beginnings of two rounds, which bounds their number
-_VERBS: Final = {"lost": "loses", "repeated": "repeats"}  # by rule, the worse first
+_VERBS: Final = {"lost": "loses", "repeated": "duplicates"}  # by rule, the worse first
 
 
 @dataclass(frozen=True, slots=True)

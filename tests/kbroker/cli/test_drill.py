@@ -181,7 +181,7 @@ def test_the_failures_are_explained_even_if_a_file_can_no_longer_be_written(caps
         main(["drill", f"--json={folder}/a", *python(f"os.rmdir({str(folder)!r}); exit(1)")]) == 1
     )
     out, err = capsys.readouterr()
-    assert ("Repeat it" in out, "No such file" in err) == (True, True)
+    assert ("Rerun it" in out, "No such file" in err) == (True, True)
 
 
 @pytest.mark.parametrize(("others", "status"), [([], 1), ([outcomes.drill("eviction")], 0)])

@@ -52,7 +52,7 @@ def test_tests_that_fail_beside_an_error_of_the_checker_are_no_further_bug():
     ("rule", "title"),
     [
         ("command-failed", ", or a problem of the set-up: the service does not work"),
-        ("repeated", ": records are repeated"),
+        ("repeated", ": records are duplicated"),
     ],
 )
 def test_a_failed_calm_run_comes_first(rule, title):

@@ -36,7 +36,7 @@ Unnoticed: TypeAlias = "dict[Planted, set[str]]"  # the places in which each har
 _PROMISES: Final[dict[Planted, PromiseName]] = {
     "loss": "at-least-once",
     "changed value": "at-least-once",
-    "repeat": "exactly-once",
+    "duplicate": "exactly-once",
     "swap": "ordered",
 }
 _ORDER_FIX: Final = (
@@ -86,7 +86,7 @@ def blind_spots(options: Options, reference: Reference, unnoticed: Unnoticed) ->
     """Yield a sentence on each harm that would go unnoticed, with what the user can change."""
     tables = reference.baseline.expected.tables
     for harm, places in unnoticed.items():
-        in_tables = places.intersection(tables) if harm in ("repeat", "swap") else set()
+        in_tables = places.intersection(tables) if harm in ("duplicate", "swap") else set()
         if rest := places - in_tables:
             yield f"A {harm} in {_places_text(rest)}. {_advice(options, harm)}"
         if in_tables:
@@ -117,7 +117,7 @@ def unverifiable(
     """Yield an error for each stated promise whose breach would show in none of its places."""
     # In a table a repeat is harmless in itself. It matters, and shows, if it changes a last value.
     tables = reference.baseline.sources.intersection(reference.baseline.expected.tables)
-    hides_repeats = unnoticed["repeat"] - (tables - unnoticed["changed value"])
+    hides_repeats = unnoticed["duplicate"] - (tables - unnoticed["changed value"])
     for promise, places, service in _stated(options, reference):
         if promise == "ordered" and unnoticed["swap"].issuperset(places):
             yield own_finding(
@@ -132,7 +132,7 @@ def unverifiable(
             fix = "give the last service a command for its results, or name a topic with "
             fix += "--exactly-once"
             if places:
-                why = f"a repeat in {_places_text(places)} would not be noticed"
+                why = f"a duplicate in {_places_text(places)} would not be noticed"
                 fix = "compare results that show each record, or leave that check to --invariant "
                 fix += "and do not expect exactly-once"
             message = f"exactly-once cannot be checked: {why}."

@@ -199,7 +199,7 @@ def calm_difference(baseline: Baseline, second: CalmRound) -> DrillFinding | Non
         found = _failure(
             f"Two calm runs had different results: {len(ones)} with the seed written at once, and "
             f"{len(others)} with it written in portions.",
-            "The results depend on timing or on the run before, or the service loses or repeats "
+            "The results depend on timing or on the run before, or the service loses or duplicates "
             "records without any trouble.",
             f"{_SETUP_FIX}. If only the last record of each key counts, give its topic "
             "cleanup.policy=compact in the seed",

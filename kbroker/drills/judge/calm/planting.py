@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from kbroker.drills.judge.compare.outputs import Output
     from kbroker.drills.judge.inputs import Reference
 
-Planted: TypeAlias = Literal["loss", "changed value", "repeat", "swap"]
+Planted: TypeAlias = Literal["loss", "changed value", "duplicate", "swap"]
 FIELDS_MAX: Final = 20  # of one result, that are changed in turn
 _COLUMN: Final = re.compile(rb"[^\s|,;]+")
 
@@ -45,7 +45,7 @@ def planted(harm: Planted, reference: Reference, page: Page, place: str) -> Iter
         by_writer.setdefault(writer_of(each), []).append(each)
     # The first and the last result would also look like a restart or a hang.
     for chosen in (own[len(own) // 2] for own in by_writer.values()):
-        if harm == "repeat":
+        if harm == "duplicate":
             yield _with_outputs(page, [*outputs, chosen])
         elif harm == "loss":
             yield _with_outputs(page, [each for each in outputs if each != chosen])

@@ -119,7 +119,7 @@ def alike(expected: Expected) -> list[str]:
     for each in outputs:
         if (count := counts[expected.identify(each)]) > 1:
             return [
-                f"A loss that a repeat hides: {count} results have the same identity as {each}. "
+                f"A loss that a duplicate hides: {count} results have the same identity as {each}. "
                 "Give each result an id, and name it if you use --identify."
             ]
     return []

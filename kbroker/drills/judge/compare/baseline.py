@@ -162,7 +162,7 @@ class Baseline:
         new = [each for each in found.unexpected if each.source in self.sources]
         new = [each for each in new if self._owner(each) not in optional | doubtful]
         replaced = {each.source for each in missing}
-        # Another outcome is allowed, but the very same result twice is still a repeat.
+        # Another outcome is allowed, but the very same result twice is still a duplicate.
         own_places = (each for each in unusual if each.source in self.sources)
         again = self.expected.repeats_among(own_places, self._usual_copies)
         uncounted = doubtful | (free & {None})

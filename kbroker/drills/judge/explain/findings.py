@@ -39,7 +39,7 @@ if TYPE_CHECKING:
 
 RESULTS_MAX: Final = 100  # how many results a finding lists
 _ALLOWED_REPEAT: Final = Mistake(
-    "allowed-repeat", "At-least-once delivery repeats records after such troubles.", ""
+    "allowed-repeat", "At-least-once delivery duplicates records after such troubles.", ""
 )
 _SET_ASIDE: Final = Mistake(
     "gives-up", "The service gives up on a record during such troubles.", ""
@@ -127,7 +127,7 @@ def _wrong(part: Part, wrong: Sequence[Output]) -> DrillFinding:
 
 def _repeated(part: Part, case: Case, level: Level) -> DrillFinding:
     outputs, mistake, story = case.outputs, _ALLOWED_REPEAT, {}
-    what = "additional to those of the calm run" if Fact.ADDITIONAL in case.facts else "repeated"
+    what = "additional to those of the calm run" if Fact.ADDITIONAL in case.facts else "duplicated"
     if level != "note":
         evidence = part.evidence(outputs)
         mistake, story = why_repeated(evidence), story_fields(evidence, "has a result too many", [])

@@ -83,7 +83,7 @@ CREATED_MEANWHILE: Final = replace(
     past="found that another client had just done the same",
     manual="The topics or partitions have just been created, so the call gets "
     "`TOPIC_ALREADY_EXISTS` or `INVALID_PARTITIONS`.",
-    in_production="two instances start at once, or a client repeats a request",
+    in_production="two instances start at once, or a client retries a request",
     at=(Site.CREATE,),
     fault=CallFault(effect=_created_already),
 )

@@ -346,7 +346,7 @@ def _with_headers(records: list[GivenRecord]) -> Batch:
 
 HEADERS: Final = shaped(
     "odd-headers",
-    "records have further headers: null, empty, repeated and binary ones",
+    "records have further headers: null, empty, duplicate and binary ones",
     "a tracer, a mirror or a retry adds headers of its own",
     _in_batches(_with_headers),
     exemptions=OTHER_RESULTS,  # it may copy them into its results

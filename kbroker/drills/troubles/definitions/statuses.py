@@ -104,13 +104,13 @@ STATUS_404: Final = replace(
 STATUS_408: Final = _once(408, "a request arrives too slowly, or on a connection that has expired")
 # With many APIs it means "stored already", and so a service may take it for a success.
 STATUS_409: Final = _may_end_call(_of_writes(_once(409, "two writers change one resource at once")))
-STATUS_409_AFTER: Final = _of_writes(_after(409, "a proxy repeats a call that has taken effect"))
+STATUS_409_AFTER: Final = _of_writes(_after(409, "a proxy retries a call that has taken effect"))
 # Section 13.1. After `If-None-Match: *`, it means "stored already" too.
 STATUS_412: Final = _may_end_call(
     _of_conditional_writes(_once(412, "another writer has changed a resource since it was read"))
 )
 STATUS_412_AFTER: Final = _of_conditional_writes(
-    _after(412, "a proxy repeats a conditional call that has taken effect")
+    _after(412, "a proxy retries a conditional call that has taken effect")
 )
 STATUS_413: Final = _of_writes(_once(413, "one proxy of several has a lower limit on bodies"))
 # RFC 6585, section 4

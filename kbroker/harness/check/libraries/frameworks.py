@@ -320,7 +320,7 @@ _ROWS: Final = (
             "keep_failed": "return the last error from the handler, or call Nack()",
             "bad_record": "add middleware.PoisonQueue() to the router",
             "exactly_once": (
-                "give each result an id from its record and let readers drop repeats, because "
+                "give each result an id from its record and let readers drop duplicates, because "
                 "Watermill's publisher has no transactions"
             ),
             "exit_with_consumer": (

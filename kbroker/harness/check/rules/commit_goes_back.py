@@ -185,8 +185,8 @@ class CommitGoesBack(CheckRule):
         self, commit: Committed | CommitFailed, what: str, higher: int, *, is_stale: bool
     ) -> CheckFinding:
         if is_stale:
-            harm = ", so the next owner repeats records"
-            cause = "repeated a commit from before the partition was revoked"
+            harm = ", so the next owner duplicates records"
+            cause = "resent a commit from before the partition was revoked"
             fix = advice(commit.by, "revocation")
         else:
             # Commits in ascending order would silence this rule, and keep the loss.

@@ -164,8 +164,8 @@ class CommitOneShort(CheckRule):
             "warning",
             by,
             place,
-            f"Group {group} {what}, as at offset {offset} of {place}, so each restart repeats that "
-            "record.",
+            f"Group {group} {what}, as at offset {offset} of {place}, so each restart duplicates "
+            "that record.",
             f"Client {client_text(by)} seems to commit the offset of the record that it processed.",
             "commit the record's offset plus one",
             group=group,

@@ -113,7 +113,8 @@ class InputOutsideTransaction(PipelineRule):
         if repeat is None:
             harm = (
                 f"Group {commit.group} commits its offsets for {commit.place} apart from the "
-                "transactions with its output, so a crash between the two repeats or loses output."
+                "transactions with its output, so a crash between the two duplicates or loses "
+                "output."
             )
         else:
             first, second = repeat

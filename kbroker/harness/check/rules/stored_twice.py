@@ -1,4 +1,4 @@
-"""A batch repeats records that were stored but never acknowledged.
+"""A batch duplicates records that were stored but never acknowledged.
 
 A broker recognises a retry only by its producer id, epoch and sequence. So the retry is stored if
 it has no producer id, or if an idempotent producer has begun a new epoch in between.
@@ -255,4 +255,4 @@ class StoredTwice(CheckRule):
                 fix = f"{advice(doubt.by, 'one_in_flight')}, or write in transactions"
                 return f"{how} that followed {each.failure} in {each.place}", fix
         # A record that times out in the client raises the epoch too, with any number in flight.
-        return how, "write in transactions, or let consumers drop repeated records"
+        return how, "write in transactions, or let consumers drop duplicates"

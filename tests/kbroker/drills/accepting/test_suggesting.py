@@ -62,7 +62,7 @@ def test_a_bug_whose_repeat_had_another_harm_prints_one_entry_and_one_count():
 
     (entry,) = pasted(report)["accept"]
     assert (entry["id"], entry["frequency"]) == (EARLY_ID, "2 of 3")
-    assert "It failed again in 2 of 3 repeats" in details(report)
+    assert "It failed again in 2 of 3 reruns" in details(report)
     assert "--report FILE has 1 more entry to accept" in details(report)
     assert json.loads(json_text(report))["bugs"][0]["to_accept"].count("[[accept]]") == 2
     assert words(page_of(report).find("body")).count("[[accept]]") == 2
@@ -73,7 +73,7 @@ def test_a_bug_that_was_confirmed_in_two_cells_tells_of_the_one_in_its_entry():
     report = report_on([failure("db.1+reset+sigkill", EARLY), rare])
     (entry,) = pasted(report)["accept"]
     assert (entry["cells"], entry["frequency"]) == (["commit+sigkill"], "2 of 3")
-    assert "It failed again in 2 of 3 repeats" in details(report)
+    assert "It failed again in 2 of 3 reruns" in details(report)
 
 
 def test_harm_that_was_not_confirmed_also_has_the_lines_that_would_accept_it():

@@ -64,7 +64,7 @@ def report_of(*results, untried=()):
         ([], "untried: the budget left no time for it"),
         (
             [Verdict(observed(), [replace(checked("repeated", "note"), count=2)])] * 3,
-            "ok 6 repeats, as at-least-once allows",
+            "ok 6 duplicates, as at-least-once allows",
         ),
     ],
 )

@@ -66,7 +66,7 @@ def test_the_summary_has_the_interruption_the_shard_and_the_order():
     outcome = replace(run(CRASH), interrupted_by="SIGINT", shard="2/8", order=0, untried=["a+b"])
     assert details(outcome).splitlines()[-1] == (
         "Interrupted by SIGINT. Shard 2/8. 1 drill: 1 ok, 0 failed, 0 not reached. 3 of their 4 "
-        "cells were tried. --order 0 repeats the search."
+        "cells were tried. --order 0 reruns the search."
     )
     assert "--budget" not in details(outcome)
     assert headline(outcome) == "warning"

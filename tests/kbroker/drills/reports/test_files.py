@@ -70,7 +70,7 @@ def test_each_junit_failure_is_complete_by_itself():
     (crash, output), (again,) = cases(REPORT)["crash"], cases(REPORT)["again"]
     assert crash.attrib == {"message": "lost: harm of lost", "type": "lost"}
     assert again.attrib == {"message": "it lost one", "type": "lost"}
-    assert "killed\n  Repeat it: again crash" in crash.text
+    assert "killed\n  Rerun it: again crash" in crash.text
     assert "Fix: fix of lost" in again.text
     assert output.text == "last words"
 

@@ -40,7 +40,8 @@ REPORT = report(
 def test_the_page_opens_with_the_command_the_conclusion_the_bugs_and_the_six_questions():
     header, index, worst, _, questions, *_ = page_of(REPORT).find("body")
     assert (
-        words(index) == "Bug 1 of 2: records are lost crash Bug 2 of 2: records are repeated crash"
+        words(index)
+        == "Bug 1 of 2: records are lost crash Bug 2 of 2: records are duplicated crash"
     )
     assert worst.get("id") == "bug-1"
     conclusion = "3 drills: 1 ok, 1 failed, 1 not reached."
@@ -75,7 +76,7 @@ def test_each_bug_gets_a_section_with_its_errors_timeline_and_command():
     assert [words(each) for each in article if each.tag != "figure"] == [
         "Bug 1 of 2: records are lost crash: Trouble of crash.",
         "lost harm of lost Results 7 8 and 1 more Likely mistake cause of lost Fix fix of lost",
-        "Put through killed Seen in crash Repeat it again crash",
+        "Put through killed Seen in crash Rerun it again crash",
     ]
     assert words(second[1]) == "stored-twice harm of stored-twice Cause cause of stored-twice"
     assert article.find("figure/svg") is not None
@@ -145,8 +146,8 @@ def test_the_links_lead_to_the_failure():
     page = page_of(REPORT)
     assert [(each.text, each.get("href")) for each in page.iter("a")] == [
         ("Bug 1 of 2: records are lost", "#bug-1"),
-        ("Bug 2 of 2: records are repeated", "#bug-2"),
-        ("Repeats records", "#bug-2"),
+        ("Bug 2 of 2: records are duplicated", "#bug-2"),
+        ("Duplicates records", "#bug-2"),
         ("Loses records", "#bug-1"),
         ("crash", "#bug-1"),
     ]

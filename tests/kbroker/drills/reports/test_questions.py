@@ -64,7 +64,7 @@ def test_each_question_has_a_verdict_with_and_without_a_finding():
     rules = "stuck", "repeated", "lost", "reordered", "producer-per-record"
     assert list(zip(verdicts(), verdicts(*map(finding, rules)), strict=True)) == [
         ("No stall seen", "Stops working"),
-        ("No repeats seen", "Repeats records"),
+        ("No duplicates seen", "Duplicates records"),
         ("No loss seen", "Loses records"),
         ("No reordering seen", "Reorders records"),
         ("Catches up", "Does not catch up"),
@@ -115,7 +115,7 @@ def test_a_drill_that_failed_for_another_question_neither_acquits_nor_blames():
 @pytest.mark.parametrize(
     ("rule", "question", "verdict"),
     [
-        ("repeated", "duplicates", "Repeats, as allowed"),
+        ("repeated", "duplicates", "Duplicates, as allowed"),
         ("reordered", "order", "Reorders, as allowed"),
     ],
 )
@@ -130,13 +130,13 @@ def test_a_warning_puts_its_question_at_risk_and_hides_no_allowed_repeats():
     found = answer("duplicates", *warned)
     assert (found.status, found.verdict) == ("warning", "At risk")
     found = answer("duplicates", *warned, drill("c", finding("repeated", "note")))
-    assert found.verdict == "Repeats, as allowed"
+    assert found.verdict == "Duplicates, as allowed"
     assert found.evidence == ["Happened in c, where it is allowed.", "See commit-one-short below."]
 
 
 def test_a_retry_that_was_stored_twice_without_an_error_is_an_allowed_repeat():
     found = answer("duplicates", drill("a", finding("stored-twice", "warning")))
-    assert found.verdict == "Repeats, as allowed"
+    assert found.verdict == "Duplicates, as allowed"
 
 
 def test_a_note_of_the_checker_changes_no_answer():

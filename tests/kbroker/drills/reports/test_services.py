@@ -24,7 +24,7 @@ CRASH = EssentialResult(name="a crash", cells=[CELL], state="happened")
 @pytest.mark.parametrize("form", FORMS)
 def test_a_bugs_heading_names_the_service_that_is_to_blame(form):
     outcome = system(failed(CELL, CHARGED_TWICE))
-    assert "Bug 1 of 1, in payments: records are repeated" in form(outcome)
+    assert "Bug 1 of 1, in payments: records are duplicated" in form(outcome)
 
 
 def test_a_drills_line_its_test_case_and_the_json_name_the_service_that_is_to_blame():

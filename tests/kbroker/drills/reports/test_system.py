@@ -42,12 +42,12 @@ def test_a_bug_marks_the_trouble_the_allowed_repeat_the_blame_and_the_harm_in_wo
     assert [each for each in boxes_of(figure).values() if each[1:]] == [
         ["orders", "takes the input", "! hit by the trouble"],
         ["payments", "links: db", "✕ to blame"],
-        ["placed", "repeated, as it may be"],
-        ["results", "✕ repeated here"],
+        ["placed", "duplicated, as it may be"],
+        ["results", "✕ duplicated here"],
     ]
     told = (
-        "The trouble hit orders. A record was repeated in placed, as it may be. payments is to "
-        "blame. Results of payments are repeated."
+        "The trouble hit orders. A record was duplicated in placed, as it may be. payments is to "
+        "blame. Results of payments are duplicated."
     )
     assert figure.findtext("p") == told
     assert figure.find("div/svg").get("aria-label").endswith(told)

@@ -68,16 +68,16 @@ def test_a_failure_names_its_results_mistake_fix_troubles_and_command():
         "    Fix: fix of lost",
         "  The application was put through this:",
         "    a member was evicted",
-        "  Repeat it: again crash",
+        "  Rerun it: again crash",
         "",
-        "Bug 2 of 2: records are repeated",
+        "Bug 2 of 2: records are duplicated",
         "crash FAILED. Trouble of crash.",
         "  stored-twice: harm of stored-twice (3 times in all)",
         "    cause of stored-twice",
         "    Fix: fix of stored-twice",
         "  The application was put through this:",
         "    a member was evicted",
-        "  Repeat it: again crash",
+        "  Rerun it: again crash",
         "",
         "2 drills: 0 ok, 1 failed, 1 not reached.",
     ]
@@ -85,7 +85,7 @@ def test_a_failure_names_its_results_mistake_fix_troubles_and_command():
 
 def test_an_empty_cause_or_fix_gets_no_line():
     text = details(report(drill("a", finding("lost", cause="", fix="", count=4))))
-    assert text.split("\n")[2:4] == ["  lost: harm of lost", "  Repeat it: again a"]
+    assert text.split("\n")[2:4] == ["  lost: harm of lost", "  Rerun it: again a"]
 
 
 def test_a_failure_without_an_error_shows_its_reason_and_output():
@@ -105,7 +105,7 @@ def test_the_end_of_the_output_is_shown_without_colours_where_it_can_explain(rul
 def test_a_bug_is_told_once_and_names_its_drills():
     later = [drill(name, finding("lost", message="others")) for name in "bc"]
     bug, _ = details(report(drill("a", LOST), *later)).split("\n\n")
-    assert bug.split("\n")[-2:] == ["  Seen in a, b and c.", "  Repeat it: again a"]
+    assert bug.split("\n")[-2:] == ["  Seen in a, b and c.", "  Rerun it: again a"]
 
 
 @pytest.mark.parametrize(
@@ -133,7 +133,7 @@ def test_only_the_first_four_new_failures_show_their_output():
     failed = [drill(f"d{at}", finding("command-failed"), output=f"out {at}") for at in range(6)]
     text = details(report(*known, *failed))
     assert [at for at in range(6) if f"out {at}" in text] == [0, 1, 2]
-    assert text.count("Repeat it:") == 7
+    assert text.count("Rerun it:") == 7
 
 
 def test_long_lists_and_texts_are_cut_but_never_the_command():
@@ -147,7 +147,7 @@ def test_long_lists_and_texts_are_cut_but_never_the_command():
         "  and 15 more",
     ]
     assert f"    {'r' * 160}... (839 more characters)" in lines
-    assert [each for each in lines if len(each) > 700] == [f"  Repeat it: {'c' * 5000}"]
+    assert [each for each in lines if len(each) > 700] == [f"  Rerun it: {'c' * 5000}"]
 
 
 def test_warnings_come_before_notes_and_each_appears_once_with_its_drills():
@@ -241,7 +241,7 @@ def test_the_brief_form_sums_up_all_but_the_bugs():
         "  lost: harm of lost",
         "    Likely mistake: cause of lost",
         "    Fix: fix of lost",
-        "  Repeat it: again b",
+        "  Rerun it: again b",
         "",
         "Calm run: 3 gave 3",
         *(f"Warning in a: x{at}: harm of x{at}" for at in range(3)),

@@ -41,7 +41,7 @@ def test_a_periodic_repeat_is_one_bug_without_a_trouble():
     report = drilled([*COPIER, "periodic"], *cells, "idle+trickle", jobs=1)
     (bug,) = report.bugs
     assert (bug.harm, bug.drills) == ("repeated", ["calm"])
-    assert "repeats records without any trouble" in bug.example.findings[0].message
+    assert "duplicates records without any trouble" in bug.example.findings[0].message
     assert not any(each.has_warning for each in report.drills)
 
 

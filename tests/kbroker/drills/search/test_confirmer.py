@@ -75,7 +75,7 @@ async def test_a_stall_that_runs_out_of_time_is_a_warning_that_says_so(
     world.round_s, names = round_s, RESETS[: last + 1]
     (warning,) = (await world.run(names, essential=names))[names[-1]].findings
     assert warning.level == "warning"
-    assert f"not in {repeats} repeat" in warning.message
+    assert f"not in {repeats} rerun" in warning.message
     assert warning.message.endswith("before the time to confirm it ran out)")
     # The last replay begins by an estimate, which these slow rounds exceed by two of them.
     assert trio.current_time() - len(names) * round_s <= 90 + (3 + 2) * round_s

@@ -52,7 +52,7 @@ async def test_a_failure_that_never_comes_again_is_a_warning_that_says_so():
     verdict, *_ = await confirmed({PAIR: "000"})
     (finding,) = verdict.findings
     assert (finding.level, verdict.failures) == ("warning", 0)
-    assert "seen once, and not in 3 repeats" in finding.message
+    assert "seen once, and not in 3 reruns" in finding.message
 
 
 @pytest.mark.parametrize(

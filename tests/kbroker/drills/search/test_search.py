@@ -204,7 +204,7 @@ async def test_suspicions_beyond_the_limit_of_confirmations_stay_warnings(autoju
     world.findings = lambda name: [error_of(name)]
     verdicts = await world.run(RESETS[: CONFIRMATIONS_MAX + 1])
     assert list(failed(verdicts)) == RESETS[:CONFIRMATIONS_MAX]
-    assert "was not repeated" in verdicts[RESETS[CONFIRMATIONS_MAX]].findings[0].message
+    assert "was not rerun" in verdicts[RESETS[CONFIRMATIONS_MAX]].findings[0].message
 
 
 # An invariant allows the result, so that no repeats follow, but it may still hide a repeat.
@@ -411,7 +411,7 @@ async def test_a_further_bug_with_a_known_harm_gets_reruns_only_while_the_budget
     world.round_s, world.findings = 30, lambda name: [checked("lost", causes=[name])]
     verdict = (await world.run(RESETS[:2], budget_s=budget_s, essential=RESETS[:1]))[RESETS[1]]
     assert (verdict.failures, trio.current_time()) == (reruns, (5 + reruns) * 30)
-    assert ("not repeated" in verdict.findings[0].message) == (not reruns)
+    assert ("not rerun" in verdict.findings[0].message) == (not reruns)
 
 
 async def test_a_new_kind_of_harm_is_confirmed_after_the_budget(autojump_clock, world):
@@ -597,7 +597,7 @@ async def test_a_run_announces_its_estimated_time_and_then_its_progress(autojump
     await world.run(RESETS, budget_s=40, essential=RESETS[:6], on_long_work=told.append)
     assert told == [
         "Trying 6 essential cells, for about 10 s. The search has 40 s for 14 other cells. "
-        "--order 7 repeats their order.",
+        "--order 7 reruns them in this order.",
         "Tried 4 of 6 essential cells. The rest takes about 5 s.",
         "Tried 8 of 20 cells. The search has 22 s left.",
     ]

@@ -68,7 +68,7 @@ async def test_a_timer_that_repeats_records_is_one_failure_and_no_trouble_is_bla
     )
     found = await try_without_trouble(world.live.system, verdicts)
     (error,) = found.verdict.errors
-    assert error.message.startswith("The service repeats records without any trouble")
+    assert error.message.startswith("The service duplicates records without any trouble")
     assert trio.current_time() < 20
     found.clear(verdicts)
     assert [[e.rule for e in each.findings] for each in verdicts.values()] == [[], [], ["lost"]]

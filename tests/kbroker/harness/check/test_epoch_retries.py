@@ -49,7 +49,7 @@ def test_one_request_in_flight_is_not_advised_if_the_epoch_rose_for_another_reas
     story.write("a", 1, **sent(2))
     (found,) = story.findings()
     assert found.cause.endswith("after a lost response, under a new producer epoch.")
-    assert found.fix == "write in transactions, or let consumers drop repeated records."
+    assert found.fix == "write in transactions, or let consumers drop duplicates."
 
 
 def test_a_slow_request_that_ends_after_its_retry_is_reported(story):

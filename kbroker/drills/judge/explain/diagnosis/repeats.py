@@ -171,7 +171,7 @@ def _why_made_again(evidence: Evidence, since_s: float) -> Mistake | None:
         return of_checker(evidence, ["stored-twice"]) or Mistake(
             "write-sent-again",
             "The service sends a record again whose first write was stored after all.",
-            f"{fix}, or let readers drop repeats",
+            f"{fix}, or let readers drop duplicates",
         )
     for lost in (each for each in trace.own_calls() if each.effect.loses_response):
         again = next((e for e in trace.own_calls(lost.time_s) if e.link == lost.link), None)
@@ -206,7 +206,9 @@ def _why_late(evidence: Evidence) -> Mistake | None:
         if not trace.of(Joined, held.time_s, given_up_s):  # a rebalance would explain the repeat
             fix = _UNIQUE
             if evidence.topic is not None:
-                fix = "wait for the producer's own verdict on a write, or let readers drop repeats"
+                fix = (
+                    "wait for the producer's own verdict on a write, or let readers drop duplicates"
+                )
             return Mistake(
                 "slow-call-made-again",
                 "The service stops waiting for a slow call and does the work again, but the first "
@@ -250,13 +252,13 @@ def _why_redelivered(evidence: Evidence) -> Mistake:
         abrupt = Mistake(
             "no-commit-at-stop",
             "At SIGTERM, the service ends without a last commit and without closing its consumer. "
-            "So each deployment repeats records.",
-            f"{fix_for(evidence, 'orderly_stop')}. For the repeats after a crash, {fix}",
+            "So each deployment duplicates records.",
+            f"{fix_for(evidence, 'orderly_stop')}. For the duplicates after a crash, {fix}",
         )
         return uncommitted.in_place_of(abrupt) if has_tried else abrupt
     if stops and not (has_tried or trace.changes(*ENDS, after_s=first_s, before_s=last_s)):
         at_stop = "commit the finished records at SIGTERM, before closing the consumer"
-        return uncommitted._replace(fix=f"{at_stop}. For the repeats after a crash, {fix}")
+        return uncommitted._replace(fix=f"{at_stop}. For the duplicates after a crash, {fix}")
     return uncommitted
 
 

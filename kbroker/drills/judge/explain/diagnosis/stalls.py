@@ -39,7 +39,7 @@ def why_uncommitted(evidence: Evidence) -> Mistake:
     return Mistake(
         SYMPTOM,
         "After the trouble, the service handles its records but no longer commits them. Its lag "
-        "grows, and the next start repeats all that work.",
+        "grows, and the next start redoes all that work.",
         "",
     )
 

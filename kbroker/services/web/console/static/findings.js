@@ -37,7 +37,7 @@ export function findingsPage({ signal, about, query: { running, rule } }) {
     ], "wrap"],
     numberColumn("Times", "count"),
   ];
-  const none = empty("No findings", "Mistakes by which clients lose, repeat or reorder records appear here.");
+  const none = empty("No findings", "Mistakes by which clients lose, duplicate or reorder records appear here.");
   return [
     rule ? [heading(`Rule ${rule}`, link("findings", { running }, "All findings")), describeRule(rule, about.rules)] : heading("Findings"),
     filters(checkbox("Hide what running clients may still correct", "running", running)),

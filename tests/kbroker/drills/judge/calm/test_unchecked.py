@@ -34,7 +34,7 @@ def test_results_that_cannot_be_told_apart_are_mentioned():
 
 def test_the_calm_run_says_what_its_results_cannot_show():
     (same,) = unchecked(baseline_of(lines("a", "a")), profile())
-    assert same.partition(":")[0] == "A loss that a repeat hides"
+    assert same.partition(":")[0] == "A loss that a duplicate hides"
 
 
 @pytest.mark.parametrize(("callee", "said"), [(Site.COMMIT, [TIMED]), (Site.WRITE, []), (DB, [])])

@@ -152,7 +152,7 @@ Without a promise for its topic that is unreported, although it would be a note 
     stored-twice MAY_RESEND NO_PROMISE_THERE -> unreported
 With at-least-once, a batch was stored twice in spite of idempotence.
     stored-twice -> warning
-A note on a risk of repeats stays a note, although an error would become a warning.
+A note on a risk of duplicates stays a note, although an error would become a warning.
     stored-twice CHECKER_NOTES -> note
 With at-least-once, input is committed outside the transaction.
     input-outside-transaction -> warning
