@@ -123,12 +123,14 @@ def test_the_example_passes_its_drills_after_the_change_of_the_tutorial(tmp_path
         service.write_text(with_fix(service.read_text("utf-8")), "utf-8")
         options.write_text(options.read_text("utf-8") + entry * (name == "again"), "utf-8")
         done = shell(steps[name], folder.parent)
-        assert (done.returncode, " 0 failed" in done.stdout) == (0, True), done.stdout + done.stderr
+        assert (done.returncode, "\nPASSED: " in done.stdout) == (0, True), (
+            done.stdout + done.stderr
+        )
         return done.stdout
 
     with ThreadPoolExecutor() as pool:  # drills mostly wait
         again, essential, _ = pool.map(run, ("again", "essential", "nightly"))
     assert "It no longer fails in commit+sigkill." in again
-    assert re.search(r"^This result covers the \d+ essential troubles", essential, re.M)
+    assert "\nThey include all the basic ones" in essential
     reports = (tmp_path / "essential" / FOLDER / each for each in ("drill.html", "drill.xml"))
     assert all(each.stat().st_size for each in reports)

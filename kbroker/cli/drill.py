@@ -170,16 +170,13 @@ def run(arguments: argparse.Namespace) -> int:
     finally:
         shown = passwords.with_working_commands(outcome)
         print(brief(shown) if is_brief else f"\n{details(shown)}")
-    if outcome.interrupted_by is not None:
-        return 128 + signal.Signals[outcome.interrupted_by]
-    if outcome.has_failed:
-        return CHECK_FAILED_STATUS
-    if outcome.untried and not any(each.result == "ok" for each in outcome.drills[1:]):
-        if options.search_s:
-            raise UserError("The budget ended before any drill was reached. Raise --budget.")
-        if options.shard is None:  # a shard may have none that the service can meet
-            raise UserError("No essential trouble was reached, so the run has shown nothing.")
-    return 0
+    return exit_status(outcome)
+
+
+def exit_status(report: DrillReport) -> int:
+    if report.interrupted_by is not None:
+        return 128 + signal.Signals[report.interrupted_by]
+    return CHECK_FAILED_STATUS if report.has_failed else int(report.has_shown_nothing)
 
 
 def options_of(

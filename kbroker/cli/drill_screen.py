@@ -5,7 +5,8 @@ from __future__ import annotations
 import sys
 from typing import TYPE_CHECKING
 
-from kbroker.drills.reports.text import CELL_WIDTH, NAME_WIDTH, is_unplanned, line
+from kbroker.drills.reports.coverage import is_unplanned
+from kbroker.drills.reports.text import CELL_WIDTH, NAME_WIDTH, line
 from kbroker.drills.wording import SUSPECTED
 
 if TYPE_CHECKING:
@@ -24,7 +25,7 @@ class Screen:
 
     def show(self, result: DrillResult) -> None:
         is_service = self._options.is_service
-        # The details sum up such drills, of which a simple service has many.
+        # The summary sums up such drills, of which a simple service has many.
         is_summed_up = is_service and is_unplanned(result) and not self._options.only
         if not self._is_brief and not is_summed_up:
             with self._bar.hidden():

@@ -70,7 +70,7 @@ def drill(
     """Run a test suite or a service through the drills, and return the report.
 
         report = drill(["python", "billing.py"], service=True, seed="orders.jsonl")
-        assert not report.has_failed, report
+        assert not report.has_failed, str(report)
 
     The arguments are the options of `kbroker drill`, and from `nodes` on those of `cluster`.
     `services` has the table of each service of a system by its name, in place of `command`.
@@ -90,6 +90,7 @@ def drill(
     from .options.reading import names_in, read_options
     from .options.values import read_templates
     from .reports.passwords import Passwords
+    from .reports.text import PrintableReport
     from .runner import run_drills
     from .seed.loading import drill_seed
 
@@ -149,7 +150,7 @@ def drill(
             raise
         except UserError as error:
             raise BrokerFailed(str(error)) from error
-    return Passwords(options).with_hidden_commands(report)
+    return PrintableReport.of(Passwords(options).with_hidden_commands(report))
 
 
 def _as_on_command_line(arguments: Mapping[str, Any]) -> tuple[dict[str, Any], dict[str, object]]:

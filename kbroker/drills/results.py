@@ -254,6 +254,7 @@ class DrillReport:
     is_service: bool
     drills: list[DrillResult]
     untried: list[str] = field(default_factory=list)  # the cells for which the budget had no time
+    promised: list[PromiseName] = field(default_factory=list)  # by the options of a service
     # The rest is only for a service whose calm run has passed.
     essential: list[EssentialResult] = field(default_factory=list)
     accepted: list[AcceptedResult] = field(default_factory=list)
@@ -289,3 +290,11 @@ class DrillReport:
     def has_failed(self) -> bool:
         is_unproven = bool(self.failed_essentials or self.unverified_promises)
         return is_unproven or any(each.result == "failed" for each in self.drills)
+
+    @property
+    def has_shown_nothing(self) -> bool:
+        """True if the run has ended with untried cells, before any drill was reached."""
+        if not self.untried or any(each.result != "not reached" for each in self.drills[1:]):
+            return False
+        # Without a search, a shard may have no essential trouble that the service can meet.
+        return self.order is not None or self.shard is None

@@ -33,6 +33,10 @@ TO_ACCEPT_UNCONFIRMED: Final = (
 )
 TO_KEEP: Final = "To try it in every run, append these lines to the options file:"
 SETUP_TITLE: Final = "A problem of the set-up: a command fails before anything can be tested"
+UNVERIFIED: Final = (
+    "could not be checked for any record of a place: they had other results than in the calm run. "
+    "Name the fields that stay the same with --identify, or leave that promise to --invariant."
+)
 SUSPECTED: Final = "Suspected in"  # begins the sentences that stay on the terminal during a search
 _HARMS: Final = {
     "lost": "records are lost",
@@ -196,11 +200,7 @@ def conclusion(report: DrillReport) -> str:
 
 def unverified_text(promise: str) -> str:
     """Say that a run fails since it could not check a stated promise, and what to change."""
-    return (
-        f"The run fails, because {promise} could not be checked for any record of a place: they "
-        "had other results than in the calm run. Name the fields that stay the same with "
-        "--identify, or leave that promise to --invariant."
-    )
+    return f"The run fails, because {promise} {UNVERIFIED}"
 
 
 def never_hit_text(report: DrillReport, names_max: int = NAMES_MAX) -> str:

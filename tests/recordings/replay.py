@@ -15,7 +15,7 @@ from kbroker.drills.judge.rounds import judge_start
 from kbroker.drills.listing import bugs_in
 from kbroker.drills.options import Options
 from kbroker.drills.outcomes.bugs import with_bugs
-from kbroker.drills.outcomes.coverage import promise_results, service_results
+from kbroker.drills.outcomes.coverage import promise_results, promised_by, service_results
 from kbroker.drills.outcomes.drills import calm_result, drill_result
 from kbroker.drills.plan.planning import Planned
 from kbroker.drills.results import DrillReport
@@ -49,7 +49,9 @@ class Replay(NamedTuple):
         """Return the report of a run in which each error counts as confirmed."""
         options, reference = self.options, self.reference
         calm = with_advice(calm_result(options, reference, self.calm))
-        report = DrillReport(command=options.command, is_service=True, drills=[calm])
+        report = DrillReport(
+            command=options.command, is_service=True, drills=[calm], promised=promised_by(options)
+        )
         if self.calm.errors:
             return replace(report, bugs=bugs_in([calm]))
         final = FinalVerdicts()

@@ -22,6 +22,7 @@ from kbroker.drills.reports.files import junit_text
 from kbroker.drills.reports.page import html_text
 from kbroker.drills.results import Accepted
 from kbroker.drills.verdicts import HELD
+from tests.kbroker.drills.reports.outcomes import unwrapped
 from tests.kbroker.drills.samples import Books, invoice
 
 from .replay import load, replay
@@ -82,8 +83,8 @@ def test_a_repeat_that_looks_like_another_outcome_is_listed_as_not_checked():
     assert (report.bugs, report.unverified_promises) == ([], ["exactly-once"])
     sentence = f"exactly-once for some records, since {Exemption.INVARIANT}."
     assert sentence in report.drills[1].unchecked
-    for form in (text.details, html_text):
-        assert f"times, since {Exemption.INVARIANT}." in form(report)
+    assert "exactly-once   UNPROVEN" in text.details(report)
+    assert f"times, since {Exemption.INVARIANT}." in html_text(report)
 
 
 def test_a_repeat_with_other_values_does_not_count_as_held_under_at_least_once():
@@ -94,7 +95,9 @@ def test_a_repeat_with_other_values_does_not_count_as_held_under_at_least_once()
     page.history.update(dict.fromkeys(page.history, page.outputs))
 
     assert promises_of(recording) == {"at-least-once": (47, 0, {OTHER_VALUES: 1})}
-    assert f"for some records, since {OTHER_VALUES}." in text.details(replay(recording).report())
+    assert f"for some records, since {OTHER_VALUES}." in unwrapped(
+        text.details(replay(recording).report())
+    )
 
 
 def with_another_outcome_for_each_record(recording, place="invoices"):
@@ -122,7 +125,9 @@ def test_a_stated_promise_that_an_invariant_hides_in_every_round_fails_the_run(o
 
     assert (report.unverified_promises, report.has_failed) == (unverified, bool(unverified))
     for form in (text.brief, html_text, junit_text):
-        assert ("could not be checked for any record" in form(report)) == bool(unverified)
+        assert ("could not be checked for any record" in unwrapped(form(report))) == bool(
+            unverified
+        )
     assert not replace(report, interrupted_by="SIGINT").has_failed
 
 
@@ -134,11 +139,10 @@ def test_a_promise_that_an_invariant_hides_in_one_place_fails_although_it_held_i
     assert report.unverified_promises == ["exactly-once"]
 
 
-def test_each_form_of_the_report_gives_the_counts_in_one_sentence():
+def test_the_page_gives_the_counts_in_one_sentence():
     report = replay(load("chain-skips-aborted")).report()
     counts = "at-least-once 8 held, 10 broken, 30 not checked; exactly-once 36 held."
-    for form in (text.brief, text.details, html_text):
-        assert f"Promises, for each record and place: {counts}" in form(report)
+    assert f"For each record and place: {counts}" in html_text(report)
 
 
 def test_a_correct_service_without_an_invariant_has_no_blind_spot():

@@ -8,9 +8,22 @@ from kbroker.drills.judge.compare.outputs import LINES, Output
 from kbroker.drills.reports.files import json_text
 from kbroker.drills.reports.text import brief, details
 from kbroker.drills.troubles.events import Wrote
-from tests.kbroker.drills.reports.outcomes import page_of, words
+from tests.kbroker.drills.reports.outcomes import page_of, unwrapped, words
+from tests.kbroker.drills.reports.summaries import check_summary
 
-from .replay import load, replay, report_of
+from .replay import load, names, replay, report_of
+
+
+@pytest.mark.parametrize("name", names())
+def test_the_summary_of_each_recording_agrees_with_the_exit_status(name):
+    check_summary(report_of(name))
+
+
+def test_a_failed_calm_run_has_a_line_for_each_promise_of_the_options():
+    report = report_of("calm-key-missing", expect="exactly-once")
+    assert report.promised == ["at-least-once", "exactly-once", "ordered"]
+    assert "  exactly-once   not checked: no failure scenario was tried\n" in brief(report)
+    assert "  ordered        BROKEN by 1 bug: reordered records\n" in brief(report)
 
 
 def test_notes_on_allowed_repeats_do_not_follow_a_bug_in_the_terminal():
@@ -35,13 +48,13 @@ def test_a_loss_that_the_checker_sees_too_prints_one_entry():
 )
 def test_the_summary_names_a_tolerated_harm_and_how_to_fail_on_it(form, name, harm):
     text = form(report_of(name, expect="at-least-once"))
-    assert f"The warnings include {harm}; --fail-on warning fails on them." in text
+    assert f"which include {harm}. --fail-on warning fails the run on them." in unwrapped(text)
     strict = report_of(name, expect="at-least-once", fail_on="warning")
-    assert (strict.has_failed, "The warnings include" in form(strict)) == (True, False)
+    assert (strict.has_failed, "which include" in form(strict)) == (True, False)
 
 
 def test_the_summary_names_no_tolerated_harm_for_another_warning():
-    assert "The warnings include" not in details(report_of("two-epochs", fail_on="error"))
+    assert "which include" not in details(report_of("two-epochs", fail_on="error"))
 
 
 def test_many_masked_fields_are_summed_up_and_the_files_list_them_all():

@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
 
     from kbroker.drills.options import Options
+    from kbroker.drills.options.services import ServiceOptions
     from kbroker.drills.plan.fixed import Fixed
     from kbroker.drills.plan.schedule import Schedule
     from kbroker.drills.troubles.cells import Cell
@@ -156,6 +157,17 @@ def service_results(options: Options, whole: Profile) -> list[ServiceResult]:
         )
         found.append(result)
     return found
+
+
+def promised_by(options: Options) -> list[PromiseName]:
+    """Return the promises that the options state for any of the results."""
+    holders: tuple[Options | ServiceOptions, ...] = (options, *options.services)
+    stated: dict[PromiseName, object] = {
+        "at-least-once": True,
+        "exactly-once": options.exactly_once or any(e.expect == "exactly-once" for e in holders),
+        "ordered": any(each.is_ordered for each in holders),
+    }
+    return [name for name, is_stated in stated.items() if is_stated]
 
 
 def promise_results(verdicts: FinalVerdicts) -> list[PromiseResult]:

@@ -133,7 +133,7 @@ def plan(
         cells = tuple(
             e for e in possible if e not in skipped and not _is_skipped(each, e.service, skip)
         )
-        reason = None if cells else "its cells are skipped" if possible else reasons[each.cells[0]]
+        reason = None if cells else "--skip leaves it out" if possible else reasons[each.cells[0]]
         found.append(Planned(each._replace(cells=cells), reason))
     return found
 

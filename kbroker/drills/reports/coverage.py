@@ -5,13 +5,36 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from kbroker.common.text import count_text
-from kbroker.drills.wording import names_text, of_service, one_line, subject_of
+from kbroker.drills.wording import CALM, names_text, of_service, one_line, subject_of
 
 if TYPE_CHECKING:
-    from kbroker.drills.results import AcceptedResult, DrillReport, EssentialResult
+    from kbroker.drills.results import AcceptedResult, DrillReport, DrillResult, EssentialResult
 
 SERVICES_MAX: Final = 12  # that are named
+SCENARIO: Final = "failure scenario"  # the summary's term for a cell, or for a drill of a suite
 _PASSED: Final = ("ok", "warning", "accepted")
+
+
+def scenarios_tried(report: DrillReport) -> int:
+    """Count the cells of a service, or the drills of a test suite, that have passed or failed."""
+    names: set[str] = set()
+    for drill in report.drills:
+        if drill.name != CALM and drill.result != "not reached":
+            cells = [each.name for each in drill.cells if each.result in (*_PASSED, "failed")]
+            names.update(cells or [drill.name])
+    return len(names)
+
+
+def is_unplanned(drill: DrillResult) -> bool:
+    """Return True for a service's drill that the calm run has shown to be impossible."""
+    return drill.result == "not reached" and not drill.cells and drill.name != CALM
+
+
+def services_without_own(report: DrillReport) -> list[str]:
+    """Return the services of a system that have met no trouble of their own."""
+    cells = (cell for each in report.drills for cell in each.cells)
+    hit = {each.service for each in cells if each.result in (*_PASSED, "failed")}
+    return [each.name for each in report.services if each.name not in hit and report.services[1:]]
 
 
 def coverage(report: DrillReport) -> str:
@@ -46,19 +69,21 @@ def coverage(report: DrillReport) -> str:
 
 
 def promises_text(report: DrillReport) -> str:
-    """Count in one sentence how often each promise held, or return an empty string without any."""
+    """Count how often each promise held, or return an empty string without any."""
     parts = []
     for each in report.promises:
         counts = {"broken": each.broken, "not checked": sum(each.not_checked.values())}
         rest = "".join(f", {count:,} {state}" for state, count in counts.items() if count)
         parts.append(f"{each.name} {each.held:,} held{rest}")
-    return f"Promises, for each record and place: {'; '.join(parts)}." if parts else ""
+    is_broken = any(each.broken for each in report.promises)
+    note = " Broken also counts harm that is accepted, or that no rerun has confirmed." * is_broken
+    return f"For each record and place: {'; '.join(parts)}.{note}" if parts else ""
 
 
 def unchecked_promises(report: DrillReport) -> list[str]:
     """Return a sentence on each reason why a promise was not checked for some records."""
     return [
-        f"{each.name} {count_text(count, 'time')}, since {reason}."
+        f"{each.name} was not checked {count_text(count, 'time')}, since {reason}."
         for each in report.promises
         for reason, count in each.not_checked.items()
     ]
@@ -66,12 +91,11 @@ def unchecked_promises(report: DrillReport) -> list[str]:
 
 def _services_text(report: DrillReport) -> str:
     """Say which services have met a trouble of their own, after a space."""
-    cells = (cell for each in report.drills for cell in each.cells)
-    hit = {each.service for each in cells if each.result in _PASSED}
     if not report.services[1:]:
         return ""
-    covered = names_text([e.name for e in report.services if e.name in hit], SERVICES_MAX)
-    others = names_text([e.name for e in report.services if e.name not in hit], SERVICES_MAX)
+    missed = services_without_own(report)
+    covered = names_text([e.name for e in report.services if e.name not in missed], SERVICES_MAX)
+    others = names_text(missed, SERVICES_MAX)
     if not covered:
         return " No service had a trouble of its own."
     rest = f", but not {one_line(others)}" if others else ""

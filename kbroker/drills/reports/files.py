@@ -19,6 +19,7 @@ if TYPE_CHECKING:
 
 SUITE: Final = "kbroker drill"
 OUTPUT_LINES_MAX: Final = 200
+LIST_MAX: Final = 50  # groups that no trouble has hit, and things not checked
 
 
 def json_text(report: DrillReport) -> str:
@@ -52,7 +53,7 @@ def junit_text(report: DrillReport) -> str:
     cases += map(_unverified_case, report.unverified_promises)
     suite = element("testsuite", *cases, name=SUITE, time=seconds)
     blocks = [*map("\n".join, text.bug_blocks(report))] or [coverage(report)]
-    blocks.append(wording.never_hit_text(report, text.NEVER_HIT_MAX))
+    blocks.append(wording.never_hit_text(report, LIST_MAX))
     if summary := "\n\n".join(filter(None, blocks)):
         suite.append(element("system-out", summary))
     return junit_document(element("testsuites", suite, name=SUITE, time=seconds))
@@ -84,6 +85,7 @@ def _test_case(drill: DrillResult) -> Element:
     case = element("testcase", classname=SUITE, name=drill.name, time=f"{drill.seconds:.3f}")
     reason = wording.one_line(wording.reason_of(drill))
     lines = text.remark_lines([drill])
+    lines += (f"Not checked: {each}" for each in wording.first_of(drill.unchecked, LIST_MAX))
     if drill.result == "failed":
         rule = next((each.rule for each in wording.errors_in(drill)), "failed")
         case.append(element("failure", text.failure_text(drill), message=reason, type=rule))

@@ -23,9 +23,11 @@ from .coverage import (
     unchecked_promises,
 )
 from .grid import grid
+from .promises import FAILING, promise_lines
 from .questions import Answer, answers, shows_harm
 from .system import drawing, services_hit
 from .timeline import timeline
+from .untested import TITLE, untested
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
@@ -71,7 +73,7 @@ def html_text(report: DrillReport) -> str:
         element("p", f"{wording.subject_of(report)} ", subject, class_="muted"),
         element("p", conclusion, class_=f"conclusion {status}"),
         element("p", covered, class_="coverage") if (covered := coverage(report)) else None,
-        element("p", counts, class_="coverage") if (counts := promises_text(report)) else None,
+        _promises(report),
     )
     # A failed drill or cell links to its worst bug.
     targets: dict[str, str] = {}
@@ -93,10 +95,24 @@ def html_text(report: DrillReport) -> str:
         *_essential(report),
         *_overview(report, targets),
         *_remarks(report),
+        *_untested(report),
         element("footer", _limits(report), class_="muted"),
     )
     html = ElementTree.tostring(element("html", head, body, lang="en"), "unicode", method="html")
     return f"<!doctype html>\n{html}\n"
+
+
+def _promises(report: DrillReport) -> Element:
+    rows = (
+        element(
+            "li",
+            element("b", each.name),
+            f" {each.text}",
+            class_="failed" if each.state in FAILING else "plain",
+        )
+        for each in promise_lines(report)
+    )
+    return element("ul", *rows, class_="promises")
 
 
 def _card(answer: Answer, bugs: Sequence[DrillBug], targets: Mapping[str, str]) -> Element:
@@ -171,9 +187,6 @@ def _system(report: DrillReport) -> Iterator[Element]:
     if (figure := drawing(report.services)) is not None:
         yield element("h2", "The system")
         yield element("section", figure, class_="card")
-    if report.never_hit:
-        yield element("h2", "Never hit by a trouble")
-        yield element("section", _list(first_of(report.never_hit, LIST_MAX)), class_="card")
 
 
 def _accepted(report: DrillReport) -> Iterator[Element]:
@@ -300,11 +313,18 @@ def _remarks(report: DrillReport) -> Iterator[Element]:
         findings = [_finding(each.finding, each.drills) for each in remarks[:LIST_MAX]]
         yield element("h2", "Warnings and notes")
         yield element("section", *findings, _rest(remarks), class_="card")
-    if unchecked := [*wording.unchecked_in(drills), *unchecked_promises(report)]:
-        yield element("h2", "Not checked")
-        yield element("section", _list(first_of(unchecked, LIST_MAX)), class_="card")
-    masked = [field for each in drills for field in each.masked]
-    if masked[wording.NAMES_MAX :]:  # more than "Not checked" lists
+
+
+def _untested(report: DrillReport) -> Iterator[Element]:
+    """Yield the whole list of what was not tested, and the details that it only sums up."""
+    if items := untested(report, LIST_MAX):
+        yield element("h2", TITLE)
+        yield element("section", _list(items[:LIST_MAX]), _rest(items), class_="card")
+    if counts := promises_text(report):
+        yield element("h2", "Promises in numbers")
+        yield element("section", _list([counts, *unchecked_promises(report)]), class_="card")
+    masked = [field for each in report.drills for field in each.masked]
+    if masked[wording.NAMES_MAX :]:  # more than "Not tested" lists
         yield element("h2", "Fields that are not compared")
         yield element("section", _list(first_of(masked, MASKED_MAX)), class_="card")
 

@@ -43,7 +43,7 @@ _FOLDERS: Final = ("PWD", "OLDPWD")  # the shell's variables
 _KEYWORDS: Final = (
     *("name", "result", "level", "rule", "kind", "questions", "untried"),
     *("cells", "confirmed_in", "same_as", "state", "harm", "seen_in", "passed_in"),
-    *("to_accept", "to_keep", "repeat", "command", "service"),
+    *("to_accept", "to_keep", "repeat", "command", "service", "promised"),
 )
 _NAME: Final = (
     r"(?:password|passwd|passphrase|(?<![a-z])(?:pass|pw)|pwd|secret|key_base|token|credentials?"

@@ -2,45 +2,50 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
+from dataclasses import fields, replace
 from typing import TYPE_CHECKING, Final
 
 from kbroker.common.text import count_text, printable
 from kbroker.drills import wording
 from kbroker.drills.accepting.tables import tables_in
 from kbroker.drills.listing import setup_problem
+from kbroker.drills.results import DrillReport
 from kbroker.drills.wording import first_of, one_line
 
-from .coverage import (
-    accepted_state_text,
-    accepted_title,
-    coverage,
-    essential_text,
-    promises_text,
-    unchecked_promises,
-)
+from .coverage import accepted_state_text, accepted_title
+from .summary import summary_lines
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
-    from kbroker.drills.results import DrillFinding, DrillReport, DrillResult, StoryLine
+    from kbroker.drills.results import DrillFinding, DrillResult, StoryLine
 
 NAME_WIDTH: Final = 19
 CELL_WIDTH: Final = 34  # for a service, whose cells have longer names
 REASON_CHARACTERS_MAX: Final = 160
 FULL_FAILURES_MAX: Final = 4  # further ones lack the troubles and the output
-FINDINGS_MAX: Final = 5  # errors of one drill, and things not checked
+FINDINGS_MAX: Final = 5  # errors of one drill
 REMARKS_MAX: Final = 8
 RESULTS_MAX: Final = 5
 TROUBLES_MAX: Final = 5
 OUTPUT_LINES_MAX: Final = 15
 BRIEF_LINES_MAX: Final = 5  # of the output, beside a story
 BRIEF_WARNINGS_MAX: Final = 3
-BRIEF_MISSED_MAX: Final = 5  # essential troubles that failed to happen
-NEVER_HIT_MAX: Final = 50
 TO_PASTE: Final = "Append to the options file, to {}:"
-MORE: Final = "--verbose and --report FILE show each drill, and all details."
 TROUBLE_MARK: Final = "  <- the trouble"
+
+
+class PrintableReport(DrillReport):
+    """A report whose `str` is the bugs and the summary, as for the message of an assertion."""
+
+    __slots__ = ()
+
+    @classmethod
+    def of(cls, report: DrillReport) -> PrintableReport:
+        return cls(**{each.name: getattr(report, each.name) for each in fields(report)})
+
+    def __str__(self) -> str:
+        return brief(self)
 
 
 def line(result: DrillResult, calm: DrillResult | None = None, width: int = NAME_WIDTH) -> str:
@@ -64,38 +69,25 @@ def line(result: DrillResult, calm: DrillResult | None = None, width: int = NAME
 
 
 def details(report: DrillReport) -> str:
-    """Return the bugs, the warnings and notes, and the conclusion, without a last line feed."""
-    blocks = bug_blocks(report)
-    untried = wording.names_text(report.untried)
-    advice = "" if report.interrupted_by else " Raise --budget, or choose with --only."
-    left = [f"Untried: {one_line(untried)}.{advice}"]
+    """Return the bugs, the warnings and notes, and the summary, without a last line feed."""
     drills = map(_without_allowed_repeats, report.drills) if report.bugs else report.drills
-    blocks += [remark_lines([*drills]), _unconfirmed_lines(report), _unplanned_lines(report)]
-    blocks += [_accepted_lines(report), _missed_lines(report), left if untried else []]
-    if report.never_hit[wording.NAMES_MAX :]:  # more than the conclusion names
-        blocks.append(_listed("Never hit:", first_of(report.never_hit, NEVER_HIT_MAX)))
-    blocks.append(_listed("Promises that were not checked:", unchecked_promises(report)))
-    blocks.append(_summary_lines(report))
+    blocks = [*bug_blocks(report), remark_lines([*drills]), _unconfirmed_lines(report)]
+    blocks += [_accepted_lines(report), summary_lines(report)]
     return "\n\n".join("\n".join(lines) for lines in blocks if lines)
 
 
 def brief(report: DrillReport) -> str:
     """Return the bugs, and sum up the rest, for a user who has not seen each drill's line."""
     blocks = [*bug_blocks(report, is_brief=True), _brief_remarks(report)]
-    blocks.append(_missed_lines(report, BRIEF_MISSED_MAX))
     if report.has_failed:  # with its bugs accepted, the next run has time to confirm these
         blocks.append(_unconfirmed_lines(report))
-    blocks.append([*_summary_lines(report), MORE])
+    blocks.append(summary_lines(report))
     return "\n\n".join("\n".join(lines) for lines in blocks if lines)
 
 
 def _without_allowed_repeats(drill: DrillResult) -> DrillResult:
     kept = [each for each in drill.findings if (each.rule, each.level) != ("repeated", "note")]
     return replace(drill, findings=kept)
-
-
-def _summary_lines(report: DrillReport) -> list[str]:
-    return [*filter(None, [promises_text(report), coverage(report), wording.conclusion(report)])]
 
 
 def bug_blocks(report: DrillReport, *, is_brief: bool = False) -> list[list[str]]:
@@ -121,11 +113,6 @@ def bug_blocks(report: DrillReport, *, is_brief: bool = False) -> list[list[str]
     return blocks
 
 
-def is_unplanned(drill: DrillResult) -> bool:
-    """Return True for a service's drill that the calm run has shown to be impossible."""
-    return drill.result == "not reached" and not drill.cells and drill.name != wording.CALM
-
-
 def failure_text(drill: DrillResult) -> str:
     """Describe one failure in full, without reference to other drills."""
     lines = _failure_lines(drill, _circumstances(drill))
@@ -134,7 +121,7 @@ def failure_text(drill: DrillResult) -> str:
 
 
 def remark_lines(drills: Sequence[DrillResult]) -> list[str]:
-    """Describe the warnings and notes of drills, each once, and what was not checked."""
+    """Describe the warnings and notes of drills, each once."""
     remarks = wording.remarks_in(drills)
     lines = []
     for each in remarks[:REMARKS_MAX]:
@@ -143,18 +130,14 @@ def remark_lines(drills: Sequence[DrillResult]) -> list[str]:
         lines += _indented(_finding_lines(each.finding))
     if rest := len(remarks[REMARKS_MAX:]):
         lines.append(f"and {count_text(rest, 'more warning or note', 'more warnings or notes')}")
-    return lines + _listed("Not checked:", first_of(wording.unchecked_in(drills), FINDINGS_MAX))
+    return lines
 
 
 def _brief_remarks(report: DrillReport) -> list[str]:
-    """Name all that keeps a run from being a plain success, in a line each."""
-    passed = [each for each in report.drills if each.result != "failed"]
-    # The user must see what the results are compared with, or that no client was seen at all.
-    lines = [
-        f"Calm run: {one_line(e.reason)}" for e in passed if e.name == wording.CALM and e.reason
-    ]
-    drills = [each for each in passed if each.name != wording.CALM]
-    lines += _by_reason([e for e in drills if e.result == "ok" and e.reason.startswith("WARNING")])
+    """Give the calm run's results, the warnings and the accepted failures, in a line each."""
+    # The user must see what the results are compared with.
+    calm = (each for each in report.drills if (each.name, each.result) == (wording.CALM, "ok"))
+    lines = [f"Calm run: {one_line(each.reason)}" for each in calm if each.reason]
     remarks = wording.remarks_in(report.drills)
     warnings = [each for each in remarks if each.finding.level == "warning"]
     # Harm to the results matters more than what the checker fears.
@@ -162,20 +145,8 @@ def _brief_remarks(report: DrillReport) -> list[str]:
     for each in warnings[:BRIEF_WARNINGS_MAX]:
         names, title = wording.names_text(each.drills), wording.finding_title(each.finding)
         lines.append(f"Warning in {one_line(names)}: {_short(title)}")
-    rest = {
-        "more warning": len(warnings[BRIEF_WARNINGS_MAX:]),
-        "note": len(remarks) - len(warnings),
-    }
-    if counts := [count_text(count, noun) for noun, count in rest.items() if count]:
-        lines.append(f"Not shown: {wording.names_text(counts)}.")
-    if unchecked := wording.unchecked_in(report.drills):
-        more = f" ({len(unchecked) - 1} more)" if unchecked[1:] else ""
-        lines.append(f"Not checked: {_short(unchecked[0])}{more}")
-    missed = [each for each in drills if each.outcome == "not reached"]
-    if not report.is_service:
-        lines += _listed("Not reached:", _by_reason(missed))
-    elif tried := [each.name for each in missed if not is_unplanned(each)]:
-        lines.append(f"Not reached: {one_line(wording.names_text(tried))}.")
+    if rest := len(warnings[BRIEF_WARNINGS_MAX:]):
+        lines.append(f"--verbose shows {count_text(rest, 'more warning')}.")
     for entry in report.accepted:
         title = accepted_title(entry).removesuffix(".")
         lines.append(f"Accepted: {title}. {accepted_state_text(entry)}")
@@ -217,27 +188,6 @@ def _accepted_lines(report: DrillReport) -> list[str]:
         facts = [f"Reason: {one_line(each.reason)}", accepted_state_text(each)]
         lines += [accepted_title(each), *_indented(facts)]
     return _listed("Accepted failures:", lines)
-
-
-def _missed_lines(report: DrillReport, shown_max: int | None = None) -> list[str]:
-    missed = (e for e in report.missing_essentials if e.state not in ("skipped", "untried"))
-    lines = [f"{one_line(each.name)}: {essential_text(each)}" for each in missed]
-    if shown_max and (rest := len(lines[shown_max:])):
-        lines[shown_max:] = [f"and {rest:,} more"]
-    return _listed("Essential or kept troubles that failed to happen:", lines)
-
-
-def _unplanned_lines(report: DrillReport) -> list[str]:
-    unplanned = filter(is_unplanned, report.drills if report.is_service else ())
-    return _listed("Not reached:", _by_reason(unplanned))
-
-
-def _by_reason(drills: Iterable[DrillResult]) -> list[str]:
-    names: dict[str, list[str]] = {}
-    for each in drills:
-        names.setdefault(each.reason, []).append(each.name)
-    lines = [f"{wording.names_text(each)}: {reason}" for reason, each in names.items()]
-    return first_of(lines, FINDINGS_MAX)
 
 
 def _failure_lines(

@@ -18,6 +18,7 @@ from kbroker.drills.outcomes.coverage import (
     never_hit,
     part_results,
     promise_results,
+    promised_by,
     service_results,
 )
 from kbroker.drills.outcomes.drills import calm_result, drill_result
@@ -72,7 +73,11 @@ async def drill_service(
     if scope.cancelled_caught:
         calm = interruption.calm_result(options)
         return DrillReport(
-            command=options.command, is_service=True, drills=[calm], interrupted_by=interruption.by
+            command=options.command,
+            is_service=True,
+            drills=[calm],
+            promised=promised_by(options),
+            interrupted_by=interruption.by,
         )
     system = replace(system, slowdown=slowdown())
     reference = None if system.baseline is None else system.reference
@@ -82,6 +87,7 @@ async def drill_service(
         command=options.command,
         is_service=True,
         drills=[calm],
+        promised=promised_by(options),
         services=service_results(options, system.profile),
     )
     if verdict.errors:

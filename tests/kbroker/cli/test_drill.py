@@ -194,7 +194,8 @@ def test_a_budget_without_time_for_any_drill_is_an_error(monkeypatch, capsys, ot
 
     monkeypatch.setattr(drill, "run_drills", run_drills)
     assert main(["drill", "--", "true"]) == status
-    assert ("Raise --budget" in capsys.readouterr().err) == bool(status)
+    out = capsys.readouterr().out
+    assert ("FAILED: the run ended before" in out, "Raise --budget" in out) == (bool(status), True)
 
 
 @pytest.mark.parametrize(
@@ -203,7 +204,7 @@ def test_a_budget_without_time_for_any_drill_is_an_error(monkeypatch, capsys, ot
         ("--budget 0 --shard 1/8", [], ""),
         ("--budget 0 --shard 1/8", [outcomes.missed("rebalance")], ""),
         ("--budget 1 --shard 1/8", [], "Raise --budget"),
-        ("--budget 0", [outcomes.missed("rebalance")], "No essential trouble was reached"),
+        ("--budget 0", [outcomes.missed("rebalance")], "FAILED: the run ended before any"),
     ],
 )
 @OF_A_SERVICE
@@ -212,11 +213,15 @@ def test_only_a_shard_without_a_search_may_pass_without_reaching_a_drill(
 ):
     async def run_drills(options, *_, **__):
         report = outcomes.report(outcomes.drill("calm"), *drills, untried=["write+freeze"])
-        return replace(report, shard=options.shard and str(options.shard))
+        return replace(
+            report,
+            shard=options.shard and str(options.shard),
+            order=7 if options.search_s else None,
+        )
 
     monkeypatch.setattr(drill, "run_drills", run_drills)
     assert main(["drill", "--service", *words.split(), "--", "true"]) == bool(error)
-    assert error in capsys.readouterr().err
+    assert error in capsys.readouterr().out
 
 
 def test_the_brokers_warnings_end_with_the_calm_run_and_its_errors_do_not(monkeypatch, caplog):
@@ -359,7 +364,7 @@ def test_a_drill_that_cannot_apply_to_a_service_has_a_line_only_if_it_was_chosen
     main(["drill", "--service", *only, "--", "true"])
     lines = capsys.readouterr().out.splitlines()
     assert sum(each.startswith("zombie") for each in lines) == count
-    assert "  zombie: no transaction was made" in lines
+    assert "  - zombie: no transaction was made." in lines
 
 
 @pytest.mark.parametrize("is_terminal", [False, True])

@@ -93,3 +93,10 @@ def test_the_report_has_no_password_of_the_environment(monkeypatch):
     got = drill([sys.executable, "-c", "import sys; sys.exit(sys.argv[1])", "hunter2"])
     assert got.drills[0].output.strip() == "[hidden]"
     assert "hunter2" not in repr(got)
+
+
+def test_the_text_of_a_report_has_the_failure_and_ends_with_the_summary():
+    got = drill([sys.executable, "-c", "import sys; sys.exit('no luck')"])
+    failure, summary = str(got).split("\n\n")
+    assert "no luck" in failure
+    assert summary.startswith("FAILED: a problem of the set-up")

@@ -94,4 +94,5 @@ def test_two_bugs_in_many_cells_take_about_fifty_lines():
     lost, hangs = replace(EARLY, **told), replace(HANGS, **told)
     verdicts = [failure(f"db.{at}+reset", lost) for at in range(1, 9)]
     verdicts += [failure(f"db.{at}+down", hangs) for at in range(1, 9)]
-    assert len(brief(report_on(verdicts)).split("\n")) <= 50
+    bugs, _, _summary = brief(report_on(verdicts)).rpartition("\n\n")
+    assert len(bugs.split("\n")) <= 48

@@ -22,9 +22,8 @@ if TYPE_CHECKING:
 
 MASKED_NAMES_MAX: Final = 6
 TIMED: Final = (
-    "The service makes no call that kbroker can hold while it works. So moments within the work "
-    "are timed, and can miss work that takes only milliseconds. If the service uses a database or "
-    "another server, name that with --link."
+    "A crash during work that takes only milliseconds, since kbroker sees no call that it can "
+    "hold. If the service uses a database or another server, name that with --link."
 )
 SHARE_START: Final = (
     "Where the share group begins in production. Unless the service or --setup sets "
@@ -33,7 +32,7 @@ SHARE_START: Final = (
 FEW_ACKS: Final = (
     "The crash of a leader. Something is written without acks=all, so Kafka may lose it then."
 )
-_SHOWN_WITH_ACKS_1: Final = " The cell write+isolated-node shows such a loss."
+_SHOWN_WITH_ACKS_1: Final = " --only write+isolated-node shows such a loss."
 BAD_INPUT_BETWEEN: Final = (
     "Bad input in {}. Unusual records are put only into the topics of the seed, and never into "
     "those between services."

@@ -221,7 +221,9 @@ def test_no_report_shows_an_accepted_loss_as_no_loss():
     report = report_on([Verdict(observed("db.2+reset"), [EARLY])], accepted=[ENTRY])
     drill, page = report.drills[1], page_of(report)
     assert " ".join(line(drill, report.drills[0]).split()[1:3]) == "accepted: lost:"
-    assert "0 ok, 1 accepted, 0 failed" in details(report)
+    assert "found no new bug, but 1 accepted bug." in details(report)
+    assert "held, except for accepted bugs: lost records" in details(report)
+    assert "0 ok, 1 accepted, 0 failed" in words(page_of(report))
     assert (drill.result, drill.cells[0].result) == ("ok", "accepted")
     assert "Loses records, as accepted" in map(words, styled(page, "verdict"))
     assert cases(report)["db.2+reset"].find("skipped").get("message").startswith("accepted: lost")

@@ -83,7 +83,7 @@ def test_a_warning_fails_a_drill_only_on_request(fail_on, has_failed):
     )
     report = report_of(result)
     assert (report.has_failed, result.has_warning) == (has_failed, not has_failed)
-    assert ("0 ok, 1 with a warning" in details(report)) is not has_failed
+    assert ("0 ok, 1 with a warning" in html_text(report)) is not has_failed
     assert len(ElementTree.fromstring(junit_text(report)).findall(".//failure")) == has_failed
     assert "It blocks a partition" in details(report)
 
@@ -110,7 +110,7 @@ def test_a_failure_shows_how_often_it_recurred_and_the_command_for_its_smallest_
 def test_one_cause_is_reported_once_under_the_cell_that_has_confirmed_it(step):
     same = result_of("db.2+down", [Verdict(observed("db.2+down"), [LOST], same_as="db.1+reset")])
     text = details(report_of(*[result_of("db.1+reset", [CONFIRMED]), same][::step]))
-    assert (text.count("FAILED"), text.split("\n")[1].split()[0]) == (1, "db.1+reset")
+    assert (text.count(" FAILED. "), text.split("\n")[1].split()[0]) == (1, "db.1+reset")
     assert "Seen in db.1+reset and db.2+down." in text
     assert line(same).endswith("FAILED  as in db.1+reset")
 
@@ -121,13 +121,13 @@ def test_the_cell_to_which_a_pair_was_reduced_shows_its_harm_and_not_a_reference
     assert line(single) == line(result_of("db.1+reset", [CONFIRMED]))
     assert (single.same_as, single.confirmed_in) == (None, "db.1+reset")
     text = details(report_of(single, result_of("db.1+reset+sigkill", [CONFIRMED])))
-    assert (text.count("FAILED"), "3 of 3" in text) == (1, True)
+    assert (text.count(" FAILED. "), "3 of 3" in text) == (1, True)
 
 
 def test_the_report_says_what_the_budget_has_left_untried():
     untried = ["write+second-instance", "commit+second-instance"]
     report = report_of(result_of("second-instance", [Verdict(observed())]), untried=untried)
-    assert "Untried: write+second-instance and commit+second-instance." in details(report)
+    assert "2 other failure scenarios. There was no time for them." in details(report)
     assert "The budget had time for 1 of their 3 cells." in html_text(report)
     found = json.loads(json_text(report))
     assert found["untried"] == untried

@@ -113,6 +113,10 @@ def words(element):
     return " ".join(" ".join(element.itertext()).split())
 
 
+def unwrapped(text):
+    return " ".join(text.split())
+
+
 def cases(outcome):
     """Return the test cases of the JUnit report by their names."""
     root = ElementTree.fromstring(junit_text(outcome).encode())

@@ -6,11 +6,13 @@ from xml.etree import ElementTree
 
 import pytest
 
+from kbroker.drills.reports.coverage import coverage
 from kbroker.drills.reports.files import json_text, junit_text
 from kbroker.drills.reports.text import details
 from kbroker.drills.results import EssentialResult
+from kbroker.drills.wording import conclusion
 
-from .outcomes import cells, drill, finding, page_of, report, styled, words
+from .outcomes import cells, drill, finding, page_of, report, styled, unwrapped, words
 
 CRASH = EssentialResult(name="a crash", cells=["commit+sigkill"], state="happened")
 DEPLOYMENT = EssentialResult(name="a deployment", cells=["busy+sigterm"], state="happened")
@@ -25,14 +27,13 @@ def headline(outcome):
     return styled(page_of(outcome), "conclusion")[0].get("class").split()[1]
 
 
-def test_every_report_says_what_a_green_result_covers():
+def test_every_file_says_what_a_green_result_covers():
     kept = EssentialResult(name="db.2+down", cells=["db.2+down"], state="happened", is_kept=True)
     outcome = run(CRASH, DEPLOYMENT, replace(CRASH, state="not applicable"), kept)
     sentence = (
         "This result covers the 2 essential troubles that this service can meet, 1 kept failure "
         "and 1 other cell."
     )
-    assert details(outcome).splitlines()[-2] == sentence
     assert words(styled(page_of(outcome), "coverage")[0]) == sentence
     assert json.loads(json_text(outcome))["coverage"] == sentence
     assert sentence in junit_text(outcome)
@@ -43,8 +44,9 @@ def test_every_report_says_what_a_green_result_covers():
 def test_the_headline_is_not_green_while_an_essential_trouble_is_missing(state):
     outcome = run(CRASH, replace(DEPLOYMENT, state=state, reason="its reason"))
     assert headline(outcome) == ("failed" if state == "not reached" else "warning")
-    assert "covers 1 of the 2 essential troubles" in details(outcome)
-    assert "it says nothing about a deployment." in details(outcome)
+    assert "covers 1 of the 2 essential troubles" in coverage(outcome)
+    assert "it says nothing about a deployment." in coverage(outcome)
+    assert "all the basic ones" not in details(outcome)
     assert f"a deployment {state} its reason" in words(page_of(outcome))
 
 
@@ -52,30 +54,32 @@ def test_a_chosen_cell_is_covered_although_the_rest_of_its_essential_trouble_is_
     crash = replace(CRASH, cells=["commit+sigkill", "due-commit+sigkill"], state="skipped")
     chosen = drill("commit+sigkill", cells=cells(ok="commit+sigkill"))
     outcome = run(crash, replace(DEPLOYMENT, state="skipped"), drills=[chosen])
-    assert details(outcome).splitlines()[-2] == (
+    assert "  - a crash and a deployment. Run without --only and --skip." in details(outcome)
+    assert coverage(outcome) == (
         "This result covers 1 cell, but none of the 2 essential troubles that this service can "
         "meet."
     )
 
 
 def test_a_failed_run_claims_to_cover_nothing():
-    assert "covers" not in details(run(CRASH, drills=[drill("a", finding("lost"))]))
+    assert not coverage(run(CRASH, drills=[drill("a", finding("lost"))]))
 
 
 def test_the_summary_has_the_interruption_the_shard_and_the_order():
     outcome = replace(run(CRASH), interrupted_by="SIGINT", shard="2/8", order=0, untried=["a+b"])
-    assert details(outcome).splitlines()[-1] == (
+    assert conclusion(outcome) == (
         "Interrupted by SIGINT. Shard 2/8. 1 drill: 1 ok, 0 failed, 0 not reached. 3 of their 4 "
         "cells were tried. --order 0 reruns the search."
     )
+    assert "The scenarios outside shard 2/8. Run the other shards too." in details(outcome)
     assert "--budget" not in details(outcome)
     assert headline(outcome) == "warning"
 
 
 def test_a_kept_failure_that_can_no_longer_happen_is_listed_and_the_headline_is_not_green():
     kept = replace(CRASH, name="db.9+reset", state="not applicable", reason="no call", is_kept=True)
-    assert "failed to happen:\n  db.9+reset: no call" in details(run(CRASH, kept))
-    assert "it says nothing about db.9+reset." in details(run(CRASH, kept))
+    assert "  - db.9+reset: no call. Update its [[keep]] entry." in details(run(CRASH, kept))
+    assert "it says nothing about db.9+reset." in coverage(run(CRASH, kept))
     assert headline(run(CRASH, kept)) == "warning"
 
 
@@ -87,8 +91,8 @@ def test_an_essential_trouble_that_did_not_happen_fails_the_run_and_says_how_to_
     (failure,) = ElementTree.fromstring(junit_text(outcome)).findall(".//failure")
     assert outcome.has_failed
     assert text in failure.get("message")
-    assert text in details(outcome)
-    assert "The run fails, because a deployment did not happen." in details(outcome)
+    assert text in unwrapped(details(outcome))
+    assert "The run fails, because a deployment did not happen." in conclusion(outcome)
 
 
 def test_no_other_missing_trouble_fails_the_run():

@@ -45,7 +45,8 @@ def test_the_page_opens_with_the_command_the_conclusion_the_bugs_and_the_six_que
     )
     assert worst.get("id") == "bug-1"
     conclusion = "3 drills: 1 ok, 1 failed, 1 not reached."
-    assert words(header) == f"kbroker drill service python 'my app.py' {conclusion}"
+    broken = "at-least-once BROKEN by 1 bug: lost records other checks BROKEN by 1 bug: duplicates"
+    assert words(header) == f"kbroker drill service python 'my app.py' {conclusion} {broken}"
     assert [(each[0].text, each.get("class")) for each in questions] == [
         ("availability", "card not-tested"),
         ("duplicates", "card failed"),
@@ -179,10 +180,11 @@ def test_warnings_and_gaps_have_sections_only_if_there_are_any():
     assert list(map(words, page_of(REPORT).find("body")))[-5:-1] == [
         "Warnings and notes",
         "warning x harm of x Cause cause of x Fix fix of x Seen in crash, zombie",
-        "Not checked",
-        "a gap",
+        "Not tested",
+        "Reordering: allowed unless you add --ordered. a gap aborted: no transaction was made.",
     ]
-    assert [each.text for each in page_of(report(drill("a"))).findall("body/h2")] == ["All drills"]
+    page = page_of(report(drill("calm"), drill("a")))
+    assert [each.text for each in page.findall("body/h2")] == ["All drills"]
 
 
 def test_the_page_says_what_judged_the_application():

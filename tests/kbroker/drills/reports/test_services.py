@@ -1,6 +1,7 @@
 """How each form of the report keeps the services of a system apart."""
 
 import json
+import re
 from dataclasses import replace
 
 import pytest
@@ -62,35 +63,39 @@ def test_a_system_whose_calm_run_failed_is_shown_without_a_command():
 @pytest.mark.parametrize("findings", [[], [CHARGED_TWICE]])
 def test_the_summary_of_a_single_service_too_names_what_was_never_hit(form, findings):
     outcome = replace(report(drill("a", *findings), is_service=True), never_hit=["the group audit"])
-    assert "No trouble hit the group audit." in form(outcome)
+    assert re.search("(No trouble hit|A failure that hits) the group audit", form(outcome))
     assert not is_success(outcome)
 
 
-def test_only_the_brief_report_shortens_a_long_list_of_what_was_never_hit():
+def test_only_the_terminal_shortens_a_long_list_of_what_was_never_hit():
     outcome = system(drill("a"), never_hit=[f"the group g{at}" for at in range(9)])
-    assert ["g8" in each(outcome) for each in FORMS] == [False, True, True, True, True]
+    assert ["g8" in each(outcome) for each in FORMS] == [False, False, True, True, True]
 
 
 @pytest.mark.parametrize(
-    ("passed", "sentence"),
+    ("passed", "sentence", "missed"),
     [
-        ("orders:a+b payments:a+b shipping:a+b", "It covers orders, payments and shipping."),
-        ("orders:a+b idle+b", "It covers orders, but not payments and shipping."),
-        ("idle+b", "No service had a trouble of its own."),
+        ("orders:a+b payments:a+b shipping:a+b", "It covers orders, payments and shipping.", []),
+        (
+            "orders:a+b idle+b",
+            "It covers orders, but not payments and shipping.",
+            ["payments and shipping"],
+        ),
+        ("idle+b", "No service had a trouble of its own.", ["orders, payments and shipping"]),
     ],
 )
-def test_a_run_without_a_failure_says_which_services_it_covers(passed, sentence):
+def test_a_run_without_a_failure_says_which_services_it_covers(passed, sentence, missed):
     tried = drill("a", cells=cells(ok=passed, not_reached="payments:c+d"))
     outcome = system(tried, essential=[CRASH])
-    assert all(sentence in each(outcome) for each in FORMS)
-    assert "that this system can meet" in brief(outcome)
+    assert all(sentence in each(outcome) for each in (junit_text, json_text, html_text))
+    assert "that this system can meet" in html_text(outcome)
+    assert re.findall(r"A failure that hits (.*?)\.", brief(outcome)) == missed
 
 
 def test_many_essential_troubles_keep_the_summary_and_the_page_short():
     missed = [replace(CRASH, name=f"crash {at}", state="not reached") for at in range(9)]
     outcome = system(drill("a"), essential=[*[CRASH] * 30, *missed])
-    assert ["crash 8:" in each(outcome) for each in (brief, details)] == [False, True]
-    assert "\n  and 4 more\n" in brief(outcome)
+    assert ["crash 8:" in each(outcome) for each in (details, html_text)] == [False, True]
     shown, folded = styled(page_of(outcome), "list")[0]
     assert (len(shown), folded[0].text) == (9, "30 that happened or were not due")
 

@@ -4,15 +4,19 @@ import pytest
 
 from kbroker.drills.reports.files import junit_text
 from kbroker.drills.reports.page import html_text
-from kbroker.drills.reports.text import MORE, brief, details, line
+from kbroker.drills.reports.text import brief, details, line
 from kbroker.drills.results import StoryLine
-from kbroker.drills.suite.outcome import NO_LAST_ACCOUNT
 from kbroker.drills.suite.plans import DRILLS
+from kbroker.drills.wording import conclusion
 
 from .outcomes import AWKWARD, drill, finding, missed, report, report_with
 
 LOST = finding("lost", count=2, results=["7", "8"])
 REPEATED = finding("repeated", "note")
+
+
+def above_summary(text):
+    return text.rpartition("\n\n")[0].split("\n")
 
 
 @pytest.mark.parametrize(
@@ -58,7 +62,7 @@ def test_a_line_leaves_out_the_warnings_of_the_calm_run():
 def test_a_failure_names_its_results_mistake_fix_troubles_and_command():
     twice = finding("stored-twice", count=3)
     failed = drill("crash", LOST, twice, troubles=["a member was evicted"], output="noise")
-    assert details(report(drill("calm"), failed, missed("aborted"))).split("\n") == [
+    assert above_summary(details(report(drill("calm"), failed, missed("aborted")))) == [
         "Bug 1 of 2: records are lost",
         "crash FAILED. Trouble of crash.",
         "  lost: harm of lost",
@@ -78,8 +82,6 @@ def test_a_failure_names_its_results_mistake_fix_troubles_and_command():
         "  The application was put through this:",
         "    a member was evicted",
         "  Rerun it: again crash",
-        "",
-        "2 drills: 0 ok, 1 failed, 1 not reached.",
     ]
 
 
@@ -139,12 +141,11 @@ def test_only_the_first_four_new_failures_show_their_output():
 def test_long_lists_and_texts_are_cut_but_never_the_command():
     many = [f"entry {at}" for at in range(20)]
     lost = finding("lost", count=3000, results=["r" * 999, *many], message="m" * 9999)
-    failed = drill("a", lost, troubles=many, unchecked=many, repeat="c" * 5000)
+    failed = drill("a", lost, troubles=many, repeat="c" * 5000)
     lines = details(report(failed)).split("\n")
     assert [each for each in lines if each.endswith(" more")] == [
         "    and 2,995 more",
         "    and 15 more",
-        "  and 15 more",
     ]
     assert f"    {'r' * 160}... (839 more characters)" in lines
     assert [each for each in lines if len(each) > 700] == [f"  Rerun it: {'c' * 5000}"]
@@ -152,16 +153,14 @@ def test_long_lists_and_texts_are_cut_but_never_the_command():
 
 def test_warnings_come_before_notes_and_each_appears_once_with_its_drills():
     note, warning = finding("x", "note"), finding("x", "warning")
-    drills = [drill(name, note, unchecked=["a table is full"]) for name in "abcdef"]
+    drills = [drill(name, note) for name in "abcdef"]
     drills += [drill("g", warning, warning), drill("h", warning)]
     explanation = ["  x: harm of x", "    cause of x", "    Fix: fix of x"]
-    assert details(report(*drills)).split("\n")[:-2] == [
+    assert above_summary(details(report(*drills))) == [
         "Warning in g and h:",
         *explanation,
         "Note in a, b, c and 3 more:",
         *explanation,
-        "Not checked:",
-        "  a table is full",
     ]
 
 
@@ -198,8 +197,8 @@ def test_warnings_beyond_eight_are_counted():
         ),
     ],
 )
-def test_the_last_sentence_counts_the_drills_without_the_calm_run(drills, expected):
-    assert details(report(*drills)).split("\n")[-1] == expected
+def test_the_conclusion_of_the_files_counts_the_drills_without_the_calm_run(drills, expected):
+    assert conclusion(report(*drills)) == expected
 
 
 def test_users_text_cannot_control_the_terminal_or_add_lines():
@@ -233,9 +232,9 @@ def test_a_failure_opens_with_its_story_and_the_mistake_follows():
 
 def test_the_brief_form_sums_up_all_but_the_bugs():
     warnings = [finding(f"x{at}", "warning") for at in range(5)]
-    warned = drill("a", *warnings, REPEATED, unchecked=["a gap", "another"])
+    warned = drill("a", *warnings, REPEATED)
     outcome = report(drill("calm", reason="3 gave 3"), warned, drill("b", LOST), missed("c"))
-    assert brief(outcome).split("\n") == [
+    assert above_summary(brief(outcome)) == [
         "Bug 1 of 1: records are lost",
         "b FAILED. Trouble of b.",
         "  lost: harm of lost",
@@ -245,23 +244,13 @@ def test_the_brief_form_sums_up_all_but_the_bugs():
         "",
         "Calm run: 3 gave 3",
         *(f"Warning in a: x{at}: harm of x{at}" for at in range(3)),
-        "Not shown: 2 more warnings and 1 note.",
-        "Not checked: a gap (1 more)",
-        "Not reached:",
-        "  c: no transaction was made",
-        "",
-        "3 drills: 1 ok, 1 failed, 1 not reached.",
-        MORE,
+        "--verbose shows 2 more warnings.",
     ]
     assert brief(report_with(AWKWARD)).replace("\n", "").isprintable()
 
 
 def test_the_brief_form_says_why_the_calm_run_has_shown_nothing():
-    assert brief(report(missed("calm"))).startswith("Calm run: no transaction was made\n")
-
-
-def test_the_brief_form_keeps_the_warning_in_the_reason_of_a_drill():
-    assert brief(report(drill("a", reason=NO_LAST_ACCOUNT))).startswith(f"a: {NO_LAST_ACCOUNT}\n")
+    assert "  - calm: no transaction was made.\n" in brief(report(missed("calm")))
 
 
 @pytest.mark.parametrize("form", [brief, details, html_text, junit_text])
@@ -280,4 +269,4 @@ def test_a_report_has_the_id_of_a_mistake_a_symptom_or_a_known_bug(form, fields)
 def test_failures_without_a_named_mistake_each_give_their_story_alone():
     lost = replace(finding("lost", headline="o17 was lost.", story=STORY), cause="", fix="")
     printed = details(report(drill("a", lost), drill("b", lost)))
-    assert (printed.count("o17 was lost."), "mistake" in printed) == (2, False)
+    assert (printed.count("o17 was lost."), "Likely mistake" in printed) == (2, False)

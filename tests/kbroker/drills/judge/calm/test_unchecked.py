@@ -47,7 +47,7 @@ def test_a_service_that_makes_no_calls_while_it_works_is_told_that_its_moments_a
 
 def test_a_service_that_writes_without_all_acks_is_told_that_no_leader_will_crash():
     (said,) = unchecked(baseline_of(CALM), profile(acks=frozenset({-1, 1})))
-    assert said == f"{FEW_ACKS} The cell write+isolated-node shows such a loss."
+    assert said == f"{FEW_ACKS} --only write+isolated-node shows such a loss."
 
 
 def test_a_service_with_acks_0_is_not_pointed_to_a_cell_that_it_cannot_meet():

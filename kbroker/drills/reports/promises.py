@@ -1,0 +1,164 @@
+"""Says in one line what became of each promise. A line is in capitals only if it fails the run."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final, Literal, NamedTuple, TypeAlias, get_args
+
+from kbroker.common.text import count_text
+from kbroker.drills.listing import harm_of, setup_problem
+from kbroker.drills.results import Harm, PromiseName
+from kbroker.drills.wording import CALM, OWN_RULES, errors_in, names_text
+
+from .coverage import SCENARIO, scenarios_tried
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Sequence
+
+    from kbroker.drills.results import DrillFinding, DrillReport, DrillResult
+
+State: TypeAlias = Literal["held", "held so far", "not checked", "UNPROVEN", "BROKEN"]
+
+FAILING: Final[tuple[State, ...]] = ("UNPROVEN", "BROKEN")
+TEXT_CHARACTERS_MAX: Final = 63  # with the promise's name, that fills a line of 80
+OTHER_CHECKS: Final = "other checks"  # for failures that break none of the promises
+_MEANINGS: Final[dict[PromiseName, str]] = {
+    "at-least-once": "no record was lost, stuck or given a wrong result",
+    "exactly-once": "no duplicates where you have ruled them out",
+    "ordered": "the results of each key kept their order",
+}
+_PROMISES: Final[dict[Harm, PromiseName]] = {
+    "lost": "at-least-once",
+    "stuck": "at-least-once",
+    "repeated": "exactly-once",
+    "reordered": "ordered",
+}
+_NOUNS: Final[dict[Harm, str]] = {
+    "lost": "lost records",
+    "wrong": "wrong results",
+    "stuck": "stuck records",
+    "repeated": "duplicates",
+    "reordered": "reordered records",
+}
+
+
+class PromiseLine(NamedTuple):
+    name: str
+    state: State
+    text: str  # begins with the state
+
+
+def promise_lines(report: DrillReport) -> list[PromiseLine]:
+    """Return a line for each promise, and one for any failure that breaks none of them."""
+    return _of_service(report) if report.is_service else _of_suite(report)
+
+
+def promises_in(report: DrillReport) -> list[PromiseName]:
+    """Return the promises that a service has made, even if the run has checked none."""
+    made = {"at-least-once", *report.promised, *(each.name for each in report.promises)}
+    return [each for each in get_args(PromiseName) if each in made]
+
+
+def _of_service(report: DrillReport) -> list[PromiseLine]:
+    findings = [each for drill in report.drills for each in drill.findings]
+    # The checker warns of risks in the requests, which break no promise until they do harm.
+    warned = (each for each in findings if each.level == "warning" and each.rule in OWN_RULES)
+    bugs = _by_promise(report, [each.harm for each in report.bugs])
+    warnings = _by_promise(report, [*map(harm_of, warned)])
+    accepted = _by_promise(report, [harm_of(each) for each in findings if each.accepted_by])
+    lines = [
+        _broken(name, bugs[name])
+        if name in bugs
+        else _unbroken(report, name, warnings.get(name, []), accepted.get(name, []))
+        for name in promises_in(report)
+    ]
+    if OTHER_CHECKS in bugs:
+        lines.append(_broken(OTHER_CHECKS, bugs[OTHER_CHECKS]))
+    elif setup_problem(report) is not None:
+        lines.append(_line(OTHER_CHECKS, "BROKEN", " by a problem of the set-up"))
+    return lines
+
+
+def _by_promise(report: DrillReport, harms: Sequence[Harm]) -> dict[str, list[Harm]]:
+    """Sort harms under the promises that they break, or else under OTHER_CHECKS."""
+    made = promises_in(report)
+    # A wrong total can come from a loss, a duplicate or a swap. The judge's counts tell which.
+    counted = [each.name for each in report.promises if each.broken]
+    explained = {_PROMISES.get(each) for each in harms}
+    of_wrong = [each for each in counted if each not in explained] or [*counted, made[0]][:1]
+    found: dict[str, list[Harm]] = {}
+    for harm in harms:
+        own: Sequence[str] = [each for each in made if each == _PROMISES.get(harm)] or [
+            OTHER_CHECKS
+        ]
+        for name in of_wrong if harm == "wrong" else own:
+            found.setdefault(name, []).append(harm)
+    return found
+
+
+def _broken(name: str, harms: Sequence[Harm]) -> PromiseLine:
+    return _line(name, "BROKEN", f" by {count_text(len(harms), 'bug')}", _harms_text(harms))
+
+
+def _unbroken(
+    report: DrillReport, name: PromiseName, warned: Sequence[Harm], accepted: Sequence[Harm]
+) -> PromiseLine:
+    counts = next((each for each in report.promises if each.name == name), None)
+    if name in report.unverified_promises:
+        return _line(name, "UNPROVEN", detail="it could not be checked, and so the run fails")
+    if report.failed_essentials:
+        return _line(name, "UNPROVEN", detail="kbroker could not cause a required scenario")
+    if not scenarios_tried(report):
+        return _line(name, "not checked", detail=f"no {SCENARIO} was tried")
+    if warned or accepted:
+        excuses = {"warnings": warned, "accepted bugs": accepted}
+        but = names_text([each for each, harms in excuses.items() if harms])
+        return _line(name, _held(report), f", except for {but}", _harms_text([*warned, *accepted]))
+    if counts is not None and counts.broken:
+        return _line(name, _held(report), ", except for harm that no rerun has confirmed")
+    if counts is None or not counts.held or counts.is_unverified:
+        return _line(name, "not checked", detail="its results could not be compared")
+    return _line(name, _held(report), detail=_MEANINGS[name])
+
+
+def _of_suite(report: DrillReport) -> list[PromiseLine]:
+    def of_checker(findings: Sequence[DrillFinding]) -> list[DrillFinding]:
+        return [each for each in findings if each.rule not in OWN_RULES]
+
+    failed = [each for each in report.drills if each.result == "failed"]
+    mistaken = [each for each in failed if of_checker(errors_in(each))]
+    # A run can also fail without any finding.
+    red = [e for e in failed if e not in mistaken or of_checker(errors_in(e)) != errors_in(e)]
+    findings = (each for drill in report.drills for each in of_checker(drill.findings))
+    clients = _of_runs(
+        report, "Kafka clients", mistaken, "no mistake that loses, duplicates or reorders records"
+    )
+    if clients.state == _held(report) and any(each.level == "warning" for each in findings):
+        clients = _line(clients.name, clients.state, ", except for warnings")
+    return [_of_runs(report, "your tests", red, "they passed in each scenario"), clients]
+
+
+def _of_runs(
+    report: DrillReport, name: str, failed: Sequence[DrillResult], meaning: str
+) -> PromiseLine:
+    if any(each.name == CALM for each in failed):
+        return _line(name, "BROKEN", " even when nothing goes wrong")
+    if failed:
+        return _line(name, "BROKEN", f" in {count_text(len(failed), 'scenario')}")
+    if not scenarios_tried(report):
+        return _line(name, "not checked", detail=f"no {SCENARIO} was tried")
+    return _line(name, _held(report), detail=meaning)
+
+
+def _held(report: DrillReport) -> State:
+    return "held so far" if report.interrupted_by else "held"
+
+
+def _harms_text(harms: Collection[Harm]) -> str:
+    return names_text([noun for harm, noun in _NOUNS.items() if harm in harms], len(_NOUNS))
+
+
+def _line(name: str, state: State, rest: str = "", detail: str = "") -> PromiseLine:
+    """Make a line. It lacks the `detail` if that would take a second line."""
+    text = f"{state}{rest}: {detail}"
+    is_whole = detail and len(text) <= TEXT_CHARACTERS_MAX
+    return PromiseLine(name, state, text if is_whole else f"{state}{rest}")

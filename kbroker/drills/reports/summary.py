@@ -1,0 +1,127 @@
+"""The end of a report: the verdict, a line for each promise, what was not tested, and what to do.
+
+It is written for a reader who has not seen the manual, and so has none of the manual's terms.
+"""
+
+from __future__ import annotations
+
+import textwrap
+from typing import TYPE_CHECKING, Final
+
+from kbroker.common.text import count_text
+from kbroker.drills import wording
+from kbroker.drills.listing import setup_problem
+from kbroker.drills.wording import names_text
+
+from .coverage import SCENARIO, scenarios_tried
+from .promises import promise_lines
+from .untested import TITLE, untested
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from kbroker.drills.results import DrillReport
+
+WIDTH: Final = 80
+LINES_MAX: Final = 15
+NAME_WIDTH: Final = 14
+ITEM_LINES_MAX: Final = 4
+
+
+def summary_lines(report: DrillReport) -> list[str]:
+    """Return at most LINES_MAX lines of at most WIDTH characters."""
+    head = [*_wrapped(_verdict(report)), *_wrapped(_basics_text(report))]
+    head += [f"  {each.name:<{NAME_WIDTH}} {each.text}" for each in promise_lines(report)]
+    order = "" if report.order is None else f" --order {report.order} reruns the same scenarios."
+    tail = [
+        *_wrapped(_next_step(report)),
+        *_wrapped(f"--report FILE writes the HTML report.{order}"),
+    ]
+    return [*head, *_listed(untested(report), LINES_MAX - len(head) - len(tail)), *tail]
+
+
+def _verdict(report: DrillReport) -> str:
+    """Return a sentence whose first words stand for the exit status."""
+    count, found = scenarios_tried(report), _found_text(report)
+    tried = f"tried {count_text(count, SCENARIO)} and found {found}"
+    if report.interrupted_by:
+        so_far = tried if count else f"no {SCENARIO} was tried"
+        return f"INTERRUPTED by {report.interrupted_by}: {so_far}."
+    if report.has_failed and not count and report.bugs:
+        return f"FAILED: found {found} before any {SCENARIO} was tried."
+    if setup_problem(report) is not None:
+        return "FAILED: a problem of the set-up keeps kbroker from testing anything."
+    if report.has_failed:
+        return f"FAILED: {tried}{'' if report.bugs else ', but left a required check undone'}."
+    if report.has_shown_nothing:
+        return f"FAILED: the run ended before any {SCENARIO} had happened."
+    if not count:
+        return f"INCONCLUSIVE: nothing failed, but no {SCENARIO} was tried."
+    return f"PASSED: {tried}."
+
+
+def _basics_text(report: DrillReport) -> str:
+    """Say that the essential troubles have all happened, or return an empty string."""
+    states = {each.state for each in report.essential if not each.is_kept} - {"not applicable"}
+    if states != {"happened"} or not scenarios_tried(report):
+        return ""
+    return "They include all the basic ones, such as crashes, deployments and outages."
+
+
+def _found_text(report: DrillReport) -> str:
+    counts = {
+        "accepted bug": sum(each.state == "still fails" for each in report.accepted),
+        "warning": _warning_count(report),
+    }
+    others = [count_text(count, noun) for noun, count in counts.items() if count]
+    if report.bugs:
+        return names_text([count_text(len(report.bugs), "bug"), *others])
+    none = "no new bug" if counts["accepted bug"] else "no bug"
+    return f"{none}, but {names_text(others)}" if others else none
+
+
+def _warning_count(report: DrillReport) -> int:
+    return sum(each.finding.level == "warning" for each in wording.remarks_in(report.drills))
+
+
+def _next_step(report: DrillReport) -> str:
+    if setup_problem(report) is not None:
+        return "Next: fix the problem of the set-up above, and run this again."
+    if report.bugs:
+        which = "each bug" if report.bugs[1:] else "the bug"
+        return f'Next: fix {which} above, and check the fix with its "Rerun it" command.'
+    if report.has_failed or report.has_shown_nothing:
+        return f'Next: follow the first advice under "{TITLE}", and run this again.'
+    if _warning_count(report):
+        harms = f", which include {names_text(report.tolerated)}" if report.tolerated else ""
+        can_fail = any(each.has_warning for each in report.drills)
+        strict = " --fail-on warning fails the run on them." * can_fail
+        return f"Next: read the warnings above{harms}.{strict}"
+    if any(each.state == "no longer fails" for each in report.accepted):
+        return "Next: remove the [[accept]] entry of each bug above that no longer fails."
+    return ""
+
+
+def _listed(items: Sequence[str], lines_max: int) -> list[str]:
+    """Return the title and as many of the first items as fit, and count the others."""
+    item_lines_max = min(ITEM_LINES_MAX, lines_max - 2)  # so that the first item always fits
+    blocks = [_wrapped(each, "  - ", item_lines_max) for each in items[:lines_max]]
+    for shown in range(len(blocks), 0, -1):
+        lines = [f"{TITLE}:", *(line for each in blocks[:shown] for line in each)]
+        if rest := len(items) - shown:
+            lines.append(f"  - {count_text(rest, 'more item')}, which the HTML report lists.")
+        if len(lines) <= lines_max:
+            return lines
+    return []
+
+
+def _wrapped(text: str, bullet: str = "", lines_max: int | None = None) -> list[str]:
+    return textwrap.wrap(
+        text,
+        WIDTH,
+        initial_indent=bullet,
+        subsequent_indent=" " * len(bullet),
+        break_on_hyphens=False,  # options and the names of drills must stay whole
+        max_lines=lines_max,
+        placeholder=" ...",
+    )

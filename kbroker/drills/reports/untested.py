@@ -1,0 +1,140 @@
+"""Lists what a run has not tested, and what the user can do about it. The gravest comes first."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from kbroker.common.text import printable
+from kbroker.drills import wording
+from kbroker.drills.wording import names_text, one_line
+
+from .coverage import SCENARIO, essential_text, is_unplanned, scenarios_tried, services_without_own
+from .promises import promises_in
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+
+    from kbroker.drills.results import DrillReport, DrillResult
+
+TITLE: Final = "Not tested"
+NAMES_MAX: Final = 3
+_UNRESTRICTED: Final = "Run without --only and --skip."
+# The promises that the user can add, each with the harm that it forbids, a noun and the option.
+_OPTIONAL: Final = (
+    ("exactly-once", "repeated", "duplicates", "--expect exactly-once"),
+    ("ordered", "reordered", "reordering", "--ordered"),
+)
+
+
+def untested(report: DrillReport, names_max: int = NAMES_MAX) -> list[str]:
+    """Return one or two sentences on each gap, which name at most `names_max` things."""
+    found = [
+        *_missed(report),
+        *_left_out(report, names_max),
+        *_not_hit(report, names_max),
+        *_not_reached(report, names_max),
+        *_not_promised(report),
+        *map(one_line, wording.unchecked_in(report.drills)),
+        *_not_compared(report),
+        *_impossible(report, names_max),
+    ]
+    return [printable(each) for each in found]
+
+
+def _missed(report: DrillReport) -> Iterator[str]:
+    """Yield the gaps that fail the run, and the kept failures that did not happen."""
+    for promise in report.unverified_promises:
+        yield f"{promise}: it {wording.UNVERIFIED}"
+    for each in report.missing_essentials:
+        if each.state not in ("skipped", "untried"):
+            advice = " Update its [[keep]] entry." if each.is_kept else ""
+            yield f"{each.name}: {essential_text(each).removesuffix('.')}.{advice}"
+
+
+def _left_out(report: DrillReport, names_max: int) -> Iterator[str]:
+    """Yield the scenarios that the options, the budget or an interruption have left out."""
+    if report.interrupted_by:
+        advice = "Let the run finish."
+    elif report.untried:
+        advice = "There was no time for them. Raise --budget."
+    elif report.has_failed:
+        advice = "kbroker tries them once the undisturbed run passes."
+    else:
+        advice = _UNRESTRICTED
+    if skipped := [each.name for each in report.missing_essentials if each.state == "skipped"]:
+        yield f"{_names(skipped, 'basic scenario', names_max)}. {_UNRESTRICTED}"
+    if count := len(report.untried):
+        yield f"{count:,} other {SCENARIO}{'s' * (count > 1)}. {advice}"
+    elif not report.drills[1:] and not skipped:
+        yield f"All {SCENARIO}s. {advice}"
+    if report.shard:
+        yield f"The scenarios outside shard {report.shard}. Run the other shards too."
+
+
+def _not_hit(report: DrillReport, names_max: int) -> Iterator[str]:
+    advice = "Raise --budget." if report.untried else _UNRESTRICTED
+    if report.essential and (services := services_without_own(report)):
+        yield f"A failure that hits {_names(services, 'service', names_max)}. {advice}"
+    if report.never_hit:
+        yield f"A failure that hits {names_text(report.never_hit, names_max)}. {advice}"
+
+
+def _not_reached(report: DrillReport, names_max: int) -> Iterator[str]:
+    """Yield the drills that were due, but whose trouble did not happen."""
+    missed = [each for each in report.drills if each.outcome == "not reached"]
+    if not report.is_service:
+        partial = (e for e in report.drills if e.result == "ok" and e.reason.startswith("WARNING"))
+        yield from _by_reason([*missed, *partial], names_max)
+        return
+    told = {cell for each in report.missing_essentials for cell in each.cells}
+    tried = [each for each in missed if not told.issuperset(cell.name for cell in each.cells)]
+    if tried:
+        names = _names([each.name for each in tried], "drill", names_max)
+        why = "kbroker could not carry them out" if tried[1:] else tried[0].reason
+        yield f"{names}: {why.removesuffix('.')}. Try again with --only {tried[0].name}."
+
+
+def _not_promised(report: DrillReport) -> Iterator[str]:
+    if not report.is_service or not scenarios_tried(report):
+        return
+    covered = {*promises_in(report), *(each.harm for each in report.bugs)}
+    if absent := [each[2:] for each in _OPTIONAL if covered.isdisjoint(each[:2])]:
+        harms, options = (" and ".join(each) for each in zip(*absent, strict=True))
+        yield f"{harms.capitalize()}: allowed unless you add {options}."
+
+
+def _not_compared(report: DrillReport) -> Iterator[str]:
+    """Yield the share of the results for which a promise was not checked."""
+    told = {each.partition(" ")[0] for each in wording.unchecked_in(report.drills)}
+    for each in report.promises:
+        count = sum(each.not_checked.values())
+        if count and each.name not in (*told, *report.unverified_promises):
+            total = each.held + each.broken + count
+            reason = max(each.not_checked, key=each.not_checked.__getitem__)
+            since = "since" if len(each.not_checked) == 1 else "mostly since"
+            yield f"{each.name} for {count:,} of {total:,} results, {since} {reason}."
+
+
+def _impossible(report: DrillReport, names_max: int) -> Iterator[str]:
+    """Yield the drills of a service that the calm run has ruled out."""
+    drills = [each for each in report.drills if report.is_service and is_unplanned(each)]
+    reasons = [*_by_reason(drills, names_max)]
+    if len(reasons) < names_max:
+        yield from reasons
+    else:
+        yield f"Scenarios that cannot happen here, such as {reasons[0]}"
+
+
+def _by_reason(drills: Sequence[DrillResult], names_max: int) -> Iterator[str]:
+    names: dict[str, list[str]] = {}
+    for each in drills:
+        names.setdefault(one_line(each.reason), []).append(each.name)
+    for reason, its_names in names.items():
+        yield f"{_names(its_names, 'drill', names_max)}: {reason.removesuffix('.')}."
+
+
+def _names(names: Sequence[str], noun: str, names_max: int) -> str:
+    """Return "a, b and c", or for many names "a, b and 5 more drills"."""
+    return names_text([*map(one_line, names)], names_max) + (
+        f" {noun}s" if names[names_max:] else ""
+    )

@@ -1,0 +1,38 @@
+"""Checks what holds for the summary of any run."""
+
+import re
+
+from kbroker.cli.drill import exit_status
+from kbroker.drills.reports.summary import summary_lines
+from kbroker.drills.reports.text import brief, details
+
+PRIVATE_WORDS = re.compile(r"\b(cell|moment|essential|account|untried|repeat)s?\b", re.IGNORECASE)
+PROMISE_LINE = re.compile(r"  (\w.{13}) (held so far|held|not checked|UNPROVEN|BROKEN)\b.*")
+
+
+def states_in(outcome):
+    found = filter(None, map(PROMISE_LINE.fullmatch, summary_lines(outcome)))
+    return {each[1].strip(): each[2] for each in found}
+
+
+def check_summary(outcome):
+    """Assert what holds for the summary of any run."""
+    lines, status, states = summary_lines(outcome), exit_status(outcome), states_in(outcome)
+    is_failing = not {"BROKEN", "UNPROVEN"}.isdisjoint(states.values())
+    assert is_failing == outcome.has_failed
+    if status > 128:
+        assert lines[0].startswith("INTERRUPTED")
+        assert "held" not in states.values()
+    else:
+        assert lines[0].startswith("FAILED" if status else ("PASSED", "INCONCLUSIVE"))
+        assert is_failing == (status == 65)
+    if status == 1 or lines[0].startswith("INCONCLUSIVE"):
+        assert set(states.values()) == {"not checked"}
+    if status in (1, 65):
+        assert any(each.startswith("Next: ") for each in lines)
+    assert states.keys() >= {*outcome.promised, *(each.name for each in outcome.promises)}
+    assert len(lines) <= 15
+    assert max(map(len, lines)) <= 80
+    assert not PRIVATE_WORDS.search(" ".join(lines))
+    for form in (brief, details):
+        assert form(outcome).endswith("\n".join(lines))

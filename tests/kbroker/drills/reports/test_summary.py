@@ -1,0 +1,236 @@
+"""The summary agrees with the exit status, is short, and needs no manual."""
+
+from dataclasses import replace
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from kbroker.drills.listing import RULES
+from kbroker.drills.reports.summary import summary_lines
+from kbroker.drills.reports.untested import untested
+from kbroker.drills.results import AcceptedResult, EssentialResult, PromiseResult
+from kbroker.drills.suite.outcome import NO_LAST_ACCOUNT, NOTHING_SEEN
+
+from .outcomes import cells, drill, finding, missed, page_of, report, styled, words
+from .summaries import check_summary, states_in
+
+NAMES = ("at-least-once", "exactly-once", "ordered")
+CRASH = EssentialResult(name="a crash", cells=["commit+sigkill"], state="happened")
+PASSED = drill("crash", cells=cells(ok="commit+sigkill write+reset", not_reached="db.1+reset"))
+
+
+def promise(name="at-least-once", held=100, broken=0, not_checked=None, **fields):
+    return PromiseResult(
+        name=name, held=held, broken=broken, not_checked=not_checked or {}, **fields
+    )
+
+
+def run(*drills, **fields):
+    usual = {"promises": [promise()], "essential": [CRASH]}
+    return replace(report(drill("calm"), *drills, is_service=True), **usual | fields)
+
+
+def entry(state):
+    fields = {"reason": "later", "harm": "lost", "cells": ["a+b"], "seen_in": [], "passed_in": []}
+    return AcceptedResult(state=state, **fields)
+
+
+@st.composite
+def drills(draw, name, is_service):
+    rules = st.sampled_from(["command-failed", *(e for each in RULES.values() for e in each[:3])])
+    levels = st.sampled_from(["error", "warning", "warning", "note", "note", "note"])
+    findings = draw(st.lists(st.builds(finding, rules, levels), max_size=2))
+    if name == "calm" and draw(st.integers(0, 9)) == 9:
+        findings = [finding("command-failed", is_of_setup=True)]
+    elif is_service and name != "calm":
+        findings = [replace(e, accepted_by=[1] * (e.level == "note")) for e in findings]
+    unchecked = draw(st.lists(st.integers(1, 120).map(lambda n: "a gap " * n), max_size=3))
+    result = drill(name, *findings, unchecked=unchecked)
+    if result.result == "ok" and draw(st.booleans()):
+        result = replace(result, result="not reached", reason=f"no call came for {name}")
+    if is_service and name != "calm":
+        has_warning = result.result == "ok" and any(e.level == "warning" for e in findings)
+        result = replace(result, cells=cells(**{result.result: name}), has_warning=has_warning)
+    return result
+
+
+@st.composite
+def reports(draw):
+    is_service = draw(st.booleans())
+    names = ["calm", *(f"call{at}+reset" for at in range(draw(st.integers(0, 3))))]
+    outcome = report(*(draw(drills(each, is_service)) for each in names), is_service=is_service)
+    outcome = replace(outcome, interrupted_by=draw(st.sampled_from([None, None, "SIGTERM"])))
+    if not is_service:
+        return outcome
+    promised = [NAMES[0], *draw(st.sets(st.sampled_from(NAMES[1:])))]
+    counts, seldom = st.sampled_from([0, 21_682]), st.sampled_from([False] * 7 + [True])
+    promises = [
+        promise(each, draw(counts), draw(counts), {"why": draw(counts)}, is_unverified=draw(seldom))
+        for each in promised
+        if not draw(seldom)
+    ]
+    states = st.sampled_from(["happened", "skipped", "not reached", "untried", "other shard"])
+    essential = st.builds(lambda s, k: replace(CRASH, state=s, is_kept=k), states, seldom)
+    entries = st.sampled_from(["still fails", "no longer fails", "not checked"]).map(entry)
+    return replace(
+        outcome,
+        promised=promised,
+        promises=promises,
+        essential=draw(st.lists(essential, max_size=2)),
+        accepted=draw(st.lists(entries, max_size=2)),
+        untried=draw(st.sampled_from([[], ["a+b"]])),
+        never_hit=draw(st.sampled_from([[], ["the group audit"]])),
+        tolerated=["duplicates at a clean restart", "a stop at an unreadable record"],
+        order=draw(st.sampled_from([None, 0, 10**18])),
+        shard=draw(st.sampled_from([None, "2/8"])),
+    )
+
+
+@given(reports())
+@settings(max_examples=150, deadline=None)
+def test_any_summary_agrees_with_the_exit_status_and_fits_in_15_lines(outcome):
+    check_summary(outcome)
+
+
+def test_a_passing_run_says_what_held_and_what_was_not_tested():
+    promises = [promise(not_checked={"they were set aside": 8}), promise("ordered")]
+    outcome = run(PASSED, promises=promises, untried=[f"a.{at}" for at in range(1009)], order=7)
+    assert summary_lines(outcome) == [
+        "PASSED: tried 2 failure scenarios and found no bug.",
+        "They include all the basic ones, such as crashes, deployments and outages.",
+        "  at-least-once  held: no record was lost, stuck or given a wrong result",
+        "  ordered        held: the results of each key kept their order",
+        "Not tested:",
+        "  - 1,009 other failure scenarios. There was no time for them. Raise --budget.",
+        "  - Duplicates: allowed unless you add --expect exactly-once.",
+        "  - at-least-once for 8 of 108 results, since they were set aside.",
+        "--report FILE writes the HTML report. --order 7 reruns the same scenarios.",
+    ]
+
+
+@pytest.mark.parametrize(
+    ("findings", "text"),
+    [
+        ([finding("lost", "warning")], "held, except for warnings: lost records"),
+        (
+            [finding("lost", "note", accepted_by=[1])],
+            "held, except for accepted bugs: lost records",
+        ),
+        ([], "held, except for harm that no rerun has confirmed"),
+        ([finding("lost"), finding("stuck")], "BROKEN by 2 bugs: lost records and stuck records"),
+    ],
+)
+def test_a_promise_that_counts_as_broken_for_some_records_says_why(findings, text):
+    outcome = run(PASSED, drill("a", *findings), promises=[promise(broken=8)])
+    assert f"  at-least-once  {text}" in summary_lines(outcome)
+    assert f"at-least-once {text}" in words(styled(page_of(outcome), "promises")[0])
+
+
+@pytest.mark.parametrize(
+    ("rules", "counted", "broken"),
+    [
+        ("wrong", "exactly-once", "exactly-once"),
+        ("wrong", "at-least-once ordered", "at-least-once ordered"),
+        ("wrong", "", "at-least-once"),
+        ("wrong repeated", "exactly-once", "exactly-once"),
+        ("wrong lost", "at-least-once exactly-once", "at-least-once exactly-once"),
+        ("stored-twice", "", "exactly-once"),
+    ],
+)
+def test_a_bug_breaks_only_the_promises_that_it_concerns(rules, counted, broken):
+    promises = [promise(each, broken=int(each in counted)) for each in NAMES]
+    states = states_in(run(drill("a", *map(finding, rules.split())), promises=promises))
+    assert [name for name, state in states.items() if state == "BROKEN"] == broken.split()
+
+
+def test_a_bug_that_breaks_no_promise_gets_its_own_line():
+    outcome = run(drill("a", finding("stored-twice")))
+    assert states_in(outcome) == {"at-least-once": "held", "other checks": "BROKEN"}
+    assert untested(outcome) == ["Reordering: allowed unless you add --ordered."]
+
+
+def test_a_promise_without_a_checked_result_does_not_count_as_held():
+    outcome = run(PASSED, promises=[promise(), promise("ordered", 0, not_checked={"why": 5})])
+    assert states_in(outcome) == {"at-least-once": "held", "ordered": "not checked"}
+    assert "ordered for 5 of 5 results, since why." in untested(outcome)
+
+
+@pytest.mark.parametrize(
+    ("rules", "tests", "clients"),
+    [
+        ("", "held", "held"),
+        ("command-failed", "BROKEN", "held"),
+        ("stored-twice", "held", "BROKEN"),
+        ("command-failed stored-twice", "BROKEN", "BROKEN"),
+    ],
+)
+def test_a_suite_has_a_line_for_its_tests_and_one_for_its_clients(rules, tests, clients):
+    outcome = report(drill("calm"), drill("a", *map(finding, rules.split())))
+    assert states_in(outcome) == {"your tests": tests, "Kafka clients": clients}
+
+
+@pytest.mark.parametrize(
+    ("drills", "verdict"),
+    [
+        ([drill("calm"), drill("a")], "PASSED: tried 1 failure scenario and found no bug."),
+        (
+            [drill("a", finding("x", "warning")), missed("b"), drill("c", finding("lost"))],
+            "FAILED: tried 2 failure scenarios and found 1 bug and 1 warning.",
+        ),
+        (
+            [drill("calm"), missed("a")],
+            "INCONCLUSIVE: nothing failed, but no failure scenario was tried.",
+        ),
+        ([], "INCONCLUSIVE: nothing failed, but no failure scenario was tried."),
+        (
+            [drill("calm", finding("lost"))],
+            "FAILED: found 1 bug before any failure scenario was tried.",
+        ),
+    ],
+)
+def test_the_verdict_counts_the_scenarios_without_the_calm_run(drills, verdict):
+    assert summary_lines(report(*drills))[0] == verdict
+
+
+@pytest.mark.parametrize(
+    ("result", "reason"), [("not reached", NOTHING_SEEN), ("ok", NO_LAST_ACCOUNT)]
+)
+def test_a_suite_is_told_if_kbroker_has_not_seen_its_requests(result, reason):
+    (item,) = untested(report(drill("calm"), drill("a", result=result, reason=reason)))
+    assert item.startswith(f"a: {reason}")
+
+
+def test_a_trouble_that_did_not_happen_is_listed_once_with_what_to_do():
+    crash = replace(CRASH, state="not reached", reason="no call came", to_skip="commit+sigkill")
+    drills = [missed(each, cells=cells(not_reached=each)) for each in ("commit+sigkill", "a+b")]
+    assert untested(run(*drills, essential=[crash])) == [
+        "a crash: no call came. To pass without it, add --skip commit+sigkill.",
+        "a+b: no transaction was made. Try again with --only a+b.",
+    ]
+
+
+def test_the_page_has_all_that_the_summary_has_no_room_for():
+    gaps = [f"Gap {at}." for at in range(30)]
+    impossible = [drill(f"d{at}", result="not reached", reason=f"reason {at}") for at in range(9)]
+    reasons = {"they were set aside": 8, "they came late": 2}
+    outcome = run(
+        replace(PASSED, unchecked=gaps),
+        *impossible,
+        promises=[promise(broken=3, not_checked=reasons)],
+        never_hit=[f"the group g{at}" for at in range(9)],
+        untried=["write+freeze"],
+        order=7,
+    )
+    assert "  - 27 more items, which the HTML report lists." in summary_lines(outcome)
+    page = words(page_of(outcome).find("body"))
+    for each in (
+        *gaps,
+        *(f"d{at}: reason {at}." for at in range(9)),
+        *outcome.never_hit,
+        "at-least-once 100 held, 3 broken, 10 not checked. Broken also counts harm that",
+        "at-least-once was not checked 2 times, since they came late.",
+        "This result covers the 1 essential trouble",
+        "10 drills: 1 ok, 0 failed, 9 not reached.",
+    ):
+        assert each in page
