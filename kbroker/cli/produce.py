@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 import trio
 
 from kbroker.cli.shared.encoding import Encoder, Held, add_encode, advise_option, schema_context
+from kbroker.cli.shared.expiry import ExpiryWarning
 from kbroker.cli.shared.line_input import LineSplitter, Source
 from kbroker.cli.shared.output import count_text, printable
 from kbroker.cli.shared.progress import meter
@@ -206,14 +207,17 @@ class _Lines:
             if arguments.timestamp is None
             else parse_time_ms(arguments.timestamp, "--timestamp")
         )
-        self._topic: str = arguments.topic
+        self.topic: str = arguments.topic
         self._number = 0
         self._json = JsonInput("Line", ENCODING_FIX)
         self._notes = Notes(lambda text: print(printable(text), file=sys.stderr), advise_option)
-        self._form = {name: getattr(arguments, name) for name in FORM_FIELDS}
+        self._context = schema_context(arguments)._replace(is_file=True)
+        self._defaults = {
+            **self._context.defaults,
+            **{n: getattr(arguments, n) for n in FORM_FIELDS},
+        }
         if self._key is not None:  # a key that is replaced is no reason to refuse a record
-            self._form["key_encoding"] = "text"
-        self._context = schema_context(arguments)
+            self._defaults["key_encoding"] = "text"
         self._has_schema = bool(self._context.defaults or self._context.encodes_values)
         self._encoder = Encoder(arguments, self._notes)
         self.is_streamed: bool = arguments.stream
@@ -273,7 +277,7 @@ class _Lines:
         if partition is not None and partition >= partition_count:
             raise UserError(
                 f"{where}: there is no partition {partition}. The partitions of "
-                f"{self._topic} are 0 to {partition_count - 1}. --repartition lets keys decide."
+                f"{self.topic} are 0 to {partition_count - 1}. --repartition lets keys decide."
             )
         headers = given.headers + self._headers
         return GivenRecord(
@@ -281,7 +285,7 @@ class _Lines:
         )
 
     def _parse_json(self, record: object, where: str, cluster: Cluster) -> GivenRecord:
-        fields = own_fields(record, where, self._topic, self._form, self._notes)
+        fields = own_fields(record, where, self._context, self._defaults, self._notes)
         self.has_met_schema |= not SCHEMA_FIELDS.isdisjoint(fields)
         if self._key is not None:
             fields = {n: v for n, v in fields.items() if not n.startswith("key_")}
@@ -421,6 +425,7 @@ async def _send_all(
     read_bytes, has_told = 0, False
     may_hold = not lines.is_streamed and not source.is_terminal
     count = producer.partition_count
+    expiry = ExpiryWarning(cluster, lines.topic)
 
     def read(records: list[GivenRecord]) -> int:
         nonlocal has_told
@@ -439,22 +444,23 @@ async def _send_all(
             size = await trio.to_thread.run_sync(read, records, abandon_on_cancel=True)
         except UserError:
             if not (may_hold and lines.has_met_schema):
-                await _send(producer, records)
+                await _send(producer, records, expiry)
             raise
         if may_hold and lines.has_met_schema:
             held.add(records)
         else:
-            await _send(producer, records)
+            await _send(producer, records, expiry)
         read_bytes += size
         progress.update(read_bytes, producer.sent_count, read_bytes)
         if not size:
             break
     for records in held.chunks():
-        await _send(producer, records)
+        await _send(producer, records, expiry)
         progress.update(read_bytes, producer.sent_count, read_bytes)
 
 
-async def _send(producer: Producer, records: list[GivenRecord]) -> None:
+async def _send(producer: Producer, records: list[GivenRecord], expiry: ExpiryWarning) -> None:
+    await expiry.check(records)
     now = now_ms()
     for each in records:
         timestamp_ms = now if each.timestamp_ms is None else each.timestamp_ms

@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Final
 from kbroker.common.inputs import UserError
 
 from .exports.commands import is_from_kcat
-from .exports.consoles import is_progress
+from .exports.kafka_ui import is_progress
 from .exports.source import NOT_UTF_8
 from .json_records import is_json
 

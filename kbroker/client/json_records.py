@@ -11,9 +11,9 @@ those of another registry. `exports/` converts the records of other tools to thi
 A key or value with a schema is JSON, or bytes that hold JSON text. The fields in SCHEMA_FIELDS name
 the schema. Parsing leaves such a part in `unencoded`, for the registry's encoder.
 
-An unknown field is refused, except in an exported record. There it is ignored if it is null, false
-or []. The record is refused if the field has nearly the name of a known one, or is true or a list,
-which may report lost bytes. Any other is ignored with a warning.
+An unknown field of a file's record, or of an exported one, is ignored with a warning. The record is
+refused if it has no value, or if the field is a misspelling of one that it lacks. In an export, a
+field that is null, false or [] causes no warning. Records in a program have no unknown fields.
 """
 
 from __future__ import annotations
@@ -22,6 +22,7 @@ import binascii
 import json
 from base64 import b64decode, b64encode
 from enum import Enum, auto
+from functools import lru_cache
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from kbroker.common.inputs import PARTITION_COUNT_MAX, UserError
@@ -59,6 +60,8 @@ RECORD_FIELDS = frozenset(
         *(*EXPORT_FIELDS, *SCHEMA_FIELDS, *FORM_FIELDS),
     )
 )
+# A record is stored in the same way without the others, so it does no harm to misspell them.
+_STORED_FIELDS = RECORD_FIELDS - {"topic", "offset", "timestamp_type"}
 # Exports have these, and they say nothing about what a producer sends.
 _UNUSED_FIELDS = ("timestampType", "leaderEpoch", "leader_epoch")
 DECIMAL_FORMS = ("text", "bytes")
@@ -133,6 +136,7 @@ class SchemaContext(NamedTuple):
     position: int = 0
     keeps_ids: bool = False  # those of exported records are this registry's
     stores_json: bool = True  # an object or array needs no schema
+    is_file: bool = False  # its records may have unknown fields
 
 
 class GivenRecord(NamedTuple):
@@ -171,7 +175,7 @@ def parse_json(text: str | bytes, where: str) -> Any:
 
 
 def own_fields(
-    record: object, where: str, topic: str, defaults: Mapping[str, object], notes: Notes
+    record: object, where: str, context: SchemaContext, defaults: Mapping[str, object], notes: Notes
 ) -> dict[str, Any]:
     """Return a record that a user gives, in any tool's form, as `parse_record` takes it.
 
@@ -179,14 +183,16 @@ def own_fields(
     """
     if not isinstance(record, dict):
         raise _not_a_record(where)
-    fields = convert(record, where, topic, defaults, notes)
+    fields = convert(record, where, context.topic, defaults, notes)
     if not fields.keys() <= RECORD_FIELDS:
-        _check_unknown(fields, where, notes)
+        _check_unknown(fields, where, context, notes)
     return fields
 
 
-def _check_unknown(fields: dict[str, Any], where: str, notes: Notes) -> None:
-    """Raise UserError for unknown fields, or warn of those that an export has probably added."""
+def _check_unknown(
+    fields: dict[str, Any], where: str, context: SchemaContext, notes: Notes
+) -> None:
+    """Raise UserError for unknown fields, or warn of those that the record seems not to need."""
     unknown = {str(name)[:200]: each for name, each in fields.items() if name not in RECORD_FIELDS}
     if is_exported(fields):
         unknown = {
@@ -194,16 +200,37 @@ def _check_unknown(fields: dict[str, Any], where: str, notes: Notes) -> None:
             for name, each in unknown.items()
             if not (each is False or each in (None, []) or name in _UNUSED_FIELDS)
         }
-    kind, may_have_more = ("fields", *unknown), is_exported(fields) and "value" in fields
     for name, content in unknown.items():
-        hint = "" if kind in notes else suggestion(name, sorted(RECORD_FIELDS))  # which is slow
-        # A flag or a list may report that bytes were lost.
-        if hint or not may_have_more or isinstance(content, bool | list):
+        if "value" not in fields or not (context.is_file or is_exported(fields)):
+            hint = suggestion(name, sorted(RECORD_FIELDS))
             hint += "" if "value" in fields else ' A value goes into {"value": ...}.'
             hint = hint or " Remove it if the record does not need it."
             raise UserError(f"{where}: Unknown field {name!r}.{hint}")
+        # A null may have been filled in, because the export has the value under another name.
+        meant = _misspelled_field(name)
+        if meant and content is not None and fields.get(meant) is None:
+            raise UserError(f"{where}: Unknown field {name!r}. Did you mean {meant}?")
     if unknown:
-        notes.add(kind, f"{where}: unknown fields are ignored: {cut(', '.join(unknown), 1000)}.")
+        names = cut(", ".join(unknown), 1000)
+        notes.add(("fields", *unknown), f"{where}: unknown fields are ignored: {names}.")
+
+
+@lru_cache(maxsize=1024)  # the records of a file have the same fields
+def _misspelled_field(name: str) -> str | None:
+    """Return the field that differs from `name` only in case, underscores and one typing error.
+
+    `suggestion` is too generous for a refusal: it takes "message_id" for "key_message".
+    """
+    letters = name.lower().replace("_", "")
+    for field in sorted(_STORED_FIELDS):
+        given, meant = letters, field.replace("_", "")
+        while given and given[0] == meant[:1]:
+            given, meant = given[1:], meant[1:]
+        while given and given[-1] == meant[-1:]:
+            given, meant = given[:-1], meant[:-1]
+        if max(len(given), len(meant)) <= 1 or (len(given) == 2 and given == meant[::-1]):
+            return field
+    return None
 
 
 def parse_record(

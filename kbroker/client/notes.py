@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final
 if TYPE_CHECKING:
     from collections.abc import Callable, Hashable
 
-NOTES_MAX: Final = 20  # for one input
+NOTES_MAX: Final = 20  # of the kinds that an input can have any number of
 
 
 def _log(sentence: str) -> None:
@@ -33,11 +33,19 @@ class Notes:
         self.advise = advise
         self._show = show
         self._kinds: set[Hashable] = set()
+        self._varied_count = 0
 
     def __contains__(self, kind: Hashable) -> bool:
         return kind in self._kinds
 
     def add(self, kind: Hashable, sentence: str) -> None:
-        if kind not in self._kinds and len(self._kinds) < NOTES_MAX:
-            self._kinds.add(kind)
-            self._show(sentence)
+        """Show a note. Kinds that vary with the input are tuples, and only those are limited."""
+        if kind in self._kinds:
+            return
+        if isinstance(kind, tuple):
+            if self._varied_count == NOTES_MAX:
+                self.add("limit", "Further warnings about fields and schemas are not shown.")
+                return
+            self._varied_count += 1
+        self._kinds.add(kind)
+        self._show(sentence)

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.common.inputs import UserError
 
-from . import commands, consoles
+from . import commands, kafka_ui, redpanda_console
 from .source import ENCODINGS, PARTS, TOOL_FIELD, Fields, Source, Tool
 
 if TYPE_CHECKING:
@@ -25,8 +25,8 @@ _READERS: Final[dict[Tool, Callable[[Fields, Source], Fields]]] = {
     Tool.KAF: commands.from_kaf,
     Tool.KAFKACTL: commands.from_kafkactl,
     Tool.RPK: commands.from_rpk,
-    Tool.KAFKA_UI: consoles.from_kafka_ui,
-    Tool.REDPANDA_CONSOLE: consoles.from_redpanda_console,
+    Tool.KAFKA_UI: kafka_ui.from_kafka_ui,
+    Tool.REDPANDA_CONSOLE: redpanda_console.from_redpanda_console,
     Tool.UNKNOWN: commands.from_unknown_tool,
 }
 _COMMON_FIELDS: Final = frozenset(("topic", "partition", "timestamp", "headers", *PARTS))
@@ -46,11 +46,13 @@ def convert(
         fields = {name: each for name, each in fields.items() if name not in FORM_FIELDS}
     source = Source(where, topic, named, notes)
     tool = Tool(named[TOOL_FIELD]) if TOOL_FIELD in named else tool_of(fields)
-    if TOOL_FIELD not in named and tool in (None, Tool.UNKNOWN):
-        consoles.note_wrapper(fields, source)
     if tool is None:
+        redpanda_console.note_wrapper(fields, source)
         return source.with_bytes(fields) if named else fields
-    return {TOOL_FIELD: tool} | _READERS[tool](fields, source)
+    record = _READERS[tool](fields, source)
+    if TOOL_FIELD not in named and not _prints_objects(tool, fields):
+        source.note_objects(defaults, record, Tool.KBROKER if tool is Tool.UNKNOWN else tool)
+    return {TOOL_FIELD: tool} | record
 
 
 def named_form(fields: Mapping[str, object], where: str) -> dict[str, str]:
@@ -66,20 +68,26 @@ def named_form(fields: Mapping[str, object], where: str) -> dict[str, str]:
 
 def tool_of(fields: Fields) -> Tool | None:
     """Return the tool that has exported a record, or None if it seems to be written by hand."""
-    if fields.keys() <= _COMMON_FIELDS and not consoles.is_from_redpanda_console(fields):
+    if fields.keys() <= _COMMON_FIELDS and not redpanda_console.is_from_redpanda_console(fields):
         return None  # most records, so they skip the other checks
     if "timestamp_type" in fields:
         return Tool.KBROKER
-    if consoles.is_from_redpanda_console(fields):
+    if redpanda_console.is_from_redpanda_console(fields):
         return Tool.REDPANDA_CONSOLE
     if commands.is_from_kaf(fields):
         return Tool.KAF
     if commands.is_from_kcat(fields):
         return Tool.KCAT
-    if consoles.is_from_kafka_ui(fields):
+    if kafka_ui.is_from_kafka_ui(fields):
         return Tool.KAFKA_UI
     if commands.may_be_from_kafkactl(fields):
         return Tool.KAFKACTL
     if commands.may_be_from_rpk(fields):
         return Tool.RPK
     return Tool.UNKNOWN if "offset" in fields else None
+
+
+def _prints_objects(tool: Tool, fields: Fields) -> bool:
+    """Return True if a tool shows a record's own JSON as an object. kaf then omits the topic."""
+    is_parsed_by_kaf = tool is Tool.KAF and "topic" not in fields
+    return is_parsed_by_kaf or tool in (Tool.KBROKER, Tool.REDPANDA_CONSOLE)

@@ -8,11 +8,13 @@ Their limits:
 - rpk: binary data is refused, as is an export without values. An empty key becomes null. A missing
   value becomes a tombstone and a null header becomes empty, each with a warning.
 - kafkactl: a key or value that could be base64 is refused until the user names its encoding; such a
-  header stays text, with a warning. Repeated headers are lost, and null ones become empty.
+  header stays text, with a warning. Repeated headers are lost, and null ones become empty. With its
+  fields in another order, a record is read as kafka-ui's, and base64 causes only a warning.
 - kaf: binary data is refused. An empty key becomes null. A tombstone becomes an empty value, with a
   warning. `--output json` also rewrites JSON.
 - Other tools: strings are stored as text. One that could be base64 or hex, or has U+FFFD, causes a
-  warning.
+  warning, as does an object. Spark and others leave out nulls, so a missing value becomes a
+  tombstone with a warning, unless an unknown field may hold the value.
 """
 
 from __future__ import annotations
@@ -28,7 +30,6 @@ from .source import (
     TOOL_FIELD,
     Tool,
     is_base64,
-    is_binary_in_base64,
     is_in_order,
     replaced_in,
     texts_in,
@@ -40,6 +41,7 @@ if TYPE_CHECKING:
     from .source import Fields, Source
 
 CAPITALIZED: Final = ("Value", "Offset", "Key", "Partition", "Headers", "Timestamp")
+KAFKACTL_ORDER: Final = ("Partition", "Offset", "Headers", "Key", "Value", "Timestamp")
 _KCAT_FIELDS: Final = frozenset(
     ("topic", "partition", "offset", "tstype", "ts", "broker", "headers", "key", "payload")
 )
@@ -48,6 +50,8 @@ _RPK_ALWAYS: Final = frozenset(("topic", "timestamp", "partition", "offset"))
 _RPK_ORDER: Final = (
     *("topic", "key", "value", "value_size", "headers", "timestamp", "partition", "offset"),
 )
+# The tools that print these, such as Spark and AKHQ, call the value "value".
+_OMITS_NULLS: Final = ("timestampType", "keySchemaId", "valueSchemaId")
 
 
 def is_from_kcat(fields: object) -> bool:
@@ -80,7 +84,7 @@ def from_kcat(fields: Fields, source: Source) -> Fields:
         raise source.refusal(
             "kcat could not decode this record, and left out its bytes. Export it without -s."
         )
-    record = renamed(fields, {"payload": "value", "ts": "timestamp"}, ("tstype", "broker"), source)
+    record = renamed(fields, {"payload": "value", "ts": "timestamp"}, ("tstype", "broker"))
     record["headers"] = list(_kcat_headers(record.get("headers") or [], source))
     for part in PARTS:
         if f"{part}_schema_id" in record and record.get(part) is not None:
@@ -99,7 +103,7 @@ def from_kcat(fields: Fields, source: Source) -> Fields:
 
 
 def from_kaf(fields: Fields, source: Source) -> Fields:
-    record = renamed(fields, {"payload": "value"}, (), source)
+    record = renamed(fields, {"payload": "value"})
     if record.get("key") == "":
         record["key"] = None
     if record.get("value") == "":
@@ -128,11 +132,13 @@ def from_kaf(fields: Fields, source: Source) -> Fields:
 def from_kafkactl(fields: Fields, source: Source) -> Fields:
     """Convert a record of kafkactl, which prints bytes in base64 without saying so."""
     names = {each: each.lower() for each in CAPITALIZED}
-    record = renamed(fields, names, ("keySchema", "valueSchema"), source)
+    record = renamed(fields, names, ("keySchema", "valueSchema"))
     record = source.with_intact_bytes(with_schema_ids(record), "the tool that exported it")
-    is_whole = {"Partition", "Offset"} <= fields.keys() or TOOL_FIELD in source.named
+    is_certain = TOOL_FIELD in source.named or (
+        {"Partition", "Offset"} <= fields.keys() and is_in_order(fields, KAFKACTL_ORDER)
+    )
     for part in PARTS:
-        if is_whole and is_base64(record.get(part)):
+        if is_certain and is_base64(record.get(part)):
             name = f"{part}_encoding"
             raise source.refusal(
                 f"the {part} {record[part][:40]!r} may be text or base64, which kafkactl prints "
@@ -140,46 +146,29 @@ def from_kafkactl(fields: Fields, source: Source) -> Fields:
                 f"hex, and auto, if only binary {part}s are in base64 as by kafkactl's default."
             )
     source.note_encoded(record)
-    headers = record.get("headers")
-    for name, text in headers.items() if isinstance(headers, dict) else ():
-        if is_binary_in_base64(text):
-            source.note(
-                "kafkactl header",
-                f"the header {name[:200]!r} is stored as the text {text[:40]!r}. kafkactl prints a "
-                'binary one in the same way: for that, write {"base64": "..."}.',
-            )
     return record
 
 
 def from_rpk(fields: Fields, source: Source) -> Fields:
-    if "value_size" in fields:
-        raise source.refusal("rpk has left out the value. Export it without --meta-only.")
     is_certain = TOOL_FIELD in source.named or (
         fields.keys() <= {*_RPK_ORDER} and is_in_order(fields, _RPK_ORDER)
     )
     tool = "rpk" if is_certain else "the tool that exported it"
-    record = source.with_intact_bytes({"value": None, **with_schema_ids(fields)}, tool)
+    record = source.with_intact_bytes(source.with_nulls(with_schema_ids(fields)), tool)
     if not is_certain:
         source.note_encoded(record)
-    if "value" not in fields:
-        source.note(
-            "rpk value",
-            "there is no value, so it becomes a tombstone. Older releases of rpk also leave out "
-            'an empty value: for that, add "value": "".',
-        )
-    headers = fields.get("headers")
-    if isinstance(headers, list) and any(type(h) is dict and h.get("value") == "" for h in headers):
-        source.note(
-            "rpk header",
-            'a header is empty. rpk prints a null one in the same way: for that, replace "" with '
-            "null.",
-        )
+    source.note_empty_header(record, "rpk")
     return record
 
 
 def from_unknown_tool(fields: Fields, source: Source) -> Fields:
     """Take the fields that are ours, and warn of strings that may not be the record's text."""
     record = source.with_bytes(with_schema_ids(fields))
+    has_no_other_value = fields.keys() <= {*_RPK_ORDER} or not fields.keys().isdisjoint(
+        _OMITS_NULLS
+    )
+    if "value" in fields or has_no_other_value:
+        record = source.with_nulls(record)
     source.note_encoded(record)
     for name in replaced_in(record):
         source.note(
@@ -190,12 +179,10 @@ def from_unknown_tool(fields: Fields, source: Source) -> Fields:
     return record
 
 
-def renamed(fields: Fields, names: dict[str, str], unused: Iterable[str], source: Source) -> Fields:
-    """Give a tool's fields our names, and drop the `unused` ones. Raises UserError."""
-    for name, ours in names.items():
-        if name in fields and ours in fields:
-            raise source.refusal(f"it has both {name!r} and {ours!r}. Remove one.")
-    return {names.get(name, name): each for name, each in fields.items() if name not in unused}
+def renamed(fields: Fields, names: dict[str, str], unused: Iterable[str] = ()) -> Fields:
+    """Give a tool's fields our names unless those are taken, and drop the `unused` ones."""
+    free = {name: ours for name, ours in names.items() if ours not in fields}
+    return {free.get(name, name): each for name, each in fields.items() if name not in unused}
 
 
 def with_schema_ids(fields: Fields) -> Fields:

@@ -26,6 +26,7 @@ NOT_UTF_8: Final = re.compile("[\udc80-\udcff]")  # bytes, as surrogate escapes
 _REPLACEMENT: Final = "\ufffd"
 _BINARY: Final = re.compile(b"[\0-\x08\x0e-\x1a]")
 _HEX: Final = re.compile("(?:[0-9a-f]{2})++|(?:[0-9A-F]{2})++")
+_NUMBER: Final = re.compile("[1-9][0-9]*")
 _VARINT: Final = re.compile(b"[\x80-\xff]{0,9}[\0-\x7f]")
 _DEPTH_MAX: Final = 32  # of Protobuf messages
 
@@ -88,10 +89,43 @@ class Source(NamedTuple):
             )
         return record
 
+    def with_nulls(self, record: Fields) -> Fields:
+        """Fill in a value or a header's value that is left out, and warn. Raises UserError."""
+        size = record.get("value_size")
+        if type(size) is int and size > 0 and record.get("value") in (None, ""):
+            raise self.refusal(
+                "the export has only the size of the value. Run rpk without --meta-only."
+            )
+        if "value" not in record:
+            self.note(
+                "no value",
+                "there is no value, so it becomes a tombstone. If the export has left out an "
+                'empty value, as older releases of rpk do, add "value": "".',
+            )
+        record = {"value": None, **record}
+        if isinstance(headers := record.get("headers"), list):
+            record["headers"] = [self._with_null(each) for each in headers]
+        return record
+
+    def _with_null(self, header: object) -> object:
+        match header:
+            case {"key": str(name), **rest} if not rest:
+                self.note("null header", f"the header {name[:200]!r} has no value, so it is null.")
+                return name, None
+        return header
+
+    def note_empty_header(self, record: Fields, tool: str) -> None:
+        if any(value == "" for _, value in _text_headers(record)):
+            self.note(
+                "empty header",
+                f"a header is empty. {tool} prints a null one in the same way: for that, make its "
+                '"value" null.',
+            )
+
     def note_encoded(self, record: Fields) -> None:
-        """Warn of a key or value that is stored as text, but has the form of base64 or hex."""
+        """Warn of a string that is stored as text, but has the form of base64 or hex."""
         for part in PARTS:
-            if not isinstance(text := record.get(part), str) or re.fullmatch("[1-9][0-9]*", text):
+            if not isinstance(text := record.get(part), str) or _NUMBER.fullmatch(text):
                 continue  # many keys are numbers
             if found := "hex" if _HEX.fullmatch(text) else "base64" if is_base64(text) else None:
                 name = f"{part}_encoding"
@@ -99,6 +133,29 @@ class Source(NamedTuple):
                     name,
                     f"the {part} {text[:40]!r} is stored as text. If it is {found}, "
                     f"{self.advise(name, found)}. The encoding text omits this warning.",
+                )
+        for name, text in _text_headers(record):
+            if is_base64(text) and not _NUMBER.fullmatch(text):
+                self.note(
+                    "base64 header",
+                    f"the header {name[:200]!r} is stored as the text {text[:40]!r}. If it is "
+                    'base64, write {"base64": "..."}.',
+                )
+
+    def note_objects(self, defaults: Mapping[str, object], record: Fields, tool: Tool) -> None:
+        """Warn of a key or value that is an object or array, unless a named schema checks it."""
+        for part in PARTS:
+            content = record.get(part)
+            if not isinstance(content, dict | list) or list(content) == ["base64"]:
+                continue
+            schema_fields = (f"{part}_subject", f"{part}_schema_id")
+            if not any(record.get(n) or defaults.get(n) for n in schema_fields):
+                self.note(
+                    f"{part} object",
+                    f"the {part} is taken as the record's own JSON. If the export has wrapped the "
+                    "record's bytes in it, replace it with a string or "
+                    f'{{"base64": "..."}}. To omit this warning, '
+                    f"{self.advise(TOOL_FIELD, tool.value)}.",
                 )
 
 
@@ -109,7 +166,7 @@ def is_base64(text: object) -> bool:
     return False
 
 
-def is_binary_in_base64(text: object) -> bool:
+def _is_binary_in_base64(text: object) -> bool:
     if not (isinstance(text, str) and is_base64(text)):
         return False
     return NOT_UTF_8.search(b64decode(text).decode(errors="surrogateescape")) is not None
@@ -140,8 +197,18 @@ def texts_in(content: object, depth: int = 2) -> Iterator[str]:
             yield from texts_in(each, depth - 1)
 
 
+def _text_headers(record: Fields) -> Iterator[tuple[str, str]]:
+    """Yield the names and values of the headers that are strings, in any form of headers."""
+    headers = record.get("headers")
+    if isinstance(headers, dict | list):
+        for header in headers.items() if isinstance(headers, dict) else headers:
+            match header:
+                case (str(name), str(text)) | {"key": str(name), "value": str(text)}:
+                    yield name, text
+
+
 def _decoded(text: str, encoding: str) -> bytes:
-    if encoding == "base64" or (encoding == "auto" and is_binary_in_base64(text)):
+    if encoding == "base64" or (encoding == "auto" and _is_binary_in_base64(text)):
         return b64decode(text, validate=True)
     return bytes.fromhex(text) if encoding == "hex" else text.encode(errors="surrogateescape")
 

@@ -159,7 +159,9 @@ def read_seed(
     for position, where, name, fields in entry_lines:
         own = defaults.get(name, {})
         keeps_ids = own.get("keep_schema_ids", False)
-        context = SchemaContext(name, bool(schemas), own, position=position, keeps_ids=keeps_ids)
+        context = SchemaContext(
+            name, bool(schemas), own, position=position, keeps_ids=keeps_ids, is_file=True
+        )
         entry = parse_entry(fields, where, None, context, notes)
         if isinstance(entry, Transaction) and entry.name:
             raise UserError(f"{where}: a transaction in a seed must be whole, and have no id.")
@@ -261,7 +263,7 @@ def parse_given(record: object, where: str, context: SchemaContext, notes: Notes
         # Without a schema, a bare list is more likely a mistaken [key, value] than JSON.
         record, context = {"value": record}, context._replace(stores_json=False)
     try:
-        fields = own_fields(record, where, context.topic, context.defaults, notes)
+        fields = own_fields(record, where, context, context.defaults, notes)
         return parse_record(fields, where, context)
     except UserError as error:
         raise InvalidArgument(str(error)) from error

@@ -6,14 +6,17 @@ import re
 import pytest
 
 from kbroker.cli import main
+from kbroker.cli.shared.times import now_ms
 from kbroker.client.json_records import SchemaContext, parse_record
-from kbroker.client.notes import Notes
+from kbroker.client.notes import NOTES_MAX, Notes
 from kbroker.common.inputs import UserError
 from kbroker.harness.control.errors import InvalidArgument
 from kbroker.harness.control.seed import parse_given, read_seed
 from kbroker.testing import broker
 
 AT, ISO = 2085393600123, "2036-01-31T12:00:00.123Z"
+DAY_MS = 86_400_000
+ROUNDED = 1234567890123456800
 KCAT = (
     b'{"topic":"t","partition":0,"offset":3,"tstype":"create","ts":2085393600123,"broker":1,'
     b'"headers":["a","1","a",null,"b","\xfe"],"key":null,"payload":"\\u0000\xff\xc3\xa9\\n"}'
@@ -22,6 +25,9 @@ RPK = {"topic": "t", "timestamp": AT, "partition": 0, "offset": 3}
 SAVED = {"Offset": 3, "Partition": 0, "Headers": {}, "Timestamp": ISO}
 API = {"partition": 0, "offset": 3, "timestamp": ISO, "timestampType": "CREATE_TIME", "key": None}
 API |= {"headers": {}, "keySize": None, "headersSize": 0, "keySerde": None}
+SPARK = {"key": "k", "topic": "t", "partition": 0, "offset": 3, "timestamp": ISO}
+SPARK |= {"timestampType": 0}
+WHOLE = {"topic": "t", "key": "k", "value": "v", "timestamp": AT}
 KAF = {"key": "", "offset": 3, "partition": 0, "timestamp": ISO}
 PROTOBUF = "\0\0\0\0\1\0\x08\x01\x12\x07\n\x05a\ufffdb"  # a string in a nested message
 FIXED = "\0\0\0\0\1\2\2\t~~~~~~~~\x15~~~~\x1a\x03\ufffd"  # a message index, and fixed-size numbers
@@ -34,6 +40,20 @@ def kafkactl(value, **fields):
 def wrapped(payload, encoding, size, **fields):
     wrapper = {"payload": payload, "encoding": encoding, "isPayloadNull": encoding == "null"}
     return wrapper | {"schemaId": 0, "size": size} | fields
+
+
+def sizeless(payload, encoding="text", **fields):
+    """Return a key, value or header as Redpanda Console saves it up to release 3.2."""
+    return {"payload": payload, "encoding": encoding, **fields}
+
+
+def with_headers(*payloads):
+    headers = [{"key": "a", "value": sizeless(each)} for each in payloads]
+    return console(wrapped("v", "text", 1), headers=headers)
+
+
+def in_sorted_order(fields):
+    return dict(sorted(fields.items()))
 
 
 def console(value, **fields):
@@ -66,6 +86,10 @@ EXPORTS = [
         (b"k", b"v", [("a", b"1"), ("a", b"2")]),
     ),
     (RPK, (None, None, [])),
+    (SPARK, (b"k", None, [])),
+    (SPARK | {"value": "v", "headers": [{"key": "a"}]}, (b"k", b"v", [("a", None)])),
+    ({"offset": 3, "timestamp": AT, "key": "k"}, (b"k", None, [])),
+    ({"offset": 3, "timestamp": AT, "valueSchemaId": None}, (None, None, [])),
     (
         SAVED | {"Key": "k", "Value": "é", "Headers": {"a": None}},
         (b"k", b"\xc3\xa9", [("a", None)]),
@@ -127,6 +151,14 @@ EXPORTS = [
     (console({"payload": "YQpi", "encoding": "utf8WithControlChars"}), (None, b"a\nb", [])),
     (console({"payload": "a\nb", "encoding": "utf8WithControlChars"}), (None, b"a\nb", [])),
     (console({"payload": "YQpi", "encoding": "text"}), (None, b"YQpi", [])),
+    (with_headers('"abc"', '"\\"é\\""'), (None, b"v", [("a", b"abc"), ("a", b'"\xc3\xa9"')])),
+    # Older releases add no quotes, as the second header shows.
+    (with_headers('"abc"', "abc"), (None, b"v", [("a", b'"abc"'), ("a", b"abc")])),
+    (console(sizeless(""), value_encoding="text"), (None, b"", [])),
+    (console(sizeless(""), key=sizeless("k", rawPayload="aw==")), (b"k", b"", [])),
+    (console({"payload": "?", "rawPayload": "/w=="}), (None, b"\xff", [])),
+    (console(wrapped(str(2**62 + 1), "text", 19)), (None, b"%d" % (2**62 + 1), [])),
+    (console(wrapped('{"a": 1}', "json", 8)), (None, b'{"a": 1}', [])),
     (console(wrapped("", "null", 0), key=wrapped("", "text", 0)), (b"", None, [])),
     (console(wrapped("a", "text", 3), key=wrapped(12, "text", 2)), (b"12", b'"a"', [])),
     (console(wrapped("\ufffd", "binary", 1, rawPayload="/w==")), (None, b"\xff", [])),
@@ -190,11 +222,16 @@ def test_produce_sends_the_records_that_were_exported(kafka, tmp_path, monkeypat
     assert main(["produce", "t", "--json", "--file", path, "--bootstrap", kafka.bootstrap]) == 0
     found = [(r.key, r.value, r.headers, r.timestamp) for r in kafka.records("t")]
     assert found == [(*expected, AT) for _, expected in EXPORTS]
-    tombstone, saved, framed, rewritten = capfd.readouterr().err.splitlines()
-    assert "it becomes a tombstone" in tombstone
-    assert "kafka-ui saves the text that it shows" in saved
-    assert "keeps the schema id 1" in framed
-    assert "--output json-each-row keeps them" in rewritten
+    warnings = [
+        "it becomes a tombstone",
+        "the header 'a' has no value",
+        "kafka-ui saves the text that it shows",
+        "keeps the schema id 1",
+        "--output json-each-row keeps them",
+        "the value may differ from the record's",
+    ]
+    for line, warning in zip(capfd.readouterr().err.splitlines(), warnings, strict=True):
+        assert warning in line
 
 
 @pytest.mark.parametrize(
@@ -217,15 +254,17 @@ def test_produce_sends_the_records_that_were_exported(kafka, tmp_path, monkeypat
         (b'{"topic": "t", "value": [NaN]}', "JSON cannot express"),
         ({"topic": "t", "Key": "k", "value": {"id": 7}}, "Did you mean key?"),
         ({"topic": "t", "value": "", "header": {"a": "1"}}, "Did you mean headers?"),
-        ({"topic": "t", "value": "", "zzz": None}, "'zzz'. Remove it"),
-        ({"offset": 0, "value": "", "exceptions": ["?"]}, "Unknown field 'exceptions'"),
-        ({"offset": 0, "value": "", "truncated": True}, "Unknown field 'truncated'"),
+        ({"topic": "t", "value": "", "kye": "k"}, "Did you mean key?"),
+        ({"topic": "t", "value": "", "partiton": 0}, "Did you mean partition?"),
+        ({"topic": "t", "value": "", "valueSubject": "s"}, "Did you mean value_subject?"),
+        (SPARK | {"Value": "v"}, "Did you mean value?"),
+        (SPARK | {"value_size": 3}, "without --meta-only"),
+        ({"topic": "t", "offset": 0, "timestamp_type": "CreateTime"}, 'with a "value"'),
         ({"offset": 0, "value": "", "Key": "k"}, "Did you mean key?"),
         ({"offset": 0, "body": "v"}, "Unknown field 'body'"),
         ({"offset": 0, "value": "", "exported_by": "jq"}, "must be one of kbroker, kcat"),
         ({"offset": 0, "value": "a", "value_encoding": "base64"}, "is not valid base64"),
         ({"offset": 0, "value": "ab-cd", "value_encoding": "base64"}, "is not valid base64"),
-        ({"offset": 0, "payload": "", "ts": 1, "timestamp": 2}, "both 'ts' and 'timestamp'"),
         # Replaced bytes in a number, in a string, and in a nested message.
         ({"offset": 0, "payload": "\x08\ufffd\x01"}, "Use kcat's output unchanged"),
         ({"offset": 0, "payload": "\n\x03a\ufffdb"}, "Use kcat's output unchanged"),
@@ -238,11 +277,19 @@ def test_produce_sends_the_records_that_were_exported(kafka, tmp_path, monkeypat
         ({"offset": 0, "payload": "\ud800"}, "half of a surrogate pair"),
         ({"Value": "CJYB", "exported_by": "kafkactl"}, "'CJYB' may be text or base64"),
         (kafkactl("CJYB"), "'CJYB' may be text or base64"),
-        (dict(sorted(kafkactl("v", Key="CJYB").items())), "'CJYB' may be text or base64"),
         (KAF | {"payload": "\x08\ufffd\x01"}, "bytes that kaf has replaced"),
         (console(wrapped("\ufffd", "binary", 1)), "Include raw data"),
         (console(wrapped(1234, "uint", 4)), "Include raw data"),
-        (console(wrapped("", "text", 9)), "Include raw data"),
+        (console(wrapped("", "text", 9)), "lacks the value"),
+        (console(wrapped("", "json", 30012)), "lacks the value"),
+        (console(wrapped("", "avro", 30012, schemaId=5)), "lacks the value"),
+        (console(sizeless("", "json")), "lacks the value"),
+        (console({"encoding": "text"}), "lacks the value"),
+        (console(wrapped("v", "text", 1), key=sizeless("", "json")), "lacks the key"),
+        (console(sizeless("")), "may lack the value"),
+        (console(sizeless(ROUNDED)), "has probably rounded"),
+        (console({"payload": "?"}), "Include raw data"),
+        (console(wrapped(1.1, "text", 4)), 'remove "size"'),
         (console(wrapped("", "json", 9, isPayloadTooLarge=True)), "'isPayloadTooLarge'"),
         ({"topic": "t", "value": 1}, "put it in quotes"),
         ({"topic": "t", "value": {"base64": 1}}, '{"base64": "..."}'),
@@ -276,10 +323,36 @@ def test_a_record_that_cannot_be_restored_is_refused_with_its_line_and_a_fix(
         (kafkactl("089601"), b"089601", "If it is hex"),
         (kafkactl("v", Headers={"a": "/w=="}), b"v", "the header 'a' is stored as the text"),
         (RPK | {"value": "v", "headers": [{"key": "a", "value": ""}]}, b"v", "a header is empty"),
-        (dict(sorted(RPK.items())) | {"value": "CJYB"}, b"CJYB", "If it is base64"),
+        (in_sorted_order(RPK) | {"value": "CJYB"}, b"CJYB", "If it is base64"),
         (KAF | {"topic": "t", "payload": ""}, b"", "kaf prints a tombstone in the same way"),
         (console(wrapped({"id": 7}, "json", 9)), b'{"id":7}', "Include raw data"),
         (console({"payload": {"id": 7}, "encoding": "json"}), b'{"id":7}', "Include raw data"),
+        (console(sizeless("v")), b"v", "the quotes around a string"),
+        (console(wrapped("v", "text", 1), key=sizeless(ROUNDED)), b"v", "rounded"),
+        (console(sizeless({"id": ROUNDED}, "json")), b'{"id":%d}' % ROUNDED, "rounded"),
+        (console(wrapped("v", "text", 1), key=sizeless("")), b"v", "may lack the key"),
+        (with_headers('""'), b"v", "a header is empty"),
+        (in_sorted_order(SAVED | {"Headers": {"a": "1"}, "Value": "user"}), b"user", "base64"),
+        (in_sorted_order(kafkactl("v", Key="CJYB")), b"v", "If it is base64"),
+        (API | {"valueSize": 0}, None, "becomes a tombstone"),
+        (WHOLE | {"valueSubject": None}, b"v", "ignored: valueSubject."),
+        (SPARK, None, "becomes a tombstone"),
+        (SPARK | {"message_id": "x"}, None, "becomes a tombstone"),
+        (SPARK | {"value": "v", "headers": [{"key": "a", "value": "YWJj"}]}, b"v", "header 'a'"),
+        (SPARK | {"value": {"bytes": "v"}}, b'{"bytes":"v"}', "wrapped the record's bytes"),
+        ({"offset": 0, "key": {"data": [1]}, "value": "v"}, b"v", "wrapped the record's bytes"),
+        ({"offset": 0, "payload": [1]}, b"[1]", "wrapped the record's bytes"),
+        (WHOLE | {"key": sizeless("k")}, b"v", "If Redpanda Console has added them"),
+        *(
+            (record | {name: content}, b"v", f"ignored: {name}.")
+            for record in (WHOLE, WHOLE | RPK)
+            for name, content in [
+                *(("key_size", 1), ("value_size", 1), ("message_id", "x"), ("topic_id", "x")),
+                *(("time", ISO), ("headers_count", 0), ("tags", ["a"]), ("truncated", True)),
+                ("schema_id", 1),
+            ]
+        ),
+        ({"offset": 0, "payload": "v", "ts": AT, "timestamp": ISO}, b"v", "ignored: ts."),
         (kafkactl("0A0B0C"), b"0A0B0C", "If it is hex"),
         (RPK | {"value": "v", "size": 1, "checksum": 5}, b"v", "ignored: size, checksum."),
         ({"offset": 0, "value": "v", "exceededFields": ""}, b"v", "ignored: exceededFields."),
@@ -293,6 +366,50 @@ def test_a_record_that_may_have_meant_other_bytes_causes_a_warning(
     status, error = produce(export)
     assert status == 0
     assert warning in error
+
+
+def test_many_unknown_fields_do_not_hide_a_warning_about_content(tmp_path, caplog):
+    seeded(tmp_path, *(WHOLE | {f"extra{n}": n} for n in range(NOTES_MAX + 5)), SPARK)
+    assert len(caplog.messages) == NOTES_MAX + 2
+    assert "not shown" in caplog.messages[-2]
+    assert "becomes a tombstone" in caplog.messages[-1]
+
+
+def test_a_record_in_a_program_is_refused_for_any_unknown_field():
+    with pytest.raises(InvalidArgument, match="Unknown field 'id'"):
+        parse_given({"id": 7, "value": "2.50"}, "Record 1", SchemaContext("t", False), Notes())
+
+
+@pytest.mark.parametrize(
+    ("config", "age_days", "warns"),
+    [
+        ("", 8, True),
+        ("", 1, False),
+        (f"retention.ms={DAY_MS // 24}", 1, True),
+        (f"retention.ms={30 * DAY_MS}", 8, False),
+        ("retention.ms=-1", 8, False),
+        ("cleanup.policy=compact", 8, False),
+        ("cleanup.policy=compact,delete", 8, True),
+        ("message.timestamp.type=LogAppendTime", 8, False),
+    ],
+)
+def test_produce_warns_once_if_the_topics_retention_will_soon_delete_a_record(
+    shared, tmp_path, capfd, config, age_days, warns
+):
+    topic = tmp_path.name
+    shared.create_topics([f"{topic}:1:{config}" if config else topic])
+    old = {"key": "k", "value": "v", "timestamp": now_ms() - age_days * DAY_MS}
+    path = write(tmp_path, old | {"timestamp": now_ms() - 1}, old, old)
+    assert main(["produce", topic, "--json", "--file", path, "--bootstrap", shared.bootstrap]) == 0
+    assert capfd.readouterr().err.count("may be deleted soon") == warns
+
+
+def test_produce_sends_old_records_if_it_may_not_read_the_retention(kafka, tmp_path, capfd):
+    kafka.faults.add(api="DescribeConfigs", error="TOPIC_AUTHORIZATION_FAILED")
+    for age_days in (1, 8):
+        path = write(tmp_path, {"value": "v", "timestamp": now_ms() - age_days * DAY_MS})
+        assert main(["produce", "t", "--json", "--file", path, "--bootstrap", kafka.bootstrap]) == 0
+        assert ("retention cannot be read" in capfd.readouterr().err) == (age_days == 8)
 
 
 def test_the_advice_for_an_ambiguous_export_names_its_form(tmp_path, produce, shared):

@@ -6,6 +6,7 @@ from typing import Final
 from kbroker.client.cluster import Cluster
 from kbroker.client.configs import Change, Resource, alter_configs, describe_configs
 from kbroker.client.records import BEGINNING, END, offsets_for
+from kbroker.client.retention import expires_soon, retention_by_timestamp
 from kbroker.client.topics import add_partitions
 from kbroker.common.clock import SystemClock
 from kbroker.harness.control.hub import Hub
@@ -16,8 +17,6 @@ from .records import partitions_of
 from .topics import create_all
 from .writing import write_entries
 
-# A topic keeps its default retention unless that would delete a record of the seed within this.
-SOON_MS: Final = 86_400_000
 _COARSE_RETENTIONS: Final = ("log.retention.hours", "log.retention.minutes")
 
 logger = logging.getLogger("kbroker.seed")
@@ -71,16 +70,9 @@ async def _fit(hub: Hub, cluster: Cluster, topic: str, extent: Extent, *, may_gr
 
 async def _retain(hub: Hub, cluster: Cluster, topic: str, age_ms: int) -> None:
     """Let a record of this age stay as long as a new one, or warn if the user's setting forbids."""
-    resource = Resource(ResourceType.TOPIC, topic)
-    configs = {each.name: each for each in (await describe_configs(cluster, [resource]))[resource]}
-    retention = configs["retention.ms"]
-    retention_ms = int(retention.value or -1)
-    if (
-        retention_ms < 0
-        or age_ms < retention_ms - min(SOON_MS, retention_ms // 2)
-        or "delete" not in str(configs["cleanup.policy"].value)
-        or configs["message.timestamp.type"].value == "LogAppendTime"
-    ):
+    if (retention := await retention_by_timestamp(cluster, topic)) is None:
+        return
+    if not expires_soon(age_ms, retention_ms := int(retention.value or 0)):
         return
     # A topic reports the default as its source if the broker is given hours or minutes.
     node = Resource(ResourceType.BROKER, str(cluster.leader(topic, 0)))
@@ -88,6 +80,7 @@ async def _retain(hub: Hub, cluster: Cluster, topic: str, age_ms: int) -> None:
     settings = [retention, *(each for each in of_node if each.name in _COARSE_RETENTIONS)]
     if all(each.source == ConfigSource.DEFAULT_CONFIG for each in settings):
         change = Change(ConfigOperation.SET, retention.name, str(retention_ms + age_ms))
+        resource = Resource(ResourceType.TOPIC, topic)
         await alter_configs(cluster, resource, [change], validate_only=False)
         await hub.spread_metadata()
     else:
