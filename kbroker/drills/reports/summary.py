@@ -90,7 +90,7 @@ def _next_step(report: DrillReport) -> str:
     if report.bugs:
         which = "each bug" if report.bugs[1:] else "the bug"
         return f'Next: fix {which} above, and check the fix with its "Rerun it" command.'
-    if report.has_failed or report.has_shown_nothing:
+    if report.has_failed or not scenarios_tried(report):
         return f'Next: follow the first advice under "{TITLE}", and run this again.'
     if _warning_count(report):
         harms = f", which include {names_text(report.tolerated)}" if report.tolerated else ""
@@ -99,7 +99,10 @@ def _next_step(report: DrillReport) -> str:
         return f"Next: read the warnings above{harms}.{strict}"
     if any(each.state == "no longer fails" for each in report.accepted):
         return "Next: remove the [[accept]] entry of each bug above that no longer fails."
-    return ""
+    if report.interrupted_by or report.accepted:
+        return ""
+    how = f'see "{TITLE}"' if report.is_service else "add tests that close these gaps"
+    return "Next: nothing needs fixing." + (f" To test more, {how}." if untested(report) else "")
 
 
 def _listed(items: Sequence[str], lines_max: int) -> list[str]:

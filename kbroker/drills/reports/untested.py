@@ -48,7 +48,7 @@ def _missed(report: DrillReport) -> Iterator[str]:
     for each in report.missing_essentials:
         if each.state not in ("skipped", "untried"):
             advice = " Update its [[keep]] entry." if each.is_kept else ""
-            yield f"{each.name}: {essential_text(each).removesuffix('.')}.{advice}"
+            yield f"{each.name}: {_ended(essential_text(each))}{advice}"
 
 
 def _left_out(report: DrillReport, names_max: int) -> Iterator[str]:
@@ -91,7 +91,7 @@ def _not_reached(report: DrillReport, names_max: int) -> Iterator[str]:
     if tried:
         names = _names([each.name for each in tried], "drill", names_max)
         why = "kbroker could not carry them out" if tried[1:] else tried[0].reason
-        yield f"{names}: {why.removesuffix('.')}. Try again with --only {tried[0].name}."
+        yield f"{names}: {_ended(why)} Try again with --only {tried[0].name}."
 
 
 def _not_promised(report: DrillReport) -> Iterator[str]:
@@ -122,7 +122,7 @@ def _impossible(report: DrillReport, names_max: int) -> Iterator[str]:
     if len(reasons) < names_max:
         yield from reasons
     else:
-        yield f"Scenarios that cannot happen here, such as {reasons[0]}"
+        yield f"Scenarios that do not apply here, such as {reasons[0]}"
 
 
 def _by_reason(drills: Sequence[DrillResult], names_max: int) -> Iterator[str]:
@@ -130,7 +130,7 @@ def _by_reason(drills: Sequence[DrillResult], names_max: int) -> Iterator[str]:
     for each in drills:
         names.setdefault(one_line(each.reason), []).append(each.name)
     for reason, its_names in names.items():
-        yield f"{_names(its_names, 'drill', names_max)}: {reason.removesuffix('.')}."
+        yield f"{_names(its_names, 'drill', names_max)}: {_ended(reason)}"
 
 
 def _names(names: Sequence[str], noun: str, names_max: int) -> str:
@@ -138,3 +138,7 @@ def _names(names: Sequence[str], noun: str, names_max: int) -> str:
     return names_text([*map(one_line, names)], names_max) + (
         f" {noun}s" if names[names_max:] else ""
     )
+
+
+def _ended(text: str) -> str:
+    return text if text.endswith((".", "?")) else f"{text}."

@@ -105,6 +105,7 @@ def test_a_passing_run_says_what_held_and_what_was_not_tested():
         "  - 1,009 other failure scenarios. There was no time for them. Raise --budget.",
         "  - Duplicates: allowed unless you add --expect exactly-once.",
         "  - at-least-once for 8 of 108 results, since they were set aside.",
+        'Next: nothing needs fixing. To test more, see "Not tested".',
         "--report FILE writes the HTML report. --order 7 reruns the same scenarios.",
     ]
 
@@ -198,7 +199,8 @@ def test_the_verdict_counts_the_scenarios_without_the_calm_run(drills, verdict):
 )
 def test_a_suite_is_told_if_kbroker_has_not_seen_its_requests(result, reason):
     (item,) = untested(report(drill("calm"), drill("a", result=result, reason=reason)))
-    assert item.startswith(f"a: {reason}")
+    assert item.removesuffix(".") == f"a: {reason}"
+    assert not item.endswith("?.")
 
 
 def test_a_trouble_that_did_not_happen_is_listed_once_with_what_to_do():
@@ -222,7 +224,7 @@ def test_the_page_has_all_that_the_summary_has_no_room_for():
         untried=["write+freeze"],
         order=7,
     )
-    assert "  - 27 more items, which the HTML report lists." in summary_lines(outcome)
+    assert "  - 28 more items, which the HTML report lists." in summary_lines(outcome)
     page = words(page_of(outcome).find("body"))
     for each in (
         *gaps,
