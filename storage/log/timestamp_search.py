@@ -98,7 +98,9 @@ def _find_in_segment(
         if header.max_timestamp < timestamp or header.last_offset < from_offset:
             continue
         batch = memoryview(segment.file.read_at(at, header.size_bytes))
-        for offset, record_timestamp in timestamps(batch, header, *_limits(log)):
+        # A newer record below `from_offset` must not hide the one that is wanted.
+        since = timestamp if header.base_offset >= from_offset else None
+        for offset, record_timestamp in timestamps(batch, header, *_limits(log), since):
             if record_timestamp >= timestamp and offset >= from_offset:
                 return TimestampOffset(offset, record_timestamp, header.leader_epoch)
     return None
@@ -121,12 +123,14 @@ def _find_max(log: Log) -> TimestampOffset | None:
     header = header_of(batch)
     if not header.magic:
         return None  # it has no timestamp at all
-    offset, largest = -1, INT64_MIN - 1
-    for record in timestamps(batch, header, *_limits(log)):
-        if record[1] > largest:
-            offset, largest = record
-            if largest == header.max_timestamp:
-                break
-    if offset < 0:
-        return None  # compaction has left nothing of the batch but its header
-    return TimestampOffset(offset, largest, header.leader_epoch)
+    # The second pass is for a header that names a later time than its records have.
+    for since in (header.max_timestamp, INT64_MIN):
+        offset, largest = -1, since - 1
+        for record in timestamps(batch, header, *_limits(log), since):
+            if record[1] > largest:
+                offset, largest = record
+                if largest == header.max_timestamp:
+                    break
+        if offset >= 0:
+            return TimestampOffset(offset, largest, header.leader_epoch)
+    return None  # compaction has left nothing of the batch but its header

@@ -277,6 +277,8 @@ class Log:
                     raise
                 segment = self.write(batch, last_offset, timestamp, last_offset, now_ms)
             is_written = True
+            if prepared.is_unread:
+                segment.has_unread_batches = True
             if self.epochs.latest_epoch != leader_epoch:
                 self.epochs.assign(leader_epoch, first_offset, write=False)
             self.log_end_offset = last_offset + 1

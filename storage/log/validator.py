@@ -3,15 +3,20 @@
 Kafka's ProduceRequest.validateRecords, UnifiedLog.analyzeAndValidateRecords and LogValidator, but
 per batch. CRC and header are always checked. Records are checked only in three cases: a rule is
 about each record (keys on a compacted topic, message.timestamp.before.max.ms,
-max.decompressed.message.bytes), the header contradicts itself, or the records are decompressed
-anyway because the topic has another codec. So a batch with a right CRC and damaged records is
-stored, which Kafka refuses. It does no harm beyond itself: its record count is bounded by its size,
-so it cannot use up offsets; recovery and producer state read only headers; and a reader of its
-records gets InvalidRecord. With `strict_records`, the records of every client's batch are checked.
+max.decompressed.message.bytes), the header contradicts itself or its records, or the records are
+decompressed anyway because the topic has another codec. So a batch with a right CRC and damaged
+records may be stored, which Kafka refuses. It does no harm beyond itself: its record count is
+bounded by its size, so it cannot use up offsets; recovery and producer state read only headers; and
+a reader of its records gets InvalidRecord. With `strict_records`, the records of every client's
+batch are checked.
+
+Some clients write the last record's timestamp in place of the largest, so it is compared with the
+records. The exception is a batch that is recent and dear to read: retention allows for its error.
 """
 
 from __future__ import annotations
 
+from itertools import islice
 from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.storage.append_origin import Origin
@@ -23,6 +28,7 @@ from kbroker.storage.errors import (
     RecordError,
     RecordTooLarge,
 )
+from kbroker.storage.log_config import RECENT_MS
 from kbroker.storage.record.batch import (
     ATTRIBUTES_AT,
     CODEC_MASK,
@@ -41,6 +47,7 @@ from kbroker.storage.record.batch import (
     BatchHeader,
     TimestampType,
     oversized,
+    payload,
     payload_up_to_oversized,
     set_max_timestamp,
     verify_crc,
@@ -48,6 +55,7 @@ from kbroker.storage.record.batch import (
 from kbroker.storage.record.builder import BatchBuilder, encode_batch
 from kbroker.storage.record.compression import Codec, codec_of
 from kbroker.storage.record.crc import crc32c
+from kbroker.storage.record.fast_scan import rising_deltas, timestamp_delta_range
 from kbroker.storage.record.legacy_batch import LENGTH_MIN
 from kbroker.storage.record.record import RECORD_BYTES_MAX, RECORD_BYTES_MIN, read_headers, spans
 from kbroker.storage.record.varint import read_varint
@@ -65,24 +73,34 @@ _CODECS = {
     "zstd": Codec.ZSTD,
 }
 _RECORD_ERRORS_MAX = 10_000
+# Up to these sizes, reading the timestamps of a batch adds little to the cost of its request.
+_CHEAP_RECORDS_MAX = 32
+_CHEAP_COMPRESSED_BYTES_MAX = 2048
 
 
 class Prepared:
     """A validated batch that needs only its base offset and leader epoch set in place.
 
     `batch` is writable and exactly one batch. It is the caller's own buffer unless its size had to
-    change. `append_time_ms` is the LogAppendTime stamp, or -1.
+    change. `append_time_ms` is the LogAppendTime stamp, or -1. `is_unread` says that the header's
+    largest timestamp is the client's unchecked claim.
     """
 
-    __slots__ = ("append_time_ms", "batch", "header", "is_rebuilt")
+    __slots__ = ("append_time_ms", "batch", "header", "is_rebuilt", "is_unread")
 
     def __init__(
-        self, batch: memoryview, header: BatchHeader, append_time_ms: int, is_rebuilt: bool
+        self,
+        batch: memoryview,
+        header: BatchHeader,
+        append_time_ms: int,
+        is_rebuilt: bool,
+        is_unread: bool = False,
     ) -> None:
         self.batch = batch
         self.header = header
         self.append_time_ms = append_time_ms
         self.is_rebuilt = is_rebuilt
+        self.is_unread = is_unread
 
 
 def prepare(
@@ -118,6 +136,7 @@ def prepare(
     count = header.record_count
     if header.last_offset_delta != count - 1 or count <= 0:
         raise _wrong_count(header)
+    is_max_checked = not is_client
     if is_client:
         if attributes & (CONTROL_MASK | TRANSACTIONAL_MASK) or header.producer_id >= 0:
             _check_producer(header)
@@ -126,7 +145,9 @@ def prepare(
             if count * RECORD_BYTES_MIN > config.max_decompressed_batch_bytes:
                 raise DecompressedBatchTooLarge(config.max_decompressed_batch_bytes)
         else:
-            _check_first_record(view, size, count)
+            delta_at = _check_first_record(view, size, count)
+            if count == 1 and not view[delta_at]:
+                is_max_checked = header.max_timestamp == header.base_timestamp
     if view.readonly:
         view = memoryview(bytearray(view))
 
@@ -137,7 +158,10 @@ def prepare(
         and 0 <= header.base_timestamp <= max_timestamp
         and max_timestamp - now_ms <= config.message_timestamp_after_max_ms
     ):
-        return Prepared(view, header, NO_TIMESTAMP, False)
+        if is_max_checked:
+            return Prepared(view, header, NO_TIMESTAMP, False)
+        if _stays_unread(header, config, now_ms):
+            return Prepared(view, header, NO_TIMESTAMP, False, True)
     return _apply_config(view, header, config, now_ms, is_client)
 
 
@@ -154,6 +178,7 @@ def _apply_config(
     reads_records = codec_wanted != codec_id or (
         codec_id and config.max_decompressed_message_bytes < RECORD_BYTES_MAX
     )
+    is_unread = False
     if is_client and not reads_records:
         if config.strict_records or config.compacts or attributes & TIMESTAMP_TYPE_MASK:
             reads_records = True
@@ -164,6 +189,12 @@ def _apply_config(
                 or max_timestamp < NO_TIMESTAMP
                 or config.message_timestamp_before_max_ms != INT64_MAX
             )
+            is_unread = not reads_records and _stays_unread(header, config, now_ms)
+            if not reads_records and not is_unread:
+                try:
+                    reads_records = not _has_right_max_timestamp(view, header, config)
+                except DecompressedBatchTooLarge:
+                    is_unread = True  # Kafka has no such limit, and stores the batch
     if reads_records:
         record_bytes_max = config.max_decompressed_message_bytes
         max_bytes = config.max_decompressed_batch_bytes
@@ -185,7 +216,30 @@ def _apply_config(
     if header.attributes & TIMESTAMP_TYPE_MASK or header.max_timestamp != max_timestamp:
         set_max_timestamp(view, TimestampType.CREATE_TIME, max_timestamp)
         header = BatchHeader(view)
-    return Prepared(view, header, NO_TIMESTAMP, codec_wanted != codec_id)
+    return Prepared(view, header, NO_TIMESTAMP, codec_wanted != codec_id, is_unread)
+
+
+def _stays_unread(header: BatchHeader, config: LogConfig, now_ms: int) -> bool:
+    """Return True if a batch is stored without comparing its largest timestamp with its records."""
+    if not config.unread_margin_ms or now_ms - header.base_timestamp > RECENT_MS:
+        return False
+    if header.record_count > _CHEAP_RECORDS_MAX:
+        return True
+    if not header.attributes & CODEC_MASK:
+        return False
+    if header.record_count == 1:
+        return header.max_timestamp == header.base_timestamp
+    return header.length > _CHEAP_COMPRESSED_BYTES_MAX
+
+
+def _has_right_max_timestamp(view: memoryview, header: BatchHeader, config: LogConfig) -> bool:
+    """Compare the header's largest timestamp with the records. Raises InvalidRecord."""
+    content: bytes | memoryview = view[HEADER:]
+    if header.attributes & CODEC_MASK:
+        content = payload(view, header, config.max_decompressed_batch_bytes)
+    claimed = header.max_timestamp - header.base_timestamp
+    rising = rising_deltas(content, header.record_count, claimed - 1)
+    return [delta for _, _, delta in islice(rising, 2)] == [claimed]
 
 
 def stored_codec(config: LogConfig, sent: Codec) -> Codec:
@@ -270,8 +324,11 @@ def _check_producer(header: BatchHeader) -> None:
         raise InvalidRecord("a transactional batch needs a producer id")
 
 
-def _check_first_record(view: memoryview, size: int, count: int) -> None:
-    """Check that `count` records fit in the uncompressed batch, given the first's length."""
+def _check_first_record(view: memoryview, size: int, count: int) -> int:
+    """Check that `count` records fit in the uncompressed batch, given the first's length.
+
+    Returns the position of that record's timestamp delta.
+    """
     room = size - HEADER
     if count * RECORD_BYTES_MIN > room:
         raise InvalidRecord(f"{count} records do not fit in {room} bytes")
@@ -283,6 +340,7 @@ def _check_first_record(view: memoryview, size: int, count: int) -> None:
             raise InvalidRecord(f"the length of the first record: {error}") from error
         taken = start - HEADER + first
     else:
+        start = HEADER + 1
         taken = 1 + (first >> 1)
         first = (first >> 1) ^ -(first & 1)
     left = room - taken
@@ -290,6 +348,7 @@ def _check_first_record(view: memoryview, size: int, count: int) -> None:
         raise InvalidRecord(f"a first record of {first} bytes, with {room} bytes for {count}")
     if left and count == 1:
         raise InvalidRecord(f"{left} bytes after the only record of a batch")
+    return start + 1
 
 
 # Records.
@@ -311,6 +370,11 @@ def _check_records(
     earliest = INT64_MIN if before_max_ms == INT64_MAX else now_ms - before_max_ms
     latest = now_ms + config.message_timestamp_after_max_ms
     needs_key = is_client and config.compacts
+    deltas = timestamp_delta_range(content, header.record_count, needs_key=needs_key)
+    if deltas is not None and append_time is None:
+        oldest, newest = base_timestamp + deltas[0], base_timestamp + deltas[1]
+        if newest <= INT64_MAX and (is_append_time or earliest <= oldest <= newest <= latest):
+            return _Found(max(newest, NO_TIMESTAMP), True)
     max_timestamp = NO_TIMESTAMP
     is_sequential = True
     errors: list[RecordError] = []

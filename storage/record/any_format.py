@@ -126,13 +126,14 @@ def timestamps(
     header: BatchHeader | None = None,
     record_bytes_max: int = RECORD_BYTES_MAX,
     max_bytes: int = DECOMPRESSED_BYTES_MAX,
+    since: int | None = None,
 ) -> Iterator[tuple[int, int]]:
     """Iterate over each record's (offset, timestamp), like `batch.timestamps`."""
     if header is None:
         header = header_of(batch)
     if _is_legacy(header):
         return legacy_batch.timestamps(batch, header, record_bytes_max, max_bytes)
-    return batch_format.timestamps(batch, header, record_bytes_max, max_bytes)
+    return batch_format.timestamps(batch, header, record_bytes_max, max_bytes, since)
 
 
 def first_offset(batch: memoryview, header: BatchHeader | None = None) -> int:

@@ -24,6 +24,7 @@ from kbroker.storage.errors import (
 
 from .compression import DECOMPRESSED_BYTES_MAX, Codec, codec_of, decompress, pieces
 from .crc import crc32c
+from .fast_scan import rising_deltas
 from .record import RECORD_BYTES_MAX, read_headers, spans, up_to_oversized
 from .record import Record as Record
 
@@ -418,9 +419,12 @@ def timestamps(
     header: BatchHeader | None = None,
     record_bytes_max: int = RECORD_BYTES_MAX,
     max_bytes: int = DECOMPRESSED_BYTES_MAX,
+    since: int | None = None,
 ) -> Iterator[tuple[int, int]]:
     """Yield (offset, timestamp) for each record of `batch`.
 
+    With `since`, records may be passed over if they are older than that, or no newer than one
+    before them. Only their lengths and timestamps are checked.
     Raises InvalidRecord like `records`, and also if a compressed record exceeds `record_bytes_max`.
     """
     if header is None:
@@ -428,7 +432,11 @@ def timestamps(
     base_offset = header.base_offset
     base_timestamp, append_time = time_base(header)
     data, count = payload_up_to_oversized(batch, header, record_bytes_max, max_bytes)
-    for span in spans(data, count):
+    found = spans(data, count)
+    if since is not None and append_time is None:
+        rising = rising_deltas(data, count, since - base_timestamp - 1)
+        found = (span for start, end, _ in rising for span in spans(data[start:end], 1))
+    for span in found:
         timestamp = base_timestamp + span[1] if append_time is None else append_time
         if not INT64_MIN <= timestamp <= INT64_MAX:
             raise InvalidRecord(f"timestamp {timestamp} of a record is out of range")

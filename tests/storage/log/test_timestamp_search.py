@@ -50,6 +50,14 @@ def test_a_search_by_timestamp_begins_at_the_log_start() -> None:
     assert offset_for_timestamp(log, 0) == TimestampOffset(3, 1003, 0)
 
 
+def test_a_search_by_timestamp_ignores_a_newer_record_of_its_batch_below_the_log_start() -> None:
+    log = open_at(new_disk())
+    batch = build_batch([NewRecord(stamp, None, b"v") for stamp in (900, 100, 500)])
+    log.append(memoryview(batch), leader_epoch=0, now_ms=NOW_MS)
+    increment_log_start_offset(log, 1)
+    assert offset_for_timestamp(log, 400) == TimestampOffset(2, 500, 0)
+
+
 def test_without_timestamps_the_max_timestamp_search_returns_the_first_record() -> None:
     log = open_at(new_disk())
     append(log, 2, timestamp=-1)

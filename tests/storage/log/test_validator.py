@@ -18,7 +18,7 @@ from kbroker.storage.errors import (
     UnsupportedCompression,
 )
 from kbroker.storage.log.validator import Prepared, prepare
-from kbroker.storage.log_config import LogConfig
+from kbroker.storage.log_config import RECENT_MS, LogConfig
 from kbroker.storage.record.batch import (
     ATTRIBUTES_AT,
     BASE_TIMESTAMP_AT,
@@ -489,14 +489,17 @@ def test_unused_attribute_bits_are_cleared_only_when_the_timestamp_is_rewritten(
     assert accept(odd, APPEND_TIME).header.attributes == 8
 
 
-def test_a_wrong_record_count_is_detected_only_when_the_batch_is_recompressed() -> None:
+def test_a_wrong_record_count_is_detected_only_when_the_batch_is_read() -> None:
     """This is the cost of no per-record work: such a batch is stored, and fails its readers."""
-    lying = patch(patch(BASE, RECORD_COUNT_AT, 6, 4), LAST_OFFSET_DELTA_AT, 5, 4)
+    large = build_batch([NewRecord(NOW_MS, None, b"value")] * 40)
+    lying = patch(patch(large, RECORD_COUNT_AT, 41, 4), LAST_OFFSET_DELTA_AT, 40, 4)
     stored = accept(lying).batch
     with pytest.raises(InvalidRecord):
         contents(stored)
     with pytest.raises(InvalidRecord):
         accept(lying, LogConfig(compression_type="gzip"))
+    with pytest.raises(InvalidRecord):
+        accept(lying, now_ms=NOW_MS + RECENT_MS + 1)
 
 
 @pytest.mark.parametrize(
@@ -525,6 +528,9 @@ def test_the_validation_fast_path_gives_the_same_result_as_the_full_path(changes
         *(build_batch([NewRecord(at, None, b"v")]) for at in (-2, -1, 0, NOW_MS + 10, NOW_MS + 11)),
         build_batch(RECORDS, codec=Codec.GZIP),
         patch(BASE, MAX_TIMESTAMP_AT, 5, 8),
+        patch(BASE, MAX_TIMESTAMP_AT, 1003, 8),
+        patch(SINGLE, MAX_TIMESTAMP_AT, 1003, 8),
+        patch(SINGLE, HEADER + 2, 6, 1),
         patch(BASE, ATTRIBUTES_AT, 8, 2),
         patch(SINGLE, len(SINGLE) - 1, 100, 1),
     ]:

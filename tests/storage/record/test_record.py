@@ -9,7 +9,7 @@ import pytest
 from kbroker.storage.errors import InvalidRecord
 from kbroker.storage.record.batch import HEADER
 from kbroker.storage.record.builder import NewRecord, build_batch
-from kbroker.storage.record.record import keyed, up_to_oversized
+from kbroker.storage.record.record import up_to_oversized
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -48,10 +48,3 @@ def test_decompression_stops_before_an_oversized_record_for_any_chunk_size(
 def test_an_invalid_record_length_raises_invalid_record(length: bytes) -> None:
     with pytest.raises(InvalidRecord):
         up_to_oversized([length + bytes(9)], 1, 100)
-
-
-def test_keys_are_found_behind_offset_deltas_of_one_two_and_three_bytes() -> None:
-    count = 8200
-    batch = build_batch([NewRecord(0, b"%d" % index, b"") for index in range(count)])
-    found = [(each[2], each[4]) for each in keyed(bytes(batch[HEADER:]), count)]
-    assert found == [(index, b"%d" % index) for index in range(count)]
