@@ -111,6 +111,24 @@ PARTS = {
             _row("single.p99", "one record at a time, warm: p99", "ms", ratio=1),
         ),
     ),
+    "keyed": Part(
+        "librdkafka writes 600,000 keyed JSON values of about 40 B to one partition, in batches of "
+        "up to 10,000. A run is the mean of three passes, after two to warm up. The large batch "
+        "has 48,000 keys without values, and goes to a compacted topic while another client sends "
+        "ApiVersions every millisecond.",
+        (
+            _row("keyed.ordinary", "an ordinary topic", "CPU-s", ratio=1),
+            _row("keyed.compacted", "a compacted topic", "CPU-s", ratio=1),
+            _row("keyed.headers", "the same with lz4 and two headers", "CPU-s", ratio=1),
+            _row("keyed.zstd", "a topic that compresses them with zstd", "CPU-s", ratio=1),
+            _row(
+                "keyed.old", "an ordinary topic, lz4, timestamps of an hour ago", "CPU-s", ratio=1
+            ),
+            _row("keyed.search", "300 searches by time in those batches", "CPU-s", ratio=1),
+            _row("keyed.search.time", "the time that they take", "s"),
+            _row("keyed.ping", "longest ping during a batch of 1 MB", "ms", 1, limit=50),
+        ),
+    ),
     "requests": Part(
         "The load comes from 50 connections, each with one request in flight. A Produce or Fetch "
         "carries one record. Apache Kafka is measured after its compiler has become idle.",

@@ -28,6 +28,8 @@ class Sizes:
     transactions_first: int = 500
     transactions: int = 3_000  # measured, after as many to warm up
     keys: int = 100_000  # of a compacted log
+    keyed_records: int = 600_000
+    searches: int = 300  # by time
     described_groups: int = 2_000
     first_starts: int = 5  # of each library
     further_starts: int = 200
@@ -55,6 +57,8 @@ QUICK = Sizes(
     transactions_first=50,
     transactions=200,
     keys=1_000,
+    keyed_records=20_000,
+    searches=10,
     described_groups=100,
     first_starts=1,
     further_starts=3,

@@ -70,15 +70,33 @@ def _measure(
     count: Callable[[Any], int],
 ) -> tuple[float, float]:
     """Return the longest ping during a request, and the time until its response, in ms."""
-    with _connect(broker) as asking, _connect(broker) as pinging, ThreadPoolExecutor(1) as reader:
+    with _connect(broker) as client:
         # A change of the metadata empties kbroker's cache of Metadata responses.
         change = request_for.set_configs(
             ResourceType.TOPIC, TOPIC, {"flush.ms": f"{10**9 + number}"}
         )
-        _check(asking.ask(change, 1, _response_class(change)))
+        _check(client.ask(change, 1, _response_class(change)))
+    ping_ms, whole_ms, frame = longest_ping(broker, lambda client: client.send(request, version))
+    if number == WARM_UPS - 1:
+        kind = _response_class(request)
+        response = codec.decode(kind, version, frame, 5)  # both versions are flexible
+        if count(response) < entries_min:
+            raise ValueError(f"{kind.__name__} has {count(response)} of {entries_min} entries")
+    return ping_ms, whole_ms
+
+
+def longest_ping(
+    broker: BrokerProcess, send: Callable[[RawClient], object]
+) -> tuple[float, float, bytes]:
+    """Let `send` send a request, and ping the broker from another client until the response.
+
+    Return the longest ping and the time until the response, both in ms, and the response.
+    """
+    with _connect(broker) as asking, _connect(broker) as pinging, ThreadPoolExecutor(1) as reader:
+        asking.exchange(API_VERSIONS_V0)
         pinging.exchange(API_VERSIONS_V0)
         began, longest_s = time.perf_counter(), 0.0
-        asking.send(request, version)
+        send(asking)
         reading = reader.submit(lambda: (asking.read_frame(), time.perf_counter()))
         while not (longest_s and reading.done()):
             before = time.perf_counter()
@@ -86,12 +104,7 @@ def _measure(
             longest_s = max(longest_s, time.perf_counter() - before)
             time.sleep(PING_PAUSE_S)
         frame, ended = reading.result()
-    if number == WARM_UPS - 1:
-        kind = _response_class(request)
-        response = codec.decode(kind, version, frame, 5)  # both versions are flexible
-        if count(response) < entries_min:
-            raise ValueError(f"{kind.__name__} has {count(response)} of {entries_min} entries")
-    return longest_s * 1000, (ended - began) * 1000
+    return longest_s * 1000, (ended - began) * 1000, frame
 
 
 def _add_groups(broker: BrokerProcess, groups: list[str]) -> None:

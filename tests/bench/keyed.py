@@ -1,0 +1,141 @@
+"""Small keyed records, in the kinds of work for which a broker must read each record of a batch."""
+
+from __future__ import annotations
+
+import time
+from statistics import median
+from typing import TYPE_CHECKING, NamedTuple
+
+from kbroker.compat.raw import RawClient
+from kbroker.wire.messages.list_offsets import (
+    ListOffsetsPartition,
+    ListOffsetsRequest,
+    ListOffsetsResponse,
+    ListOffsetsTopic,
+)
+from tests.bench import admin
+from tests.bench.findings import Findings
+from tests.bench.frames import batch, check_produced, produce_frame
+from tests.bench.process_stats import cpu_s
+from tests.bench.stalls import longest_ping
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from kbroker.compat.brokers import BrokerProcess
+    from tests.bench.sizes import Sizes
+
+WARM_UPS, MEASURED = 2, 3
+KEYS = 100_000
+RECORDS_A_MS = 500  # in timestamps that the benchmark sets
+HOUR_MS = 3_600_000
+LIST_OFFSETS = 5  # version
+TINY_RECORDS = 48_000  # with a key of ten bytes and no value, they take 1 MB
+# The cleaner's work is not to be measured.
+COMPACTED = {"cleanup.policy": "compact", "min.compaction.lag.ms": "1000000000"}
+
+
+class Work(NamedTuple):
+    configs: dict[str, str]  # of the topic
+    codec: str = "none"  # of the producer
+    has_headers: bool = False
+    age_ms: int | None = None  # of the first record; None leaves the timestamps to the producer
+
+
+OLD = Work({}, "lz4", age_ms=HOUR_MS)
+WORKS = {
+    "ordinary": Work({}),
+    "compacted": Work(COMPACTED),
+    "headers": Work(COMPACTED, "lz4", has_headers=True),
+    "zstd": Work({"compression.type": "zstd"}),
+    "old": OLD,
+}
+
+
+def keyed(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -> Findings:
+    """Measure the broker's CPU for each kind of work, and the wait beside one large batch."""
+    found = Findings()
+    for name, work in WORKS.items():
+        topic = _create(broker, name, work.configs)
+        found.values[f"keyed.{name}"], _ = _warm(broker, _produce, topic, work, sizes.keyed_records)
+    topic = _create(broker, "searched", OLD.configs)
+    first_ms = _produce(broker, topic, OLD, sizes.keyed_records)
+    costs = _warm(broker, _search, topic, first_ms, sizes)
+    found.values["keyed.search"], found.values["keyed.search.time"] = costs
+    found.values["keyed.ping"] = _ping_beside_a_batch(broker)
+    return found
+
+
+def _create(broker: BrokerProcess, name: str, configs: dict[str, str]) -> str:
+    topic = f"bench-keyed-{name}"
+    admin.create_topics(broker, {topic: 1}, a_request=1, configs=configs)
+    admin.await_leaders(broker, {topic: 1})
+    return topic
+
+
+def _warm(
+    broker: BrokerProcess, work: Callable[..., object], *arguments: object
+) -> tuple[float, float]:
+    """Return the mean CPU seconds and elapsed seconds of `work`, after it has warmed up."""
+    for _ in range(WARM_UPS):
+        work(broker, *arguments)
+    before_s, began_s = cpu_s(broker.pid), time.perf_counter()
+    for _ in range(MEASURED):
+        work(broker, *arguments)
+    return (cpu_s(broker.pid) - before_s) / MEASURED, (time.perf_counter() - began_s) / MEASURED
+
+
+def _produce(broker: BrokerProcess, topic: str, work: Work, count: int) -> int:
+    """Write `count` records with librdkafka. Return the first timestamp, if `work` sets it."""
+    from confluent_kafka import KafkaException, Producer
+
+    failures = []
+    producer = Producer(
+        {
+            "bootstrap.servers": f"{broker.host}:{broker.port}",
+            "compression.type": work.codec,
+            "linger.ms": 100,  # so that the size of a batch does not depend on the client's speed
+            "queue.buffering.max.messages": count,
+            "delivery.report.only.error": True,
+            "on_delivery": lambda error, _: failures.append(error),
+        }
+    )
+    first_ms = 0 if work.age_ms is None else time.time_ns() // 1_000_000 - work.age_ms
+    for number in range(count):
+        headers = [("source", b"bench"), ("trace", b"%016x" % number)] if work.has_headers else []
+        producer.produce(
+            topic,
+            key=b"user-%d" % (number % KEYS),
+            value=b'{"id": %d, "state": "paid", "n": 7}' % number,
+            timestamp=first_ms and first_ms + number // RECORDS_A_MS,
+            headers=headers,
+        )
+    if producer.flush(admin.TIMEOUT_S) or failures:
+        raise KafkaException(f"{topic} did not take all records: {failures[:1]}")
+    return first_ms
+
+
+def _search(broker: BrokerProcess, topic: str, first_ms: int, sizes: Sizes) -> None:
+    """Look up times that are spread over the topic. Raises ValueError for a wrong offset."""
+    span_ms = sizes.keyed_records // RECORDS_A_MS
+    with RawClient(broker.host, broker.port, admin.TIMEOUT_S) as client:
+        for number in range(sizes.searches):
+            delta_ms = number * 7919 % span_ms
+            wanted = ListOffsetsPartition(partition_index=0, timestamp=first_ms + delta_ms)
+            topics = [ListOffsetsTopic(name=topic, partitions=[wanted])]
+            request = ListOffsetsRequest(replica_id=-1, topics=topics)
+            (result,) = client.ask(request, LIST_OFFSETS, ListOffsetsResponse).topics
+            if result.partitions[0].offset != delta_ms * RECORDS_A_MS:
+                raise ValueError(f"a search {delta_ms} ms into {topic} found {result}")
+
+
+def _ping_beside_a_batch(broker: BrokerProcess) -> float:
+    """Return another client's longest wait, in ms, while a compacted topic takes a batch."""
+    topic = _create(broker, "tiny", COMPACTED)
+    frame = produce_frame(topic, 0, batch(TINY_RECORDS, 0, first_key=0))
+    pings_ms = []
+    for _ in range(WARM_UPS + MEASURED):
+        ping_ms, _, response = longest_ping(broker, lambda client: client.send_frame(frame))
+        check_produced(topic, response)
+        pings_ms.append(ping_ms)
+    return median(pings_ms[WARM_UPS:])
