@@ -6,7 +6,7 @@ speed from tables that map the bytes of a size to the distance to the next field
 
 from __future__ import annotations
 
-from itertools import chain, islice, product, starmap
+from itertools import chain, islice, product, repeat, starmap
 from typing import TYPE_CHECKING
 
 from kbroker.storage.errors import InvalidRecord
@@ -120,29 +120,28 @@ def rising_deltas(
     Raises InvalidRecord on reaching one that is malformed, or if the records do not end where the
     payload does.
     """
-    steps, firsts = _STEPS, _FIRST_STEPS
+    steps, firsts, seconds = _STEPS, _FIRST_STEPS, _SECOND_STEPS
     one, two, three, four = _last_bytes_within(floor)
     end = 0
     try:
-        for _ in range(record_count):
-            start = end
-            if step := steps[data[start]]:
-                end = start + step
-                at = start + 2  # after the length and the attributes
-            elif (high := data[start + 1]) < 0x80:
-                end = start + firsts[data[start]] + high * 0x40
-                at = start + 3
+        for _ in repeat(None, record_count):
+            if size := steps[data[end]]:
+                at = end + 2  # after the length and the attributes
+            elif (high := data[end + 1]) < 0x80:
+                size = firsts[data[end]] + seconds[high]
+                at = end + 3
             else:
-                size, at = read_varint(data, start)
-                end = at + size if size >= 0 else _PAST_END
+                length, at = read_varint(data, end)
+                size = at - end + length if length >= 0 else _PAST_END
                 at += 1
+            end += size
             if data[at] < one or data[at + 1] < two or data[at + 2] < three or data[at + 3] < four:
                 continue
             delta, _ = read_varint(data, at, VARLONG_BYTES_MAX)
             if delta > floor:
                 floor = delta
                 one, two, three, four = _last_bytes_within(floor)
-                yield start, end, delta
+                yield end - size, end, delta
     except IndexError:
         raise InvalidRecord("a record batch ends before its last record") from None
     except ValueError as error:
