@@ -231,9 +231,6 @@ CHOICES: tuple[Choice, ...] = (
         "checked by the batch", "produce.not_compressed: *", "responses.*.base_offset", "-1", "0"
     ),
     Choice("checked by the batch", "produce.not_compressed: *", "responses.*.log_start_offset"),
-    Choice(
-        "checked by the batch", "produce.bad_batches: * timestamp *: read back", "*.max_timestamp"
-    ),
     # There are no thread pools whose size could change too fast.
     *(
         Choice(
