@@ -114,7 +114,7 @@ class Shape:
         with FreePorts(0) as free:
             main = self._main(settings)
             chosen = [self._node_ports(index, main, free) for index in range(len(self._ids))]
-            free.release_unless_shared()
+            free.hand_to_nodes()
             yield chosen
 
     def _node_ports(self, index: int, main: str, free: FreePorts) -> Ports:

@@ -68,6 +68,13 @@ def bind_sockets(
     return _bind_all(create, own, others, port)
 
 
+def bind_socket(sock: _socket.socket, address: tuple[object, ...]) -> None:
+    """Bind a socket in its own address family only. Raises OSError."""
+    if address[0] == _EVERY_IPV6:
+        sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)
+    bind_for_listening(sock, address)
+
+
 def is_wildcard(host: str) -> bool:
     return _shortest(host) in ("", _EVERY_IPV4, _EVERY_IPV6)
 
@@ -121,9 +128,7 @@ def _bind_all(
             try:
                 sock = create(family, socket.SOCK_STREAM)
                 on_failure.callback(sock.close)
-                if host == _EVERY_IPV6:
-                    sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)
-                bind_for_listening(sock, (host, port, *scope))
+                bind_socket(sock, (host, port, *scope))
             except OSError as error:
                 # A name may also resolve to other machines, and IPv6 may be switched off.
                 is_absent = error.errno in (_NO_FAMILY if sock is None else (errno.EADDRNOTAVAIL,))

@@ -19,12 +19,15 @@ from kbroker.storage.errors import DiskError
 from kbroker.system import sockets
 from kbroker.system.sockets import MORE_FOLLOWS, send_file
 
-from .binding import LOOPBACK_IPV4, LOOPBACK_IPV6, bind_sockets, looking_up
+from .binding import LOOPBACK_IPV4, LOOPBACK_IPV6, looking_up
+from .reserved_port import reserve_port
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
     from kbroker.storage.disk.interface import File
+
+    from .reserved_port import ReservedPort
 
 RECEIVE_BYTES = 64 * 1024
 
@@ -225,25 +228,25 @@ class SocketListener:
     are told to continue there, so the same ACLs, quotas and limits must apply.
     """
 
-    __slots__ = ("_descriptors_max", "_is_for_ipv4_loopback", "_send_buffer", "_socket", "address")
+    __slots__ = ("_descriptors_max", "_is_for_ipv4_loopback", "_port", "_send_buffer", "address")
 
-    def __init__(self, sock: socket.socket, send_buffer: int, host: str) -> None:
+    def __init__(self, port: ReservedPort[socket.socket], send_buffer: int, host: str) -> None:
         self._is_for_ipv4_loopback = host == LOOPBACK_IPV4
-        self._socket = sock
+        self._port = port
         self._send_buffer = send_buffer
         self._descriptors_max = descriptors.limit()
-        self.address = _host_port(sock.getsockname())
+        self.address = _host_port(port.address)
 
     def start(self, backlog: int) -> None:
         self._descriptors_max = int(descriptors.limit() * descriptors.CONNECTIONS_SHARE_MAX)
-        self._socket.listen(backlog)
+        self._port.listen(backlog)
 
     async def accept(self) -> Transport:
         while True:
             try:
-                sock, _ = self._socket.accept()
+                sock, _ = self._port.socket.accept()
             except BlockingIOError:
-                await trio.lowlevel.wait_readable(self._socket)
+                await trio.lowlevel.wait_readable(self._port.socket)
                 continue
             except OSError as error:
                 # The peer left before it was accepted. Take the next one.
@@ -265,9 +268,9 @@ class SocketListener:
             return transport
 
     def close(self) -> None:
-        if self._socket.fileno() >= 0:
-            trio.lowlevel.notify_closing(self._socket)
-            self._socket.close()
+        if self._port.socket.fileno() >= 0:
+            trio.lowlevel.notify_closing(self._port.socket)
+            self._port.close()
 
 
 class SocketNetwork:
@@ -280,8 +283,8 @@ class SocketNetwork:
         self._receive_buffer = receive_buffer
 
     def bind(self, host: str, port: int, *, both_families: bool = False) -> list[Listener]:
-        bound = bind_sockets(self._create, host, port, both_families=both_families)
-        return [SocketListener(each, self._send_buffer, host) for each in bound]
+        reserved = reserve_port(self._create, host, port, both_families=both_families)
+        return [SocketListener(each, self._send_buffer, host) for each in reserved]
 
     async def open_stream(self, host: str, port: int, receive_buffer: int = -1) -> Stream:
         return await open_stream(host, port, receive_buffer)

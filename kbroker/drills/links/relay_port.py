@@ -1,4 +1,4 @@
-"""The port of a relay. It stays bound while it refuses connections, so that it is not lost."""
+"""The port of a relay. It stays reserved while it refuses connections, so that it is not lost."""
 
 from __future__ import annotations
 
@@ -9,7 +9,8 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from kbroker.common.inputs import UserError
-from kbroker.common.network.binding import bind_sockets, failure_text
+from kbroker.common.network.binding import failure_text
+from kbroker.common.network.reserved_port import ReservedPort, reserve_port
 from kbroker.local.cluster.layout import HOST
 
 if TYPE_CHECKING:
@@ -24,10 +25,11 @@ class RelayPort:
     def __init__(self, nursery: trio.Nursery) -> None:
         """Bind a free port on both loopback addresses. Connections are served in `nursery`."""
         self._nursery = nursery
-        self._sockets = _bound(0)
+        self._reserved = _reserve(0)
+        self._listening: list[trio.socket.SocketType] = []
         self._accepting: trio.CancelScope | None = None
         self._fillers: list[socket.socket] = []
-        self.number: int = self._sockets[0].getsockname()[1]
+        self.number: int = self._reserved[0].address[1]
 
     def listen(self, serve: Callable[[trio.SocketStream], Awaitable[None]]) -> None:
         if self._accepting is not None:
@@ -35,9 +37,10 @@ class RelayPort:
         if self._fillers:
             self.refuse()  # or they would be served
         scope = self._accepting = trio.CancelScope()
-        for each in self._sockets:
+        for each in self._reserved:
             each.listen(socket.SOMAXCONN)
-        listeners = [trio.SocketListener(each) for each in self._sockets]
+        self._listening = [trio.socket.from_stdlib_socket(each.socket) for each in self._reserved]
+        listeners = [trio.SocketListener(each) for each in self._listening]
 
         async def accept() -> None:
             with scope:
@@ -48,7 +51,7 @@ class RelayPort:
     def refuse(self) -> None:
         """Refuse new connections until `listen`. Raises UserError if the port was taken."""
         self.close()
-        self._sockets = _bound_again(self.number)  # a socket cannot stop listening
+        self._reserved = _reserve_again(self.number)  # a socket cannot stop listening
 
     def ignore(self) -> None:
         """Leave new connections without a response until `listen`. Raises UserError.
@@ -56,12 +59,12 @@ class RelayPort:
         The system drops a SYN while the backlog is full, so this fills it and accepts nothing.
         """
         self.refuse()
-        for each in self._sockets:
+        for each in self._reserved:
             each.listen(1)
             for _ in range(FILLERS):
-                self._fillers.append(filler := socket.socket(each.family))
+                self._fillers.append(filler := socket.socket(each.socket.family))
                 filler.setblocking(False)
-                filler.connect_ex(each.getsockname())
+                filler.connect_ex(each.address)
 
     def close(self) -> None:
         if self._accepting is not None:
@@ -69,17 +72,18 @@ class RelayPort:
             self._accepting = None
         while self._fillers:
             self._fillers.pop().close()
-        for each in self._sockets:
+        while self._listening:
+            self._listening.pop().close()  # which wakes the tasks that wait for it
+        for each in self._reserved:
             each.close()
 
 
-def _bound(port: int) -> list[trio.socket.SocketType]:
-    bound = bind_sockets(socket.socket, HOST, port, both_families=True)
-    return [trio.socket.from_stdlib_socket(each) for each in bound]
+def _reserve(port: int) -> list[ReservedPort[socket.socket]]:
+    return reserve_port(socket.socket, HOST, port, both_families=True)
 
 
-def _bound_again(port: int) -> list[trio.socket.SocketType]:
-    """Bind a port that was just closed. Raises UserError.
+def _reserve_again(port: int) -> list[ReservedPort[socket.socket]]:
+    """Reserve a port that was just closed. Raises UserError.
 
     A process that another job is starting has a copy of the old socket until its `exec`. The wait
     for that blocks, since no other task may run before the outage has begun.
@@ -87,7 +91,7 @@ def _bound_again(port: int) -> list[trio.socket.SocketType]:
     paused_s = 0.0
     while True:
         try:
-            return _bound(port)
+            return _reserve(port)
         except OSError as error:
             if paused_s > REBIND_S:
                 cause = failure_text(error, HOST, port)

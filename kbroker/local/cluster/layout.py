@@ -11,8 +11,9 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Final, NamedTuple, Self
 
 from kbroker.common.inputs import PORT_MAX, UserError, address_text
-from kbroker.common.network.binding import LOOPBACK_IPV4, bind_sockets, is_wildcard
-from kbroker.system.sockets import CAN_SHARE_PORTS
+from kbroker.common.network.binding import LOOPBACK_IPV4, is_wildcard
+from kbroker.common.network.reserved_port import ReservedPort, reserve_port
+from kbroker.system.sockets import CAN_RESERVE_FOR_NODES, CAN_SHARE_PORTS
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
@@ -148,33 +149,38 @@ def of_release(defaults: Mapping[str, str], settings: Mapping[str, str]) -> dict
 class FreePorts:
     """Reserves ports until `close`, even while their node is down.
 
-    Bound sockets hold each port. On Linux a node can still listen on it, because all sockets set
-    SO_REUSEADDR and these do not listen. Elsewhere the ports are released immediately.
+    A node can still listen on them, because all sockets set SO_REUSEADDR and these do not listen.
+    On Windows it could not, so the ports are released immediately.
     """
 
     def __init__(self, nodes: int) -> None:
-        self._sockets: list[_socket.socket] = []
+        self._reserved: list[ReservedPort[_socket.socket]] = []
         try:
             self.ports = [Ports(self.take(), self.take()) for _ in range(nodes)]
         except OSError:
             self.close()
             raise
-        self.release_unless_shared()
+        self.hand_to_nodes()
+
+    def hand_to_nodes(self) -> None:
+        if not CAN_RESERVE_FOR_NODES:
+            self.close()
 
     def release_unless_shared(self) -> None:
+        """Let a user's programs listen on the ports."""
         if not CAN_SHARE_PORTS:
             self.close()
 
     def take(self) -> int:
-        """Reserve one more port. Call `release_unless_shared` before a node listens on it."""
-        taken = bind_sockets(_socket.socket, HOST, 0, both_families=True)
-        self._sockets += taken
-        port: int = taken[0].getsockname()[1]
+        """Reserve one more port. Call one of the two methods above before it is used."""
+        taken = reserve_port(_socket.socket, HOST, 0, both_families=True)
+        self._reserved += taken
+        port: int = taken[0].address[1]
         return port
 
     def close(self) -> None:
-        while self._sockets:
-            self._sockets.pop().close()
+        while self._reserved:
+            self._reserved.pop().close()
 
     def __enter__(self) -> Self:
         return self

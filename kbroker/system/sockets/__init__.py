@@ -12,6 +12,7 @@ else:
     from . import posix as _system
 
 ARE_DESCRIPTORS = _system.ARE_DESCRIPTORS
+CAN_RESERVE_FOR_NODES = _system.CAN_RESERVE_FOR_NODES
 CAN_SHARE_PORTS = _system.CAN_SHARE_PORTS
 GONE_BEFORE_ACCEPT = _system.GONE_BEFORE_ACCEPT
 MORE_FOLLOWS = _system.MORE_FOLLOWS
@@ -20,5 +21,6 @@ connect = _system.connect
 error_text = _system.error_text
 has_hung_up = _system.has_hung_up
 open_poller = _system.open_poller
+refuse_connections = _system.refuse_connections
 send_file = _system.send_file
 unacknowledged_bytes = _system.unacknowledged_bytes

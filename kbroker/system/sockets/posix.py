@@ -14,19 +14,23 @@ assert sys.platform != "win32"
 
 if TYPE_CHECKING:
     import _socket
+    from collections.abc import Callable
 
     import trio
 
     from .interface import Poller, Readable
 
 ARE_DESCRIPTORS: Final[bool] = True  # they count toward the limit on open files
-# Whether a socket can listen on a port that another one holds without listening.
+# Whether another process can listen on a reserved port, if it binds as `bind_for_listening` does.
+CAN_RESERVE_FOR_NODES: Final[bool] = True
+# Whether users' programs are expected to bind in that way.
 CAN_SHARE_PORTS: Final[bool] = sys.platform == "linux"
 GONE_BEFORE_ACCEPT: Final = (errno.ECONNABORTED, errno.EPROTO)
 MORE_FOLLOWS: Final[int] = getattr(socket, "MSG_MORE", 0)  # a flag of `send`, on Linux
+_LOOPBACK_OF: Final = {"0.0.0.0": "127.0.0.1", "::": "::1"}
 # The BSDs let one program have a port on the wildcard and another on loopback, which then gets the
 # local clients of both.
-_HIDDEN_BY: Final = {} if sys.platform == "linux" else {"0.0.0.0": "127.0.0.1", "::": "::1"}
+_HIDDEN_BY: Final = {} if sys.platform == "linux" else _LOOPBACK_OF
 _MACOS_SO_NWRITE: Final = 0x1024
 
 
@@ -42,6 +46,34 @@ def bind_for_listening(sock: _socket.socket, address: tuple[object, ...]) -> Non
                 raise
     sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
     sock.bind(address)
+
+
+def refuse_connections(
+    bound: _socket.socket, create: Callable[[int, int], _socket.socket]
+) -> _socket.socket | None:
+    """Make a bound socket hold its port and refuse connections. Raises OSError.
+
+    Returns the peer to which it had to be connected, if any. That must stay open.
+    """
+    if sys.platform == "linux":
+        return None
+    # macOS drops a SYN that matches a socket which is only bound, and no BSD lets a listener share
+    # its port. A connected socket matches no SYN, and is still in the way of a search for a free
+    # port, and of a bind without SO_REUSEADDR. See `tcp_input` and `in_pcbbind` in XNU.
+    host, _, *scope = bound.getsockname()
+    peer = create(bound.family, socket.SOCK_STREAM)
+    try:
+        peer.bind((_LOOPBACK_OF.get(host, host), 0, *scope))
+        peer.listen(1)  # the connection stays in this backlog
+        bound.setblocking(False)
+        if (code := bound.connect_ex(peer.getsockname())) not in (0, errno.EINPROGRESS):
+            raise OSError(code, os.strerror(code))
+    except OSError as error:
+        peer.close()
+        if error.errno == errno.EADDRNOTAVAIL:  # a wildcard's family is switched off
+            return None
+        raise
+    return peer
 
 
 async def connect(host: str, port: int) -> socket.socket:

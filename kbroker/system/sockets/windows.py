@@ -14,12 +14,14 @@ from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:
     import _socket
+    from collections.abc import Callable
 
     from .interface import Poller, Readable
 
 assert sys.platform == "win32"
 
 ARE_DESCRIPTORS: Final[bool] = False
+CAN_RESERVE_FOR_NODES: Final[bool] = False
 CAN_SHARE_PORTS: Final[bool] = False
 GONE_BEFORE_ACCEPT: Final = (errno.WSAECONNABORTED, errno.WSAECONNRESET)
 MORE_FOLLOWS: Final[int] = 0
@@ -61,6 +63,13 @@ def bind_for_listening(sock: _socket.socket, address: tuple[object, ...]) -> Non
         except OSError:
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_EXCLUSIVEADDRUSE, 0)
     sock.bind(address)
+
+
+def refuse_connections(
+    bound: _socket.socket, create: Callable[[int, int], _socket.socket]
+) -> _socket.socket | None:
+    """Return no peer: a socket that is only bound refuses connections."""
+    return None
 
 
 def _check_overlapping(family: int, address: tuple[object, ...]) -> None:

@@ -36,7 +36,10 @@ PATTERN_TESTS = (
     "tests/kbroker/services/registry/test_protobuf.py",
     "tests/kbroker/services/web/test_console_rows.py",
 )
-SYSTEM_TESTS = ("tests/kbroker/broker/server", "tests/storage/disk/test_disk.py")
+SYSTEM_TESTS = (
+    *("tests/kbroker/broker/server", "tests/kbroker/drills/links/test_relay_faults.py"),
+    "tests/storage/disk/test_disk.py",
+)
 FIRST_RECORD = "echo hello | kbroker produce t && kbroker consume t --from-beginning --max 1"
 CHECKS = (
     *("fetch.waiting", "behaviour.headers"),

@@ -110,7 +110,7 @@ class ControlledNetwork:
 
 
 class _Listener:
-    """A listener that stays bound while it refuses clients, so that its port is not lost."""
+    """A listener that stays reserved while it refuses clients, so that its port is not lost."""
 
     def __init__(self, bound: Listener, inner: Network, network: ControlledNetwork) -> None:
         self.address = bound.address

@@ -146,7 +146,7 @@ def inherited_port(nursery):
     """Yield a port that listens, and a copy of its socket, as a process has before its `exec`."""
     with closing(RelayPort(nursery)) as port:
         port.listen(None)
-        with socket.socket(fileno=socket.dup(port._sockets[0].fileno())) as copy:
+        with socket.socket(fileno=socket.dup(port._listening[0].fileno())) as copy:
             yield port, copy
 
 
