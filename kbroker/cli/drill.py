@@ -24,6 +24,7 @@ from kbroker.broker.server.collector import collecting_seldom
 from kbroker.common.inputs import UserError, parse_topic
 from kbroker.drills import example
 from kbroker.drills.clock import MachineClock
+from kbroker.drills.example.client import put_python_on_path
 from kbroker.drills.interruption import Interruption
 from kbroker.drills.logs import silencer
 from kbroker.drills.options import DECLARED, Options
@@ -238,8 +239,7 @@ def _choose_example(arguments: argparse.Namespace) -> None:
         if (path := getattr(arguments, name)) is not None:
             setattr(arguments, name, str(Path(path).absolute()))
     os.chdir(chosen.folder)
-    # Its python3 should be this one, also if the virtual environment was not activated.
-    os.environ["PATH"] = os.pathsep.join([str(Path(sys.executable).parent), *os.get_exec_path()])
+    put_python_on_path()
     arguments.options = example.OPTIONS_FILE
     arguments.only = arguments.only or [chosen.drill]
     print(f"In {chosen.folder}, drilling {chosen.subject} with {names_text(arguments.only)}:")

@@ -1,6 +1,7 @@
 """The example gets its client without changing the user's environment."""
 
 import os
+import subprocess
 import sys
 from pathlib import Path
 
@@ -8,7 +9,7 @@ import pytest
 
 from kbroker.common.inputs import UserError
 from kbroker.drills.example import write_example
-from kbroker.drills.example.client import REQUIREMENT, provide_client
+from kbroker.drills.example.client import REQUIREMENT, provide_client, put_python_on_path
 from tests.kit.signals import needs_posix
 
 pytestmark = needs_posix("the example")
@@ -17,6 +18,8 @@ pytestmark = needs_posix("the example")
 PIP = """
 import pathlib, sys
 if __name__ == "__main__":
+    if "--no-user" not in sys.argv:  # as with `user = true`
+        raise SystemExit("ERROR: Can not combine '--user' and '--target'")
     target = pathlib.Path(sys.argv[sys.argv.index("--target") + 1])
     (target / "kafka.py").write_text("__version__ = '3.0.0'")
     print(*sys.argv[1:], file=open(target / "installs", "a"))
@@ -71,6 +74,32 @@ def test_a_failed_install_is_an_error_with_the_command(provide):
 def test_after_a_failed_install_an_old_client_is_tried_with_a_warning(provide, capsys):
     provide("__version__ = '2.0.2'", OFFLINE)
     assert "may not work with the installed 2.0.2" in capsys.readouterr().err
+
+
+@pytest.fixture
+def other_python(tmp_path, monkeypatch):
+    """Imitate `pip install --user` with a Python that is not the `python3` in its folder."""
+    (folder := tmp_path / "bin").mkdir()
+    (folder / "python3").write_text("#!/bin/sh\nexit 1\n")
+    (folder / "python3").chmod(0o755)
+    (folder / "python3.99").symlink_to(os.path.realpath(sys.executable))
+    monkeypatch.setenv("PATH", os.fspath(folder))
+    monkeypatch.setattr(sys, "executable", os.fspath(folder / "python3.99"))
+    monkeypatch.setattr(sys, "prefix", sys.base_prefix)
+
+
+def test_the_example_runs_on_kbrokers_python_if_python3_is_another(other_python):
+    put_python_on_path()
+    version = subprocess.check_output(
+        ["python3", "-c", "import sys; print(sys.version)"], text=True
+    )
+    assert version.strip() == sys.version
+
+
+def test_the_client_is_installed_if_only_python3_lacks_it(provide, other_python, capsys):
+    assert provide("__version__ = '3.1.0'", OFFLINE) == []
+    assert "may not work with python3." in capsys.readouterr().err
+    assert len(provide("__version__ = '3.1.0'", PIP)) == 1
 
 
 def test_writing_the_example_provides_its_client(provide, tmp_path):
