@@ -124,7 +124,14 @@ class Services(NodeServices):
         if node_id == self.node_id:
             return (*connection.advertised, broker.rack)
         endpoint = broker.endpoints.get(connection.listener)
-        return None if endpoint is None else (endpoint.host, endpoint.port, broker.rack)
+        if endpoint is None:
+            return None
+        # Brokers on every interface register their machine's name, which a client may not resolve.
+        # It reaches those on our machine where it has reached us.
+        own = self.image.brokers.get(self.node_id)
+        ours = None if own is None else own.endpoints.get(connection.listener)
+        is_beside = ours is not None and ours.host == endpoint.host
+        return connection.advertised[0] if is_beside else endpoint.host, endpoint.port, broker.rack
 
 
 class RequestContext:

@@ -1,19 +1,22 @@
 """Brokers and HTTP services on both address families, as `localhost` needs."""
 
 import socket
+import sys
 from contextlib import closing
+from functools import partial
 from urllib.parse import urlsplit
 
 import pytest
 
 from kbroker.cli.shared.listening import move_listener
 from kbroker.compat.kit.ports import free_ports
+from kbroker.compat.kit.waiting import comes_to
 from kbroker.compat.raw import RawClient
 from kbroker.local.cluster.layout import IPV6_LOOPBACK, Ports, node_keys
 from kbroker.local.secure import SECURE_DIR
 from kbroker.local.settings import broker_settings
 from kbroker.services.web.server import WebServer
-from kbroker.testing import BrokerFailed, broker, cluster
+from kbroker.testing import BrokerFailed, KafkaCluster, broker, cluster
 from kbroker.wire.messages.create_acls import AclCreation, CreateAclsRequest, CreateAclsResponse
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
 from tests.kbroker.services.web.serving import fetch
@@ -119,6 +122,19 @@ def test_all_nodes_of_a_cluster_give_an_ipv6_client_the_same_addresses():
     with cluster(2) as kafka:
         expected = sorted(("127.0.0.1", each.port) for each in kafka.nodes)
         assert [advertised("::1", each.port) for each in kafka.nodes] == [expected, expected]
+
+
+def test_a_cluster_on_every_interface_names_all_nodes_by_the_address_that_was_dialled():
+    dialled = "127.0.0.2" if sys.platform == "linux" else "127.0.0.1"
+    kafka = KafkaCluster(2, {}, in_process=False, host="0.0.0.0")
+    try:
+        kafka.start()
+        ports = sorted(each.port for each in kafka.nodes)
+        for port in ports:
+            comes_to(partial(advertised, dialled, port), [(dialled, each) for each in ports])
+            assert advertised("::1", port) == [("127.0.0.1", each) for each in ports]
+    finally:
+        kafka.end()
 
 
 def test_a_node_that_changes_its_address_moves_in_both_families():
