@@ -6,6 +6,7 @@ goes to standard output. From then on standard error tells what happens to the n
 
 from __future__ import annotations
 
+import os
 import sys
 from functools import partial
 from typing import TYPE_CHECKING
@@ -21,6 +22,7 @@ from kbroker.cli.shared.service import add_detach, run_service
 from kbroker.cli.shared.standard_streams import OutputError
 from kbroker.common.inputs import UserError, parse_topic
 from kbroker.local.cluster.files import check_release_of_nodes
+from kbroker.local.variables.environment import cluster_id_from
 from kbroker.system.processes import STOP_SIGNALS, accept_stop_requests, hang_up_signals
 
 from .shape import Shape, add_shape
@@ -78,6 +80,7 @@ def run(arguments: argparse.Namespace) -> int:
                 serve=serve_file,
                 signals=stopping,
                 directory=arguments.data,
+                new_cluster_id=cluster_id_from(os.environ),
                 racks=racks,
                 topics=topics,
             )

@@ -45,6 +45,7 @@ def run_cluster(
     serve: Callable[[str], int],
     signals: Sequence[signal.Signals],
     directory: str | None = None,
+    new_cluster_id: str | None = None,
     racks: Sequence[str] = (),
     topics: Sequence[TopicArgument] = (),
     around: Callable[[], AbstractAsyncContextManager[None]] = nullcontext,
@@ -61,9 +62,8 @@ def run_cluster(
         temporary = make_temporary_directory()
         path = temporary.path
     try:
-        cluster_id = cluster_id_of(path, node_ids(ports)) or uuid_text(
-            random_uuid(random.SystemRandom())
-        )
+        cluster_id = cluster_id_of(path, node_ids(ports)) or new_cluster_id
+        cluster_id = cluster_id or uuid_text(random_uuid(random.SystemRandom()))
         launched = launch(write_nodes(path, ports, settings, racks), cluster_id)
     except BaseException:
         if temporary is not None:

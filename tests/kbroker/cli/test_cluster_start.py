@@ -169,10 +169,12 @@ def test_cluster_start_reports_a_killed_node_and_its_return_and_keeps_serving(
 
 @pytest.mark.slow
 def test_a_restarted_cluster_keeps_its_id_and_topics_and_applies_new_settings(
-    folder: Path, launch
+    folder: Path, launch, monkeypatch
 ) -> None:
+    monkeypatch.setenv("CLUSTER_ID", "first")
     cluster = launch("--topic=orders", nodes=2)
     first = cluster.ask("cluster", "status")
+    monkeypatch.setenv("CLUSTER_ID", "only-for-new-data")
     assert cluster.end()[0] == 0
     cluster = launch("--topic=orders", "--topic=new", "--set=num.partitions=5", nodes=2)
     second = cluster.ask("cluster", "status")
@@ -182,7 +184,7 @@ def test_a_restarted_cluster_keeps_its_id_and_topics_and_applies_new_settings(
     assert other.returncode == 1
     assert other.stderr.endswith(f"{folder} is in use by another process.\n")
     assert cluster.end()[0] == 0
-    assert first["cluster_id"] == second["cluster_id"]
+    assert first["cluster_id"] == second["cluster_id"] == "first"
     assert topics == {"orders": 1, "new": 5}
     done = run("cluster", "start", f"--data={folder}")
     assert done.returncode == 1
