@@ -51,17 +51,12 @@ def run_hub(port: HubPort, wait_for_end: Callable[[], object]) -> None:
 
 async def start_registry(hub: Hub) -> str:
     """Serve a schema registry on a free port for as long as the hub runs, and return its URL."""
-    from kbroker.services.registry.api.app import registry_app
-    from kbroker.services.registry.attached import AttachedRegistry
-    from kbroker.services.registry.store import Store
-    from kbroker.services.registry.validation import validates_new_schemas
+    from kbroker.services.registry.service import RegistryService
     from kbroker.services.web.server import WebServer
 
+    registry = RegistryService()
     with closing(WebServer("", 0)) as server:
-        store = Store(hub)
-        hub.registry = AttachedRegistry(store)
-        app = registry_app(store, validates=validates_new_schemas(), is_strict=hub.modes.is_strict)
-        await hub.nursery.start(server.serve, app)
+        await hub.nursery.start(server.serve, registry.attach(hub, server.hosts))
     return server.url
 
 

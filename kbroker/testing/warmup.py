@@ -117,7 +117,7 @@ def for_security() -> None:
 def for_a_registry() -> None:
     """Import what serves a schema registry, so that only the first one waits for it."""
     with suppress(ImportError):  # the broker reports a missing extra
-        import_module("kbroker.services.registry.api.app")
+        import_module("kbroker.services.registry.service")
         import_module("kbroker.services.web.server")
 
 

@@ -99,23 +99,13 @@ class Hosted:
         self, stack: ExitStack, keys: Mapping[str, str], *, is_secure: bool
     ) -> Services:
         require_registry("--registry")
-        from kbroker.services.registry.api.app import registry_app
-        from kbroker.services.registry.attached import AttachedRegistry
         from kbroker.services.registry.decoding import Decoder
-        from kbroker.services.registry.login import LOGIN_VARIABLE, configured_login
-        from kbroker.services.registry.store import Store
-        from kbroker.services.registry.validation import validates_new_schemas
+        from kbroker.services.registry.login import LOGIN_VARIABLE
+        from kbroker.services.registry.service import RegistryService
 
-        def create_app(hub: Hub) -> ASGIApp:
-            store = Store(hub)
-            hub.registry = AttachedRegistry(store)
-            return registry_app(
-                store, server.hosts, login, validates=validates, is_strict=hub.modes.is_strict
-            )
-
-        login, validates = configured_login(), validates_new_schemas()
+        registry = RegistryService()
         server = self._bind(stack, "registry")
-        is_open = login is None and not server.hosts.is_local
+        is_open = registry.login is None and not server.hosts.is_local
         if is_open and is_secure:
             raise UserError(
                 "The registry of a secure broker needs a login unless it listens on loopback. "
@@ -129,7 +119,7 @@ class Hosted:
             )
         self._environment[REGISTRY_URL_VARIABLE] = server.url
         self._registry = Decoder(server.url).request
-        return [(server, create_app)]
+        return [(server, lambda hub: registry.attach(hub, server.hosts))]
 
     def _bind_console(self, stack: ExitStack) -> Services:
         require_extra("--console")

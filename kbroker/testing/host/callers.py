@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from kbroker.harness.control.errors import InvalidArgument
 from kbroker.harness.control.seed import seed_files
+from kbroker.services.registry.login import LOGIN_VARIABLE
 from kbroker.services.registry.validation import VALIDATE_VARIABLE
 from kbroker.testing.defaults import VARIABLES
 from kbroker.testing.process import Surroundings, surroundings
@@ -32,9 +33,10 @@ def surroundings_of(environment: dict[str, object] | None, directory: str | None
 
 def inputs_of(plan: Plan) -> Inputs:
     """List what a cache of test results must watch, because only the broker reads it."""
+    of_registry = (LOGIN_VARIABLE, VALIDATE_VARIABLE) if plan.registry else ()
     return {
         "files": [] if plan.seed is None else seed_files(plan.seed),
-        "variables": [*VARIABLES.values(), *([VALIDATE_VARIABLE] if plan.registry else [])],
+        "variables": [*VARIABLES.values(), *of_registry],
         # Such files can name others, and a broker reads some of them only when a client connects.
         "is_complete": not plan.names_sources,
     }

@@ -9,6 +9,7 @@ import sys
 from base64 import b64encode
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
+from functools import partial
 
 import pytest
 import trio
@@ -27,6 +28,7 @@ from kbroker.services.registry.login import configured_login
 from kbroker.services.web.guards import REQUESTS_MAX, Guarded
 from kbroker.services.web.hosts import Hosts, parse_names
 from kbroker.services.web.server import WebServer
+from kbroker.testing import BrokerFailed, broker, cluster
 
 from .serving import KBROKER, SMALL, Served, fetch, started
 
@@ -198,6 +200,26 @@ def test_the_registry_needs_its_login_also_for_decoding(found, monkeypatch):
         Decoder(url.replace("//", "//app:wrong@")).decode(value)
     monkeypatch.delenv("KBROKER_REGISTRY_LOGIN")
     assert Decoder(url.replace("//", "//app:p%40ss:w%C3%B6rd@")).decode(value) == "21"
+
+
+@pytest.mark.parametrize("start", [broker, partial(broker, in_process=True), partial(cluster, 1)])
+def test_the_registry_of_a_fixture_needs_the_login_but_its_seed_and_operations_do_not(
+    start, monkeypatch, tmp_path
+):
+    monkeypatch.setenv("KBROKER_REGISTRY_LOGIN", LOGIN)
+    lines = [{"subject": "t-value", "type": "AVRO", "schema": '"int"'}, {"topic": "t", "value": 21}]
+    (seed := tmp_path / "seed.jsonl").write_text("\n".join(map(json.dumps, lines)))
+    with start(registry=True, seed=seed) as kafka:
+        logins = ({}, basic("app:wrong"), basic(LOGIN))
+        statuses = [fetch(kafka.registry_url, "/subjects", **each)[0] for each in logins]
+        assert statuses == [401, 401, 200]
+        assert [each.decoded_value for each in kafka.records("t", decode=True)] == [21]
+
+
+def test_a_fixture_with_an_invalid_login_does_not_start(monkeypatch):
+    monkeypatch.setenv("KBROKER_REGISTRY_LOGIN", "app")
+    with pytest.raises(BrokerFailed, match="must be USER:PASSWORD"), broker(registry=True):
+        pass
 
 
 def run(*words, program=KBROKER, **variables):

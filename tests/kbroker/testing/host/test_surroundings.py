@@ -158,12 +158,13 @@ def test_a_start_lists_its_inputs_or_says_that_there_may_be_others(host, tmp_pat
     assert host.ask("start", settings=ENV_PROVIDER)["inputs"] == inputs
 
 
-def test_the_schema_files_of_a_seed_and_the_registrys_variable_are_inputs_too(host, tmp_path):
+def test_the_schema_files_of_a_seed_and_the_registrys_variables_are_inputs_too(host, tmp_path):
     (seed := tmp_path / "seed.jsonl").write_text('{"subject": "t-value", "file": "t.avsc"}')
     (schema := tmp_path / "t.avsc").write_text('"string"')
     started = host.ask("start", seed=str(seed), registry=True)
     assert started["inputs"]["files"] == [str(seed), str(schema)]
-    assert "KBROKER_REGISTRY_VALIDATE_NEW_SCHEMAS" in started["inputs"]["variables"]
+    variables = {"KBROKER_REGISTRY_LOGIN", "KBROKER_REGISTRY_VALIDATE_NEW_SCHEMAS"}
+    assert variables <= set(started["inputs"]["variables"])
 
 
 @pytest.mark.slow

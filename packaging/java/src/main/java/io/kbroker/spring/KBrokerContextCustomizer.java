@@ -50,6 +50,11 @@ record KBrokerContextCustomizer(EmbeddedKBroker annotation) implements ContextCu
         client.remove("bootstrap.servers");
         if (annotation.registry()) {
             client.put("schema.registry.url", kafka.registryUrl());
+            String login = System.getenv().getOrDefault("KBROKER_REGISTRY_LOGIN", "").replaceFirst("[\r\n]+$", "");
+            if (!login.isEmpty()) {
+                client.put("basic.auth.credentials.source", "USER_INFO");
+                client.put("basic.auth.user.info", login);
+            }
         }
         client.forEach((key, value) -> properties.put("spring.kafka.properties." + key, value));
         properties.put("spring.embedded.kafka.brokers", kafka.bootstrap());

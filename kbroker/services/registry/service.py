@@ -1,0 +1,32 @@
+"""The registry of a hub, as the commands, the fixtures and the drills all serve it."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from .api.app import registry_app
+from .attached import AttachedRegistry
+from .login import configured_login
+from .store import Store
+from .validation import validates_new_schemas
+
+if TYPE_CHECKING:
+    from starlette.types import ASGIApp
+
+    from kbroker.harness.control.hub import Hub
+    from kbroker.services.web.hosts import Hosts
+
+
+class RegistryService:
+    def __init__(self) -> None:
+        """Read the registry's settings from the environment. Raises UserError."""
+        self.login = configured_login()
+        self._validates = validates_new_schemas()
+
+    def attach(self, hub: Hub, hosts: Hosts) -> ASGIApp:
+        """Give the hub its registry, and return the application that serves it."""
+        store = Store(hub)
+        hub.registry = AttachedRegistry(store)
+        return registry_app(
+            store, hosts, self.login, validates=self._validates, is_strict=hub.modes.is_strict
+        )
