@@ -20,11 +20,11 @@ from kbroker.cli.serve import serve_file
 from kbroker.common.inputs import UserError, address_text, parse_topic
 from kbroker.local.cluster.layout import dialled_host, with_default_listener
 from kbroker.local.environment import client_environment, command_environment
-from kbroker.local.late_imports import reserve_for_imports
+from kbroker.local.preparation import broker_process, end_start
 from kbroker.local.settings import broker_settings, with_test_defaults
 from kbroker.local.stop_signals import receiving_stop_signals
 from kbroker.system import commands
-from kbroker.system.processes import STOP_SIGNALS, hang_up_signals
+from kbroker.system.processes import STOP_SIGNALS, hang_up_signals, restoring_descriptor_limit
 
 from .shared.arguments import at_least, parse_settings
 from .shared.companions import Companions, add_companion_options
@@ -133,7 +133,7 @@ def _run_with_broker(arguments: argparse.Namespace, keys: dict[str, str], comman
         keys = move_listener(keys, *address)
     settings = broker_settings(with_default_listener(keys, FREE_PORT), None, arguments.topic)
     try:
-        with reserve_for_imports():
+        with broker_process():
             return trio.run(_run, settings, command)
     except BrokerStopped as error:
         raise UserError(str(error)) from error
@@ -157,6 +157,7 @@ def _run_with_cluster(
 async def _run(settings: BrokerSettings, command: _Command) -> int:
     with receiving_stop_signals(*ending_signals()) as signals:
         async with command.companions.broker(settings) as broker:
+            end_start()
             host, port = broker.addresses[0]
             return await _run_command(command, address_text(dialled_host(host), port), signals)
 
@@ -168,7 +169,9 @@ async def _run_command(command: _Command, bootstrap: str, signals: AsyncIterator
         print(f"kbroker console: {url}", file=sys.stderr, flush=True)
     try:
         line = commands.command_line(command.words, environment)
-        process = await trio.lowlevel.open_process(line, env=environment)
+        process = await trio.lowlevel.open_process(
+            line, env=environment, preexec_fn=restoring_descriptor_limit()
+        )
     except OSError as error:
         print(f"kbroker: Cannot run {command.words[0]}: {error.strerror}.", file=sys.stderr)
         not_found = isinstance(error, FileNotFoundError)

@@ -8,11 +8,9 @@ properties file, KAFKA_* in the environment, --set, an option of its own.
 from __future__ import annotations
 
 import argparse
-import gc
 import logging
 import os
 import signal
-import sys
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -27,7 +25,7 @@ from kbroker.cli.shared.standard_streams import OutputError
 from kbroker.common.inputs import UserError, address_text, parse_address
 from kbroker.local.cluster.layout import HOST, listener, with_default_listener
 from kbroker.local.interpreter import NODE_VARIABLE
-from kbroker.local.late_imports import reserve_for_imports
+from kbroker.local.preparation import broker_process, end_start
 from kbroker.local.settings import broker_settings
 from kbroker.local.stop_signals import receiving_stop_signals
 from kbroker.local.variables.environment import cluster_id_from
@@ -35,12 +33,7 @@ from kbroker.storage.disk.os_disk import OsDisk
 from kbroker.storage.disk.reserved_space import RESERVE_BYTES
 from kbroker.storage.errors import StorageError
 from kbroker.storage.log_dir.directory_contents import check_contents
-from kbroker.system.processes import (
-    STOP_SIGNALS,
-    Parent,
-    accept_stop_requests,
-    raise_descriptor_limit,
-)
+from kbroker.system.processes import STOP_SIGNALS, Parent, accept_stop_requests
 
 from .shared.arguments import at_least, parse_settings
 from .shared.companions import Companions, Serving, add_companion_options
@@ -55,10 +48,6 @@ if TYPE_CHECKING:
 
     from kbroker.broker.node.settings import BrokerSettings
 
-# How long a log cleaner thread may keep the event loop from running. During cleaning, the 99th
-# percentile of produce latency is 6 ms with Python's default of 5 ms, 2 ms with 0.1 ms, and 0.5 ms
-# with this value.
-SWITCH_S = 0.00003
 PORT_DEFAULT = 9092
 
 _EPILOG = """\
@@ -80,10 +69,10 @@ The advertised address
 A client uses its bootstrap address only to ask for the brokers' addresses, and then connects to
 those. By default, kbroker returns the listener's host if that is a name, such as localhost, and
 otherwise the local address at which the client's connection arrived, or 127.0.0.1 for ::1 unless
-the listener's host is an IPv6 address. That is right unless something translates addresses, such as
-a container's published port, NAT or a tunnel. Then the first connection works and the next one
-fails. Give the address that clients can reach, as here for a container that runs with
-`-p 19092:9092`:
+the listener's host is an IPv6 address. Other nodes on its machine get the same host. That is right
+unless something translates addresses, such as a container's published port, NAT or a tunnel. Then
+the first connection works and the next one fails. Give the address that clients can reach, as here
+for a container that runs with `-p 19092:9092`:
 
   kbroker serve --listen 0.0.0.0:9092 --advertise localhost:19092
 
@@ -137,7 +126,6 @@ def run(arguments: argparse.Namespace) -> int:
 def _run(arguments: argparse.Namespace) -> int:
     parent = _parent(arguments)
     start_logging(logging.INFO)
-    raise_descriptor_limit()
     settings, companions = _settings(arguments), Companions(arguments)
     print_login_hint(secure_setting(arguments))
     return run_service(
@@ -171,13 +159,8 @@ def _main_directory(settings: BrokerSettings) -> str | None:
 
 
 def _run_broker(settings: BrokerSettings, companions: Companions, parent: Parent | None) -> int:
-    switch_s = sys.getswitchinterval()
-    sys.setswitchinterval(SWITCH_S)
-    # Objects created at startup are long-lived. Collecting garbage meanwhile costs a fifth of the
-    # startup time with 10,000 partitions, so the collector is off until `_keep`.
-    gc.disable()
     try:
-        with reserve_for_imports():
+        with broker_process():
             trio.run(_serve, settings, companions, parent)
     except BaseExceptionGroup as group:
         # Not `except*`: before Python 3.11.4, an exception raised in it is wrapped in a group.
@@ -185,9 +168,6 @@ def _run_broker(settings: BrokerSettings, companions: Companions, parent: Parent
         if stopped is None or others is not None:
             raise
         raise UserError(str(next(leaves(stopped)))) from None
-    finally:
-        gc.enable()
-        sys.setswitchinterval(switch_s)
     return 0
 
 
@@ -201,16 +181,9 @@ def serve_file(config: str) -> int:
     return _run(parser.parse_args(["--config", config]))
 
 
-async def _keep(broker: Serving) -> None:
-    """Exempt startup's objects from garbage collection, once all groups are loaded.
-
-    Scanning them blocks all requests for 0.2 s with 10,000 partitions, and for 0.4 s with a million
-    committed offsets. Reference counting still frees objects outside cycles, and no short-lived
-    object is in a cycle.
-    """
+async def _end_start_when_loaded(broker: Serving) -> None:
     await broker.wait_loaded()
-    gc.freeze()
-    gc.enable()
+    end_start()
 
 
 def _settings(arguments: argparse.Namespace) -> BrokerSettings:
@@ -272,7 +245,7 @@ async def _serve(settings: BrokerSettings, companions: Companions, parent: Paren
             with start:
                 async with companions.broker(settings) as broker:
                     serving.set()
-                    nursery.start_soon(_keep, broker)
+                    nursery.start_soon(_end_start_when_loaded, broker)
                     _say_ready(broker.addresses, companions.announcement())
                     await stop.wait()
             nursery.cancel_scope.cancel()

@@ -18,7 +18,6 @@ Each message has, as "log", what was logged since the one before.
 from __future__ import annotations
 
 import faulthandler
-import gc
 import logging
 import os
 import shutil
@@ -34,6 +33,7 @@ import trio
 from kbroker.broker.node.errors import BrokerStopped
 from kbroker.common.inputs import UserError
 from kbroker.harness.control.messages import encode, receive
+from kbroker.local.preparation import broker_process, end_start
 from kbroker.system.files import native_path, open_descriptor
 from kbroker.system.processes import ESSENTIAL_VARIABLES
 
@@ -60,7 +60,6 @@ def serve(channel: socket, request: Fields, directory: str, output_path: str) ->
         _move(request, directory)
         keep(channel, directory, lambda message: _move(message, directory))
         return
-    gc.disable()  # a start leaves little garbage, and a collection copies the template's pages
     output = open_descriptor(output_path, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
     for standard in (1, 2):
         os.dup2(output, standard)
@@ -88,10 +87,11 @@ class _Work:
     def run(self, request: Fields) -> tuple[str | None, str]:
         """Run the broker. Return its failure message, if any, and a traceback for a kbroker bug."""
         try:
-            _move(request, self._directory)
-            place = None if request["place"] is None else NodePlace(**request["place"])
-            settings = settings_of(request["topics"], request["settings"], place)
-            trio.run(self._serve, settings, place)
+            with broker_process():
+                _move(request, self._directory)
+                place = None if request["place"] is None else NodePlace(**request["place"])
+                settings = settings_of(request["topics"], request["settings"], place)
+                trio.run(self._serve, settings, place)
         except BaseException as error:  # re-raised in the test's process
             sentence = has_failed(error) if self._is_up else cannot_start(error)
             is_plain = isinstance(error, UserError | BrokerStopped)
@@ -114,7 +114,7 @@ class _Work:
             faulthandler.cancel_dump_traceback_later()
             self._is_up = True
             self.send({"address": (started.host, started.port), "hub": tuple(started.hub)})
-            gc.enable()
+            end_start()
             # Use a thread, so that a stop request arrives even if the event loop hangs. Its own
             # limiter keeps it from using up one of the broker's threads.
             await trio.to_thread.run_sync(

@@ -16,6 +16,7 @@ from kbroker.client.errors import ClientError
 from kbroker.common.inputs import TopicArgument, UserError, parse_topic
 from kbroker.common.network.binding import bind_sockets
 from kbroker.local.cluster.layout import HOST
+from kbroker.system.processes import raise_descriptor_limit
 
 from .agent.agent import Agent
 from .calls import Calls
@@ -89,6 +90,7 @@ async def open_hub(
     **hooks: bool,
 ) -> AsyncIterator[Hub]:
     """Run a hub during the block, and serve `port` if there is one. `hooks` are `Hub`'s."""
+    raise_descriptor_limit()  # for the brokers and the HTTP services that share its process
     hub = Hub(**hooks)
     hub.make_interceptor = make_interceptor
     async with plain_nursery() as hub.nursery:

@@ -15,6 +15,8 @@ from typing import IO, TYPE_CHECKING, Final
 
 import trio
 
+from kbroker.system.processes import restoring_descriptor_limit
+
 from . import posix_descendants as descendants
 from .interface import KILLED_S, SHELL
 
@@ -174,4 +176,5 @@ async def _start(
         stderr=stderr,
         cwd=directory,
         start_new_session=True,
+        preexec_fn=restoring_descriptor_limit(),
     )

@@ -29,5 +29,6 @@ killing_signal = _system.killing_signal
 leave_group = _system.leave_group
 raise_descriptor_limit = _system.raise_descriptor_limit
 resident_bytes = _system.resident_bytes
+restoring_descriptor_limit = _system.restoring_descriptor_limit
 send_signal = _system.send_signal
 trim_heap = _system.trim_heap

@@ -6,12 +6,13 @@ import os
 import signal
 import sys
 from contextlib import suppress
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
 assert sys.platform != "win32"
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Callable, Iterator
 
 ESSENTIAL_VARIABLES: Final[frozenset[str]] = frozenset()  # without which no process works
 HAS_FORKS_AND_SIGNALS: Final[bool] = True
@@ -22,6 +23,7 @@ SIGSTOP: Final = signal.SIGSTOP
 STOP_SIGNALS: Final = (signal.SIGTERM, signal.SIGINT)
 
 _MACOS_OPEN_MAX: Final = 10_240
+_inherited_limits: list[tuple[int, int]] = []  # on open files, once they have been raised
 _kill = os.kill  # captured before tests can patch it
 
 
@@ -94,7 +96,22 @@ def raise_descriptor_limit() -> None:
     for wanted in (hard, max(soft, _MACOS_OPEN_MAX)):
         with suppress(OSError, ValueError):
             resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
+            if wanted != soft and not _inherited_limits:
+                _inherited_limits.append((soft, hard))
             return
+
+
+def restoring_descriptor_limit() -> Callable[[], None] | None:
+    """Return the `preexec_fn` that gives a user's program the limit which this process inherited.
+
+    Some programs close every possible descriptor, or use `select`. The function takes no lock, so
+    it is safe in the fork of a process with threads.
+    """
+    import resource
+
+    if not _inherited_limits:
+        return None
+    return partial(resource.setrlimit, resource.RLIMIT_NOFILE, _inherited_limits[0])
 
 
 def count_descriptors() -> Iterator[int]:

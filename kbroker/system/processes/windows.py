@@ -24,7 +24,7 @@ import win32con
 import win32event
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping, Sequence
+    from collections.abc import Callable, Iterator, Mapping, Sequence
 
 assert sys.platform == "win32"
 
@@ -233,6 +233,10 @@ def descriptor_limit() -> int | None:
 
 def raise_descriptor_limit() -> None:
     """Do nothing: the limit is fixed."""
+
+
+def restoring_descriptor_limit() -> Callable[[], None] | None:
+    return None
 
 
 def count_descriptors() -> Iterator[int]:

@@ -107,5 +107,9 @@ def test_the_open_file_limit_is_raised_even_if_the_system_refuses_the_hard_limit
 
     monkeypatch.setattr(resource, "getrlimit", lambda _: tuple(limits))
     monkeypatch.setattr(resource, "setrlimit", set_limits)
+    monkeypatch.setattr("kbroker.system.processes.posix._inherited_limits", [])
     processes.raise_descriptor_limit()
     assert limits == [10_240, resource.RLIM_INFINITY]
+    processes.raise_descriptor_limit()
+    processes.restoring_descriptor_limit()()
+    assert limits == [256, resource.RLIM_INFINITY]
