@@ -227,6 +227,17 @@ _NAMED: Final = (
         "idle+unreadable",
         f"A record with unreadable bytes lies amid the input. {_WARNS}",
     ),
+    _named(
+        "awkward-text",
+        "idle+awkward-text",
+        "Valid records have letters beyond ASCII, quotes and a backslash in a text.",
+    ),
+    _named("binary-key", "idle+binary-key", f"Records have keys that are not UTF-8. {_WARNS}"),
+    _named(
+        "largest-record",
+        "idle+largest-record",
+        "A valid record just fits its topic. A service that keeps exiting gets only a warning.",
+    ),
     _named("backlog", "idle+backlog", "A hundred copies of the seed file come at once."),
     _named(
         "quiet-topic",

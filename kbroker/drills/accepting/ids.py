@@ -15,8 +15,9 @@ from .former import SENTENCES
 if TYPE_CHECKING:
     from collections.abc import Collection
 
+_OF_TEXTS: Final = ("text-garbled", "text-unescaped", "text-merged", "retried-without-end")
 # Add the id of a new mistake or symptom here. A star stands for its variable part.
-OWN_IDS: Final = (*SENTENCES, "acks-1", "missing-topic:*", "lost-on-the-way:*")
+OWN_IDS: Final = (*SENTENCES, "acks-1", "missing-topic:*", "lost-on-the-way:*", *_OF_TEXTS)
 LIBRARY_IDS: Final = frozenset(each.id for each in KNOWN_BUGS if each.id)
 _IDS: Final = (*OWN_IDS, *sorted(LIBRARY_IDS), *RULE_NAMES)
 # By the beginnings of their ids, the mistakes and symptoms whose variable part is known in advance.

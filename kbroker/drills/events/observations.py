@@ -108,6 +108,8 @@ class Observations:
     # twice.
     given: Mapping[int, Collection[int]] = field(default_factory=dict)
     doubled: Mapping[int, Collection[int]] = field(default_factory=dict)
+    awkward: Sequence[int] = ()  # the copies of which a record with a changed text was written
+    has_failed_control: bool = False  # the service may have stopped at a harmless change already
 
     transcript: Transcript = field(default_factory=Transcript)
 

@@ -76,7 +76,7 @@ class Accountant:
         self._orders: dict[object, set[tuple[int | None, str]]] = {}
         self._pages: dict[int, list[Page]] = {}  # by the round that has written their input
         for each in start.ledger.pages.values():
-            if each.history and not each.is_aborted:
+            if each.history and not (each.is_aborted or each.insertion):
                 self._pages.setdefault(min(each.history), []).append(each)
 
     def unjudged(self, observed: Observations) -> Account:

@@ -19,6 +19,7 @@ from .attribute.exemptions import exemptions_in
 from .attribute.harms import cases_in, held_back
 from .attribute.invariant import suspect_of
 from .attribute.missing import UNFINISHED
+from .awkward import garbled_in, uncompared_in
 from .explain.checker_advice import without_contradictions
 from .explain.findings import explain, results_failed
 from .explain.invariant import violation_finding, with_output
@@ -70,6 +71,8 @@ def _judged(
     observed = replace(observed, unreached=observed.unreached or why_not_happened(observed))
     if observed.is_void:
         return Verdict(observed), None
+    if observed.results_failures and observed.awkward:  # that is no fault of the service
+        return Verdict(replace(observed, unreached="--results failed after the record")), None
     if observed.results_failures:
         return Verdict(observed, [results_failed(observed.results_failures)]), None
 
@@ -88,6 +91,11 @@ def _judged(
             for finding in _findings_of(options, part, case, level)
         ]
         found += without_contradictions(part.service, explained)
+    awkward = [blame.ledger.pages[each] for each in observed.awkward]
+    for case, level in graded(options, garbled_in(awkward)):
+        found.append(replace(explain(whole, case, level), service=""))
+        reported.append((replace(case, subject=Kind.WRONG), level))
+    observed = observed.with_unchecked(uncompared_in(observed, awkward))
     found = sorted((_accepted(options, observed, each) for each in found), key=worst_first)
     return Verdict(observed, _with_violation(options, observed, whole, blame, found)), reported
 
@@ -100,7 +108,9 @@ def _with_violation(
         return found
     if found and found[0].level == "error" and found[0].rule in OWN_RULES:
         return [with_output(found[0], violation), *found[1:]]
-    ((_, level),) = graded(options, [Case(Kind.VIOLATED, facts=exemptions_in(whole))])
+    # An invariant may expect a result of each record, and a service may reject an awkward one.
+    facts = exemptions_in(whole) | Fact.of({Fact.MAY_CHANGE_RESULTS: observed.awkward})
+    ((_, level),) = graded(options, [Case(Kind.VIOLATED, facts=facts)])
     new = replace(violation_finding(violation, suspect_of(violation, whole, blame)), level=level)
     new = with_id(observed, new)
     return sorted([*found, _accepted(options, observed, new)], key=worst_first)

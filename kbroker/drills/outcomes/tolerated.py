@@ -34,4 +34,5 @@ def _harms_in(verdict: Verdict) -> Iterator[str]:
     ):
         yield "duplicates at a clean restart"
     if "stuck" in rules and cell.bad_record is not None:
-        yield "a stop at an unreadable record"
+        is_valid = not cell.has_unreadable_record
+        yield "a stop at an awkward record" if is_valid else "a stop at an unreadable record"

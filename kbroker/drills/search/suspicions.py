@@ -54,7 +54,7 @@ class Suspicions:
     def note_round(self, verdict: Verdict) -> None:
         """Record the provisional verdict on a round, before any rerun."""
         observed = verdict.observed
-        if observed.cell.bad_record is not None and observed.end != "finished":
+        if observed.cell.has_unreadable_record and observed.end != "finished":
             self._is_blocked_by_bad_record = True
         if verdict.errors:
             self._suspects.add(observed.cell)
@@ -64,7 +64,7 @@ class Suspicions:
 
     def is_foreseeable(self, cell: Cell) -> bool:
         """Return True if a similar cell has already failed, so that this one would add little."""
-        if cell.bad_record is not None:
+        if cell.has_unreadable_record:
             return self._is_blocked_by_bad_record
         if any(each != cell and cell.includes(each) for each in self._suspects):
             return True

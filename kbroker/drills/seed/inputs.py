@@ -58,6 +58,11 @@ class Copy(NamedTuple):
     def records(self) -> list[GivenRecord]:
         return visible(each.entry for each in self.inputs)
 
+    @property
+    def topics(self) -> list[str]:
+        """The topic of each of the `records`."""
+        return [each.topic for each in self.inputs for _ in each.positions]
+
 
 class Portions(NamedTuple):
     before: list[Input]
@@ -126,6 +131,17 @@ class Template:
             inputs.append(Input(topic, entry, position))
             position = inputs[-1].positions.stop
         return Copy(number, inputs)
+
+    def unencoded(self, copy: Copy, position: int) -> GivenRecord:
+        """Return a record of a copy with its ids, but as it is before a schema encodes it."""
+        *earlier, topic = copy.topics[: position + 1]
+        return visible(self._filled(copy.number)[topic])[earlier.count(topic)]
+
+    def encoded(self, topic: str, record: GivenRecord) -> GivenRecord:
+        """Encode a record with the seed's schemas. Raises InvalidArgument if it does not fit."""
+        return visible(self._encode(replace(self._seed, records={topic: [record]})).records[topic])[
+            0
+        ]
 
     def _filled(self, copy: int) -> dict[str, list[Entry]]:
         first = self.ids.round_of(copy)

@@ -203,6 +203,11 @@ class Cell:
         return next((each.bad_record for each in self.troubles if each.bad_record), None)
 
     @property
+    def has_unreadable_record(self) -> bool:
+        """True for a bad record at which stock frameworks stop, unlike a valid but awkward one."""
+        return any(e.bad_record and Exemption.STOPS in e.exemptions for e in self.troubles)
+
+    @property
     def aborts_input(self) -> bool:
         return self.does(Does.ABORT_INPUT)
 
@@ -273,6 +278,8 @@ def why_illegal(cell: Cell) -> str | None:
                 return f"{each.name} takes {size.name} from {least} to {most}"
         if not moment.is_among(each.at) or moment.phase not in each.phases:
             return f"{each} does not happen at {moment}"
+        if each.is_alone and troubles[1:]:
+            return f"{each} happens only alone"
         if not each.goes_with(cell if each.target is Target.LOAD else unloaded):
             others = " and ".join(str(other) for other in unloaded.troubles if other is not each)
             return f"at {moment}, {each} does not happen {f'with {others}' if others else 'alone'}"

@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+    from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
     from contextlib import AbstractAsyncContextManager, AbstractContextManager
     from signal import Signals
 
@@ -49,6 +49,19 @@ class Extra(NamedTuple):
 
     entry: Entry
     is_late: bool = False  # it comes only when the trouble is over
+
+
+class TextView(Protocol):
+    """The parts of `Text`, a string in a record of the seed, that a trouble may use."""
+
+    @property
+    def part(self) -> str: ...
+
+    @property
+    def has_id(self) -> bool: ...
+
+    @property
+    def is_words(self) -> bool: ...
 
 
 class Hold(Protocol):
@@ -206,6 +219,19 @@ class Feed(Protocol):
 
     async def insert_record(self, value: bytes | None) -> None:
         """Put a record with a key of its own before the next one, in the same partition."""
+
+    async def insert_characters(
+        self, is_wanted: Callable[[TextView], object], characters: Sequence[str]
+    ) -> None:
+        """Put records before the next one, each with some of the `characters` in one of its texts.
+
+        Only wanted texts are changed, and only if the service passes them on to its results.
+        """
+
+    async def insert_longest_text(
+        self, is_wanted: Callable[[TextView], object], limit_of: Callable[[str], Awaitable[int]]
+    ) -> None:
+        """Put a record before the next one, with such a text that fills its topic's byte limit."""
 
     def insert_gaps(self, offsets: int) -> None:
         """Skip this many offsets before each batch of the input."""

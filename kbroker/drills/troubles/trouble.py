@@ -317,6 +317,7 @@ class Trouble:
     at: Collection[Callee]
     phases: Collection[Phase] = (Phase.WORKING, Phase.FIRST)
     goes_with: Callable[[CellView], object] = lambda _: True  # the cell's other troubles
+    is_alone: bool = False  # it goes with no other trouble, and not even with a load
     # In a system, it concerns one service's processes, links, groups, producers or results, even
     # between two portions of the input. Leave it out if `hits_one_service` tells that anyway.
     singles_out: bool = False

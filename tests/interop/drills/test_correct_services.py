@@ -14,6 +14,7 @@ pytestmark = pytest.mark.full
 
 NEEDS_READ_COMMITTED = {"aborted-input"}
 NEED_TWO_TOPICS = {"quiet-topic"}
+NEED_TEXTS = {"binary-key", "largest-record"}  # an order has only an id, and not all keep its key
 NEED_TRANSACTIONS = {"aborted", "fenced"}
 NEED_WRITES = {"lost-response", "refused-write", "short-outage", "slow-write", "crash-during-write"}
 
@@ -81,7 +82,7 @@ def test_a_correct_service_passes_the_essential_troubles_and_a_default_search(
     tried = [each for each in named if all(cell.result != "untried" for cell in each.cells)]
     # On a busy machine, the budget may end within a backlog.
     unreached = {e.name for e in tried if e.result == "not reached" and e.reason != CUT_SHORT}
-    assert unreached <= UNREACHABLE[service] | NEED_TWO_TOPICS
+    assert unreached <= UNREACHABLE[service] | NEED_TWO_TOPICS | NEED_TEXTS
     # Spring Kafka's documented default is to stop the listener after an authorization error.
     known = {"denied-fetch"} if service is services.spring_kafka else set()
     warned = (each for each in report.drills if each.has_warning)

@@ -38,7 +38,7 @@ class Blame:
     """
 
     def __init__(self, options: Options, reference: Reference, start: Start) -> None:
-        self._options, self._reference, self._ledger = options, reference, start.ledger
+        self._options, self._reference, self.ledger = options, reference, start.ledger
         self._topology, self._baseline = reference.topology, reference.baseline
         self.handovers = Handovers(reference, start)
         self._traces = {
@@ -176,7 +176,7 @@ class Blame:
         return {*filter(is_allowed, surplus)}
 
     def _is_of_aborted(self, output: Output) -> bool:
-        page = self._ledger.page_of(output)
+        page = self.ledger.page_of(output)
         return page is not None and page.is_aborted
 
     def _upstream_repeats(
@@ -312,7 +312,7 @@ class Blame:
 
     def _was_given(self, record: Record) -> bool:
         """Return True if the drill has passed a record to the system before the round ended."""
-        page = self._ledger.pages[record.copy]
+        page = self.ledger.pages[record.copy]
         # The further copies of a backlog do not count their records as they are written.
         return record.position < page.given_count if page.given_count else bool(page.outputs)
 

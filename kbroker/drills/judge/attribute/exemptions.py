@@ -43,6 +43,8 @@ def exemptions_in(part: Part) -> Fact:
     stoppers = (each for each in cell.troubles if Exemption.STOPS in each.exemptions)
     if part.observed.is_evicted_in_backlog(part.service) and all(e.bad_record for e in stoppers):
         found &= ~Fact.MAY_STOP
+    # The text may be a code, and a service may stop at an unknown one as at any bad record.
+    found |= Fact.of({Fact.MAY_STOP: part.observed.has_failed_control})
     shows_progress = habits.commits_all or habits.is_fed or part.service.has_skipped
     return found | Fact.of(
         {

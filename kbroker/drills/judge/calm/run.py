@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 from kbroker.drills.judge.attribute.habits import habits_of
 from kbroker.drills.judge.attribute.harms import checker_cases, disorder
 from kbroker.drills.judge.attribute.part import Part
+from kbroker.drills.judge.awkward import garbled_without_trouble
 from kbroker.drills.judge.compare.baseline import Baseline
 from kbroker.drills.judge.compare.outputs import is_of_lines
 from kbroker.drills.judge.explain.findings import explain
@@ -38,7 +39,7 @@ def judge_calm(options: Options, run: CalmRun) -> tuple[Verdict, Reference | Non
     first, second = run.rounds
     baseline = _baseline_of(options, run)
     found = (f for e in run.rounds for f in (*_of_checker(options, run, e), *exits_in(e.observed)))
-    findings = _each_once([*found])
+    findings = [*garbled_without_trouble(first.page), *_each_once([*found])]
     if difference := calm_difference(baseline, second):
         harms = lost_and_repeated(baseline, first, second) or [difference]
         return Verdict(second.observed, [*harms, *findings]), None

@@ -50,7 +50,7 @@ class Baseline:
         """
         self.may_differ = may_differ
         self._ids = ids
-        self._copy = page.copy
+        self.copy = page.copy
         self._keys = ordered_keys(page.copy.inputs)
         records = page.copy.records
         self._record_keys = [each.key for each in records]
@@ -96,7 +96,7 @@ class Baseline:
 
     def translated(self, page: Page, outputs: Iterable[Output]) -> list[Output]:
         """Rewrite the ids in a page's results to the calm round's, so both can be compared."""
-        return self._translate(outputs, page.copy.number, self._copy.number)
+        return self._translate(outputs, page.copy.number, self.copy.number)
 
     def owner_in(self, page: Page, output: Output) -> int | None:
         """Return the position in the seed of the input record that a result was made from.
@@ -111,8 +111,8 @@ class Baseline:
 
     def marks_in(self, page: Page, position: int) -> tuple[list[int], list[bytes]]:
         """Return the ids and the words that identify the input record at `position` in a page."""
-        shift = self._ids.round_of(page.copy.number) - self._ids.round_of(self._copy.number)
-        record = self._copy.records[position]
+        shift = self._ids.round_of(page.copy.number) - self._ids.round_of(self.copy.number)
+        record = self.copy.records[position]
         words = _WORD.findall(b" ".join([record.value or b"", record.key or b""]))
         ids = (m for m, at in self._owners.items() if at == position and isinstance(m, int))
         return [each + shift for each in ids], [each for each in words if each in self._owners]
@@ -120,7 +120,7 @@ class Baseline:
     def neighbours_in(self, page: Page) -> list[tuple[Output, Output]]:
         """Return each two successive results of one key in a page, whose order can be checked."""
         pairs = self.ordering.neighbours(self.translated(page, page.outputs))
-        own = (self._translate(each, self._copy.number, page.copy.number) for each in pairs)
+        own = (self._translate(each, self.copy.number, page.copy.number) for each in pairs)
         return [(first, second) for first, second in own]
 
     def compare(self, page: Page) -> Comparison:
@@ -175,7 +175,7 @@ class Baseline:
         placed = [e for e in translated if not unplaced or self._owner(e) not in unplaced]
 
         def own(results: Iterable[Output]) -> list[Output]:
-            return self._translate(results, self._copy.number, page.copy.number)
+            return self._translate(results, self.copy.number, page.copy.number)
 
         def exempt(results: Sequence[Output], *, is_missing: bool) -> Iterator[Exempt]:
             for output, owner in zip(own(results), map(self._owner, results), strict=True):
@@ -246,9 +246,9 @@ class Baseline:
         return None if at is None else Origin(at, self._record_keys[at])
 
     def _marks(self, contents: Sequence[bytes]) -> set[bytes | int]:
-        ids = (self._ids.numbers_in(each, self._copy.number) for each in contents)
+        ids = (self._ids.numbers_in(each, self.copy.number) for each in contents)
         return {mark for each in (*ids, *map(_WORD.findall, contents)) for mark in each}
 
     def _ids_in(self, output: Output) -> set[int]:
-        number = self._copy.number
+        number = self.copy.number
         return {found for each in output.contents for found in self._ids.numbers_in(each, number)}

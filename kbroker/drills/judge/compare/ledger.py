@@ -16,6 +16,7 @@ if TYPE_CHECKING:
     from kbroker.drills.events.trace import Location
     from kbroker.drills.seed.ids import Ids
     from kbroker.drills.seed.inputs import Copy, Input
+    from kbroker.drills.seed.texts import Insertion
 
     from .outputs import Output
 
@@ -29,6 +30,8 @@ class Page:
     # The copy was written in aborted transactions, so it must have no results.
     is_aborted: bool = False
     is_extra: bool = False  # the copy is written in the middle of the round's main copy
+    # Only one record of the copy matters, which has this change. Such a page is not judged.
+    insertion: Insertion | None = None
     given_count: int = 0  # how many of its records have been given to the service
     # With --feed, the positions of the records whose command has never succeeded
     # (`unacknowledged`), and of those whose command has failed at least once (`doubtful`).

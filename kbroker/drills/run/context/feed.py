@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from kbroker.drills.seed.inputs import NO_POSITION, Input, in_batches, visible
+from kbroker.drills.seed.texts import Insertion
 from kbroker.drills.troubles.cells import Cell
 from kbroker.drills.troubles.context import Unreached
 from kbroker.drills.troubles.events import UnusualInputWritten
@@ -17,17 +18,19 @@ from kbroker.harness.control.entries import Gap, Transaction
 from kbroker.harness.control.link import plain_nursery
 from kbroker.harness.control.seed import records_of, with_records
 
+from .awkward import AwkwardInput
 from .load import RoundLoad
 from .shaping import reshaped
 
 if TYPE_CHECKING:
-    from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
+    from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Sequence
 
     from kbroker.client.cluster import TopicPartition
     from kbroker.client.json_records import GivenRecord
     from kbroker.drills.judge.compare.ledger import Page
     from kbroker.drills.run.system.live_system import LiveSystem
     from kbroker.drills.seed.inputs import Portions
+    from kbroker.drills.seed.texts import Text
     from kbroker.drills.troubles.context import Extra, Run
     from kbroker.drills.troubles.trouble import Trouble
     from kbroker.harness.control.entries import Entry
@@ -51,6 +54,7 @@ class RoundFeed:
         self.work_share = 0.0  # how much of the copy `begin_work` has written
         self.ends: dict[TopicPartition, int] = {}  # as of `note_ends`
         self.doubled: dict[int, set[int]] = {}  # by copy, the positions that a shape has twice
+        self.awkward = AwkwardInput(live, page)
         self._live, self._page = live, page
         self._unwritten: list[tuple[Trouble, Input]] = []  # the first input that each has made
 
@@ -189,6 +193,26 @@ class RoundFeed:
             key = await registry.other_key(record.key, {e.key for e in self._page.copy.records})
         bad = Input(following.topic, record._replace(key=key or BAD_KEY, value=value), NO_POSITION)
         self.during, self.meanwhile = [bad, *rest], []
+
+    async def insert_characters(
+        self, is_wanted: Callable[[Text], object], characters: Sequence[str]
+    ) -> None:
+        texts = await self.awkward.find_free_texts(is_wanted, self.during + self.meanwhile)
+        insertions = (Insertion(text, each) for text in texts for each in characters)
+        self._begin_with([e for each in insertions for e in self.awkward.inputs_with(each)])
+
+    async def insert_longest_text(
+        self, is_wanted: Callable[[Text], object], limit_of: Callable[[str], Awaitable[int]]
+    ) -> None:
+        texts = await self.awkward.find_free_texts(is_wanted, self.during + self.meanwhile)
+        limit = await limit_of(self.awkward.topic)
+        made = (self.awkward.inputs_of_size(each, limit) for each in texts)
+        self._begin_with(next(filter(None, made), []))
+
+    def _begin_with(self, awkward: Sequence[Input]) -> None:
+        if not awkward:
+            raise Unreached("the schema allows no such text")
+        self.during, self.meanwhile = [*awkward, *self.during, *self.meanwhile], []
 
     def insert_gaps(self, offsets: int) -> None:
         batches, self.during, self.meanwhile = in_batches([*self.during, *self.meanwhile]), [], []

@@ -124,6 +124,7 @@ async def _run_copy(live: LiveSystem, observed: Observations) -> Observations:
             given_up = await context.run_round()
     except (ClientError, ControlError) as error:
         return _void(observed, f"a step of the drill failed: {error}")
+    observed = feed.awkward.added_to(observed)
     if cell.exempts(Exemption.LOSS) or cell.exempts(Exemption.REPLAYS):
         observed = _with_concerned(live, observed, page, feed)
     if not cell.begins_with_backlog:

@@ -9,6 +9,7 @@ from kbroker.drills.troubles.trouble import Trouble
 
 from . import (
     addresses,
+    awkward,
     calls,
     cluster,
     controller,
@@ -37,7 +38,7 @@ TROUBLES: Final = {
         *(calls, responses, controller, links, statuses),
         *(processes, cluster, timers, nodes, topics, tenants, upgrades, logins, addresses),
         *(members, shares),
-        *(inputs, logs, log_transactions, log_positions, loads),
+        *(inputs, awkward, logs, log_transactions, log_positions, loads),
     )
     for each in vars(module).values()
     if isinstance(each, Trouble)

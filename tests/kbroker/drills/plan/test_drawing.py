@@ -124,7 +124,7 @@ def test_each_search_has_each_unusual_input_with_a_restart_and_within_a_backlog(
     inputs = [
         e.troubles[0]
         for e in cells_in(1)
-        if e.unusual_input and e == e.plain and not e.troubles[1:]
+        if e.unusual_input and e == e.plain and not (e.troubles[1:] or e.troubles[0].is_alone)
     ]
     assert len(inputs) > 25
     for number in NUMBERS[:2]:

@@ -52,12 +52,12 @@ class Scripted:
     """Copies each order to a topic and commits it, whenever kbroker looks and it `works`."""
 
     def __init__(self, seen=None, **asked):
-        seed = {"in": [given(value=b"999271828")] * ORDERS}
+        seed = {"in": [given(value=b'["ada",999271828]')] * ORDERS}
         self.live = live = live_system_of(seed, seen, **asked)
         self.works = lambda: bool(live.instances.running)
         self.on_look, self.topic = lambda: None, lambda: "out"
         self.member_id, self.orders, self.done = "m", [], 0
-        self.written_while_down = 0
+        self.written_while_down, self._keys = 0, {}
         template = live.system.template
         copy = template.copy({"in": 1})
         calm = Page(copy, records=[record(each.value.decode()) for each in copy.records])
@@ -69,6 +69,7 @@ class Scripted:
     async def _write(self, topic, entries, on_locations=()):
         entries = [each for each in visible(entries) if each.key != BAD_KEY]
         self.orders += [each.value.decode() for each in entries]
+        self._keys |= {each.value.decode(): each.key for each in entries}
         self.written_while_down += 0 if self.live.instances.running else len(entries)
         reading = self.live.reading
         reading.ends[FIRST] = reading.seeded_ends[FIRST] = len(self.orders)
@@ -78,7 +79,9 @@ class Scripted:
         self.on_look()
         if self.works():
             for each in self.orders[self.done :]:
-                self.live.ledger.add(record(each, topic=self.topic()))
+                self.live.ledger.add(
+                    record(each, topic=self.topic())._replace(key=self._keys[each])
+                )
             if offsets := range(self.done, len(self.orders)):
                 self.live.log.add(Fetched(trio.current_time(), FIRST, offsets))
             self.done = self.live.reading.positions[FIRST] = len(self.orders)

@@ -214,7 +214,7 @@ class StoredWorld(World):
             partition.position = partition.end if self._starts_at_end else partition.start
         if offsets := [at for at in readable if at >= partition.position][:count]:
             for each in (readable[at] for at in offsets if readable[at].key != BAD_KEY):
-                self.live.ledger.add(record(each.value.decode()))
+                self.live.ledger.add(record(each.value.decode())._replace(key=each.key))
             partition.position = offsets[-1] + 1
             self.live.log.add(
                 Fetched(trio.current_time(), where, range(offsets[0], offsets[-1] + 1))

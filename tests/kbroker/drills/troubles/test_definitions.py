@@ -104,7 +104,8 @@ def test_each_trouble_excuses_the_harm_that_a_correct_service_cannot_avoid():
         if Does.FAIL_WRITES_FOR_GOOD in each.does:
             assert Exemption.REPEATS | Exemption.RESTARTS in each.exemptions, each
         if each.bad_record:
-            assert Exemption.STOPS in each.exemptions, each
+            is_valid = each.name in ("awkward-text", "largest-record")
+            assert (Exemption.STOPS not in each.exemptions) == is_valid, each
             assert Exemption.LOSS not in each.exemptions, each
 
 

@@ -62,10 +62,12 @@ def found_in(name, done, steps=lambda _: (), seen=(), asked=(), more=(), **facts
 
 
 @pytest.mark.parametrize("name", BAD_RECORDS)
-def test_a_bad_record_excuses_a_stop_but_no_loss_of_other_records(name):
+def test_a_bad_record_excuses_a_stop_unless_it_is_valid_and_no_loss_of_other_records(name):
+    of_valid = {"idle+awkward-text": (STUCK, STUCK), "idle+largest-record": (STUCK, MAY_STOP)}
+    stall, exits = of_valid.get(name, (MAY_STOP, MAY_STOP))
     assert found_in(name, [2], lambda _: [commit(3)]) == [LOST]
-    assert found_in(name, [0], lambda _: [commit(1)], **STALLED) == [MAY_STOP]
-    assert found_in(name, [0], **STALLED | {"end": "exits"}) == [MAY_STOP]
+    assert found_in(name, [0], lambda _: [commit(1)], **STALLED) == [stall]
+    assert found_in(name, [0], **STALLED | {"end": "exits"}) == [exits]
 
 
 @pytest.mark.parametrize(

@@ -1,3 +1,5 @@
+from dataclasses import replace
+
 import pytest
 
 from kbroker.drills.judge.calm.run import judge_calm
@@ -7,6 +9,7 @@ from kbroker.drills.seed.ids import Ids
 from tests.kbroker.drills.judge.calm.calm_rounds import CALM, outcome
 from tests.kbroker.drills.samples import (
     FIRST_ID,
+    copy_of,
     lines,
     options,
     profile,
@@ -46,3 +49,28 @@ def test_a_key_that_is_spread_over_partitions_only_in_the_first_round_breaks_the
     assert [(each.rule, each.id) for each in verdict.errors] == [
         ("reordered", "partition-not-by-key")
     ]
+
+
+@pytest.mark.parametrize(
+    ("sent", "stored", "is_warned"),
+    [
+        ("Müller", "M\ufffd\ufffdller", True),
+        ("Müller", '{"name": "M\\uFFFDller"}', True),
+        ("Müller", "Muller", False),
+        ('"M\\ufffdller"', "M\ufffdller", False),
+    ],
+)
+def test_a_replacement_character_that_the_input_lacks_is_a_warning(sent, stored, is_warned):
+    calm = outcome(lines(stored))
+    calm = replace(calm, page=replace(calm.page, copy=copy_of([sent])))
+    run = CalmRun(
+        rounds=[calm, calm],
+        is_on_one_start=False,
+        profile=profile(),
+        topology=Topology(),
+        ids=Ids(FIRST_ID, 3),
+        input_topics=["in"],
+    )
+    verdict, _ = judge_calm(options(), run)
+    found = [(each.level, each.id) for each in verdict.findings]
+    assert found == [("warning", "text-garbled")] * is_warned

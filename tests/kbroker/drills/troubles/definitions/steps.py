@@ -214,7 +214,7 @@ MEMBERS = {
 }
 POSITIONS = {
     # A batch with one of these records has 78 bytes.
-    "idle+partial-batch:bytes=10": "faults.add api=Fetch max_bytes=88; input; paused; "
+    "idle+partial-batch:bytes=10": "faults.add api=Fetch max_bytes=96; input; paused; "
     "input; paused; faults.remove rule=1",
     "idle+mid-batch": "wait.group group=g lag=0; SIGKILL 1; input; commit of g +10; run 1",
     "idle+restart-after-gaps:offsets=7": f"input; settled; {RESTART}",

@@ -125,7 +125,7 @@ async def test_a_limited_fetch_has_one_whole_batch_and_a_part_of_the_next(
 ):
     script = Script(monkeypatch)
     await script.of("idle+partial-batch")
-    assert [len(encode(each, 0)) for _, each in script.writes] == [78] * len(script.writes)
+    assert [len(encode(each, 0)) for _, each in script.writes] == [86] * len(script.writes)
     assert len(script.writes) > 2
 
 

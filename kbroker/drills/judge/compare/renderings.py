@@ -1,0 +1,40 @@
+"""Finds in results what a service has made of the characters that were inserted into a text."""
+
+from __future__ import annotations
+
+import json
+import re
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from kbroker.drills.seed.texts import insertions_in
+
+from .outputs import fields_of
+
+if TYPE_CHECKING:
+    from collections.abc import Collection
+
+    from .ledger import Page
+    from .outputs import Output
+
+RESULTS_MAX: Final = 100  # of one page
+_ESCAPES: Final = re.compile(r"(?:\\u[0-9a-fA-F]{4})+")
+
+
+class Rendering(NamedTuple):
+    """The inserted characters as one result has them, with any escapes."""
+
+    output: Output
+    characters: str
+
+
+def text_of(output: Output) -> str:
+    """Return a result's fields as one text, in which JSON has no escapes for letters."""
+    text = " ".join(fields_of(output).values())
+    text = _ESCAPES.sub(lambda found: json.loads(f'"{found[0]}"'), text)
+    return text.encode(errors="backslashreplace").decode()  # JSON allows unpaired surrogates
+
+
+def renderings_on(page: Page, sources: Collection[str]) -> list[Rendering]:
+    """Return the renderings in those results of a page that lie in one of the `sources`."""
+    outputs = [each for each in page.outputs if each.source in sources][:RESULTS_MAX]
+    return [Rendering(each, found) for each in outputs for found in insertions_in(text_of(each))]

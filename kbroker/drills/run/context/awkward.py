@@ -1,0 +1,146 @@
+"""Puts awkward but valid records amid the input: a record of the seed with a changed text.
+
+Each is made from a copy of the seed of its own, so that its ids tell its results from all others.
+A control with a harmless change goes first. Only if that change reaches the results is the text
+known to be free, and not a code or the name of something that must exist.
+"""
+
+from __future__ import annotations
+
+import random
+from dataclasses import replace
+from typing import TYPE_CHECKING, Final
+
+from kbroker.drills.judge.compare.ledger import Page
+from kbroker.drills.judge.compare.renderings import renderings_on, text_of
+from kbroker.drills.seed.inputs import NO_POSITION, Input, visible
+from kbroker.drills.seed.texts import CONTROL, Insertion, texts_of, with_insertion
+from kbroker.drills.troubles.context import Unreached
+from kbroker.drills.troubles.profile import TIMER_S
+from kbroker.harness.control.batches import Batch, encode
+from kbroker.harness.control.errors import InvalidArgument
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from kbroker.client.json_records import GivenRecord
+    from kbroker.drills.events.observations import Observations
+    from kbroker.drills.plan.waiting import State
+    from kbroker.drills.run.system.live_system import LiveSystem
+    from kbroker.drills.seed.inputs import Copy
+    from kbroker.drills.seed.texts import Text
+
+POSITIONS_MAX: Final = 50  # of the seed's first records, among which one is chosen
+TEXTS_MAX: Final = 3  # of that record
+FITTINGS: Final = 4  # corrections of a size, since the varints of lengths grow with it
+FILLERS: Final = "abcdefghijklmnoprstuvwy"  # without the letters of the marks
+NOTHING_TO_COMPARE: Final = "the check had nothing to compare"
+
+
+class AwkwardInput:
+    """Makes the awkward records of one round. Its methods raise Unreached if none can be made."""
+
+    def __init__(self, live: LiveSystem, page: Page) -> None:
+        self._pages: list[Page] = []  # of the controls and the awkward records
+        self._has_failed_control = False
+        self._live, self._page = live, page
+        self._position = self._partition = 0
+        self.topic = ""  # of the chosen record
+
+    async def find_free_texts(
+        self, is_wanted: Callable[[Text], object], following: Sequence[Input]
+    ) -> list[Text]:
+        """Write the controls, and return the texts whose changes the service has passed on.
+
+        All records go to a partition in which one of the `following` inputs will lie behind them.
+        """
+        texts = self._choose(is_wanted)
+        later = visible(each.entry for each in following if each.topic == self.topic)
+        self._partition = next((each.partition or 0 for each in later), 0)
+        inputs = [e for text in texts for e in self.inputs_with(Insertion(text, CONTROL))]
+        if not inputs:
+            raise Unreached(f"the schema allows no other text, so {NOTHING_TO_COMPARE}")
+        live, controls = self._live, list(self._pages)
+
+        def has_taken_all(state: State) -> bool:
+            is_through = state.is_committed or not live.pace.commits_promptly
+            return is_through and all(map(self._has_passed, controls))
+
+        def is_over(state: State) -> bool:
+            is_silent = state.quiet_s >= TIMER_S + 2 * live.pace.work_s
+            return has_taken_all(state) or (state.is_committed and is_silent)
+
+        await live.feed(self._page, inputs)
+        limit_s = live.round.limits.lost_s + live.pace.commit_lag_s
+        self._has_failed_control = not await live.progress.allow(is_over, limit_s, lines=True)
+        free = [e.insertion.place for e in controls if e.insertion and self._has_passed(e)]
+        if not free:
+            raise Unreached(f"a change of {texts[0]} reached no result, so {NOTHING_TO_COMPARE}")
+        return free
+
+    def inputs_with(self, insertion: Insertion) -> list[Input]:
+        """Return the input of a new copy up to its changed record, or none if that is not valid.
+
+        The earlier records come too, since they may be those with which it is joined.
+        """
+        live = self._live
+        copy = live.system.template.copy(live.partition_counts)
+        if (changed := self._changed(copy, insertion)) is None:
+            return []
+        self._pages.append(live.ledger.open_page(Page(copy, is_judged=False, insertion=insertion)))
+        return [
+            Input(topic, each._replace(partition=self._partition_in(topic)), NO_POSITION)
+            for topic, each in zip(
+                copy.topics, [*copy.records[: self._position], changed], strict=False
+            )
+        ]
+
+    def inputs_of_size(self, text: Text, limit: int) -> list[Input]:
+        """Return such input with the longest text that keeps its batch within `limit` bytes."""
+        length, fitting = 0, None
+        # Random letters, since compression would shrink anything else to nothing.
+        letters = "".join(random.Random(0).choices(FILLERS, k=limit))
+        for _ in range(FITTINGS):
+            tried = Insertion(text, letters[:length])
+            if (record := self._changed(self._page.copy, tried)) is None:
+                return []
+            spare = limit - len(encode(Batch([record]), 0))
+            fitting, length = tried if spare >= 0 else fitting, max(length + spare, 0)
+        return self.inputs_with(fitting) if fitting else []
+
+    def added_to(self, observed: Observations) -> Observations:
+        copies = [each.copy.number for each in self._pages]
+        return replace(observed, awkward=copies, has_failed_control=self._has_failed_control)
+
+    def _choose(self, is_wanted: Callable[[Text], object]) -> list[Text]:
+        """Choose the first record of which the calm run has passed on a wanted text unchanged."""
+        baseline, template = self._live.baseline, self._live.system.template
+        positions = range(min(len(baseline.copy.records), POSITIONS_MAX))
+        # A record with results of its own comes before one that is only a part of other results.
+        for position in sorted(positions, key=lambda each: not baseline.results_of(each)):
+            results = [*map(text_of, baseline.results_of(position) or baseline.expected.outputs)]
+            texts = filter(is_wanted, texts_of(template.unencoded(baseline.copy, position)))
+            if passed := [e for e in texts if any(e.text in each for each in results)]:
+                self._position, self.topic = position, baseline.copy.topics[position]
+                return sorted(passed, key=lambda each: each.has_id)[:TEXTS_MAX]
+        raise Unreached(f"no such text of the seed is in a result, so {NOTHING_TO_COMPARE}")
+
+    def _changed(self, copy: Copy, insertion: Insertion) -> GivenRecord | None:
+        """Return the chosen record of a copy with an insertion, or None if its schema refuses."""
+        template = self._live.system.template
+        try:
+            given = with_insertion(template.unencoded(copy, self._position), insertion)
+            changed = template.encoded(self.topic, given)
+        except (InvalidArgument, UnicodeDecodeError):  # as for an enum, a pattern or a length
+            return None
+        return copy.records[self._position]._replace(key=changed.key, value=changed.value)
+
+    def _has_passed(self, control: Page) -> bool:
+        """Return True if a control has results in all the usual places, and one has its change."""
+        usual = {each.source for each in self._live.baseline.results_of(self._position)}
+        found = renderings_on(control, self._live.baseline.sources)
+        is_complete = usual <= {each.source for each in control.outputs}
+        return is_complete and any(each.characters.lower() == CONTROL for each in found)
+
+    def _partition_in(self, topic: str) -> int:
+        return self._partition % self._live.partition_counts[topic]

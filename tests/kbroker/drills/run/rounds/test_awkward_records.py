@@ -1,0 +1,184 @@
+"""The rounds with awkward records, on a scripted service that changes each record's text."""
+
+import json
+import re
+import unicodedata
+from dataclasses import replace
+
+import pytest
+
+from kbroker.drills.events.observations import Violation
+from kbroker.drills.judge.compare.baseline import Baseline
+from kbroker.drills.judge.compare.ledger import Page
+from kbroker.drills.judge.compare.outputs import LINES
+from kbroker.drills.plan.planning import plan
+from kbroker.drills.plan.ranking import in_order
+from kbroker.drills.run.rounds import round_runner
+from kbroker.harness.control.batches import Batch, encode
+from tests.kbroker.drills.run.scripted import judged
+from tests.kbroker.drills.run.worlds import CONFIGS, World
+from tests.kbroker.drills.samples import cell, given, profile, record
+
+TEXT, KEY, SIZE = (cell(f"idle+{e}") for e in ("awkward-text", "binary-key", "largest-record"))
+
+
+def serializing(change):
+    return lambda name, order: json.dumps([change(name), order])
+
+
+def joining(change):
+    return lambda name, order: f'["{change(name)}", {order}]'
+
+
+def without_accents(name):
+    return "".join(e for e in unicodedata.normalize("NFKD", name) if not unicodedata.combining(e))
+
+
+def validating(name, order):
+    return json.dumps([name, order] if name.isascii() else {"error": f"bad {name}", "of": order})
+
+
+def serving(monkeypatch, handle, place="out", key_of=lambda key: key):
+    """Return a world whose service makes a result with `handle`, or none if that returns None."""
+
+    def result_of(output):
+        value = handle(*json.loads(output.value))
+        return value and output._replace(source=place, key=key_of(output.key), value=value.encode())
+
+    world = World(monkeypatch)
+    live, add = world.live, world.live.ledger.add
+    copy = live.baseline.copy
+    calm = Page(copy, records=[result_of(record(each.value.decode())) for each in copy.records])
+    live.system = replace(live.system, baseline=Baseline(calm, live.system.template.ids, (), ()))
+    live.ledger.add = lambda output: (made := result_of(output)) and add(made)
+    return world
+
+
+def levels(verdict):
+    return [f"{each.level} {each.id}" for each in verdict.findings]
+
+
+AS_ASCII = serializing(lambda name: name.encode("ascii", "replace").decode())
+AS_LATIN_1 = serializing(lambda name: name.encode().decode("latin-1"))
+FROM_ASCII = serializing(lambda name: name.encode().decode("ascii", "replace"))
+ESCAPES_QUOTES = joining(lambda name: name.replace('"', '\\"'))
+TRANSLITERATION = str.maketrans({"é": "e", "ü": "ue", "東": "?", "京": "?"})
+
+
+@pytest.mark.parametrize(
+    ("handle", "in_topic", "in_lines"),
+    [
+        *(
+            (serializing(each), None, None)
+            for each in (
+                str,
+                str.lower,
+                without_accents,
+                lambda e: unicodedata.normalize("NFKC", e),
+            )
+        ),
+        (validating, None, None),
+        (lambda name, order: f"{order}|{name}", None, None),
+        (FROM_ASCII, "error text-garbled", "error text-garbled"),
+        (AS_ASCII, "error text-garbled", "warning text-garbled"),
+        (AS_LATIN_1, "error text-garbled", "warning text-garbled"),
+        (joining(str), "error text-unescaped", "error text-unescaped"),
+        (ESCAPES_QUOTES, "error text-unescaped", "warning text-unescaped"),
+        (serializing(lambda e: e.translate(TRANSLITERATION)), *["warning text-garbled"] * 2),
+        (serializing(lambda e: re.sub("[^\0-\uffff]", "\ufffd", e)), *["warning text-garbled"] * 2),
+        (serializing(lambda e: re.sub("[^a-z]", "-", e)), *["warning text-merged"] * 2),
+    ],
+)
+async def test_only_damage_that_nobody_intends_is_an_error(
+    autojump_clock, monkeypatch, handle, in_topic, in_lines
+):
+    for place, wanted in (("out", in_topic), (LINES, in_lines)):
+        verdict = await serving(monkeypatch, handle, place).verdict_on(TEXT)
+        assert (verdict.observed.unreached, levels(verdict)) == (None, [*filter(None, [wanted])])
+        states = {state for _, state, _ in verdict.account}
+        assert ("broken" in states) == bool(verdict.errors)
+
+
+@pytest.mark.parametrize(
+    ("change", "reason"),
+    [(lambda name: str(len(name)), "no such text"), (lambda name: name[:3], "a change of")],
+)
+@pytest.mark.parametrize("tried", [TEXT, KEY, SIZE], ids=str)
+async def test_a_round_says_so_if_no_text_is_passed_on(
+    autojump_clock, monkeypatch, change, reason, tried
+):
+    key_of = (lambda _: None) if reason == "no such text" else lambda key: key[:1]
+    verdict = await serving(monkeypatch, serializing(change), key_of=key_of).verdict_on(tried)
+    assert verdict.observed.unreached.startswith(reason)
+    assert (verdict.observed.unreached.endswith("nothing to compare"), levels(verdict)) == (
+        True,
+        [],
+    )
+
+
+async def test_rejected_records_pass_and_are_listed_as_not_checked(autojump_clock, monkeypatch):
+    def handle(name, order):
+        return json.dumps([name, order]) if name.isascii() else None
+
+    verdict = await serving(monkeypatch, handle).verdict_on(TEXT)
+    (sentence,) = verdict.observed.transcript.unchecked
+    assert (levels(verdict), sentence.endswith("rejected 6 of 18 records.")) == ([], True)
+
+
+async def test_keys_that_become_equal_are_only_a_warning(autojump_clock, monkeypatch):
+    def key_of(key):
+        return key.decode(errors="replace").encode()
+
+    verdict = await serving(monkeypatch, serializing(str), key_of=key_of).verdict_on(KEY)
+    assert levels(verdict) == ["warning text-merged"]
+
+
+@pytest.mark.parametrize(
+    ("tried", "fatal", "level"),
+    [
+        (TEXT, "é", "error"),
+        (SIZE, r"\w{100}", "error"),
+        *((each, "qzxzq", "warning") for each in (TEXT, SIZE)),
+    ],
+)
+async def test_a_stall_is_an_error_unless_the_control_has_caused_it(
+    autojump_clock, monkeypatch, tried, fatal, level
+):
+    world = World(monkeypatch)
+    world.works = lambda: not any(re.search(fatal, each) for each in world.orders)
+    verdict = await world.verdict_on(tried)
+    assert [(each.rule, each.level) for each in verdict.findings] == [("stuck", level)]
+
+
+async def test_a_record_that_is_retried_without_end_is_a_warning(autojump_clock, monkeypatch):
+    def add(output):
+        for each in [output._replace(source="retry")] * 51 if len(output.value) > 99 else [output]:
+            real(each)
+
+    world = World(monkeypatch)
+    real, world.live.ledger.add = world.live.ledger.add, add
+    assert levels(await world.verdict_on(SIZE)) == ["warning retried-without-end"]
+
+
+async def test_the_largest_record_has_exactly_the_limit_of_its_topic(autojump_clock, monkeypatch):
+    world = World(monkeypatch)
+    await world.verdict_on(SIZE)
+    largest = given(value=max(world.orders, key=len).encode())
+    assert len(encode(Batch([largest]), 0)) == int(CONFIGS["max.message.bytes"])
+
+
+async def test_a_command_that_chokes_on_an_awkward_record_fails_no_service(
+    autojump_clock, monkeypatch
+):
+    live = World(monkeypatch).live
+    observed = await round_runner.run_round(live, KEY)
+    unread = judged(live, replace(observed, results_failures={LINES: "exited with status 1"}))
+    assert (levels(unread), "--results failed" in unread.observed.unreached) == ([], True)
+    violated = judged(live, replace(observed, violation=Violation("exited with status 1", [])))
+    assert [each.level for each in violated.findings] == ["warning"]
+
+
+@pytest.mark.parametrize("order", range(3))
+def test_a_default_search_begins_with_the_awkward_records(order):
+    cells = {cell for e in plan(profile(), [], [], has_cluster=True) for cell in e.drill.cells}
+    assert {TEXT, KEY, SIZE} <= {*in_order(cells, profile(), order)[:15]}
