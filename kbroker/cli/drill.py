@@ -149,28 +149,27 @@ def run(arguments: argparse.Namespace) -> int:
         raise UserError("--report, --json and --junit each need a file of their own.")
     start_logging(logging.WARNING)
     is_brief = sys.stdout.isatty() and not arguments.verbose
-    with ExitStack() as stack:
-        secure = stack.enter_context(temporary_secure_setting(arguments))
-        bar = stack.enter_context(steps("calm run"))
-        silence = stack.enter_context(silencer())
-        options = options_of(arguments, command, secure, repeat)
-        screen = Screen(bar, options, is_brief=is_brief)
+    interruption = Interruption()
+    with ExitStack() as until_reported:
+        with ExitStack() as stack:
+            secure = stack.enter_context(temporary_secure_setting(arguments))
+            bar = stack.enter_context(steps("calm run"))
+            silence = stack.enter_context(silencer())
+            options = options_of(arguments, command, secure, repeat)
+            screen = Screen(bar, options, is_brief=is_brief)
 
-        def show(result: DrillResult) -> None:
-            screen.show(result)
-            silence()
+            def show(result: DrillResult) -> None:
+                screen.show(result)
+                silence()
 
-        options = replace(options, is_command_in_file=is_command_in_file, on_long_work=screen.tell)
-        drilling = partial(run_drills, options, show, on_progress=bar.count)
-        with collecting_seldom():
-            outcome = trio.run(_until_signal, drilling, clock=MachineClock())
-    passwords = Passwords(options)
-    try:
-        for name, path in files.items():
-            _write(name, path, _FILES[name](passwords.with_hidden_commands(outcome)))
-    finally:
-        shown = passwords.with_working_commands(outcome)
-        print(brief(shown) if is_brief else f"\n{details(shown)}")
+            options = replace(
+                options, is_command_in_file=is_command_in_file, on_long_work=screen.tell
+            )
+            drilling = partial(run_drills, options, show, on_progress=bar.count)
+            until_reported.enter_context(interruption.by_signals(ending_signals()))
+            with collecting_seldom():
+                outcome = trio.run(_until_signal, drilling, interruption, clock=MachineClock())
+        _report(outcome, options, files, is_brief=is_brief)
     return exit_status(outcome)
 
 
@@ -178,6 +177,19 @@ def exit_status(report: DrillReport) -> int:
     if report.interrupted_by is not None:
         return 128 + signal.Signals[report.interrupted_by]
     return CHECK_FAILED_STATUS if report.has_failed else int(report.has_shown_nothing)
+
+
+def _report(
+    outcome: DrillReport, options: Options, files: dict[str, str], *, is_brief: bool
+) -> None:
+    """Write the files, and print the summary even if that fails. Raises UserError."""
+    passwords = Passwords(options)
+    try:
+        for name, path in files.items():
+            _write(name, path, _FILES[name](passwords.with_hidden_commands(outcome)))
+    finally:
+        shown = passwords.with_working_commands(outcome)
+        print(brief(shown) if is_brief else f"\n{details(shown)}")
 
 
 def options_of(
@@ -263,9 +275,10 @@ def _chosen(arguments: argparse.Namespace) -> dict[str, str]:
     return {each.name: each.trouble for each in drills}
 
 
-async def _until_signal(drilling: Callable[..., Awaitable[DrillReport]]) -> DrillReport:
+async def _until_signal(
+    drilling: Callable[..., Awaitable[DrillReport]], interruption: Interruption
+) -> DrillReport:
     """Return the report, which a signal cuts short, once all that was started has ended."""
-    interruption = Interruption()
 
     async def watch(signals: AsyncIterator[int]) -> None:
         interruption.interrupt(signal.Signals(await anext(signals)).name)

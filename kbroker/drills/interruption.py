@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import signal
+from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
 import trio
@@ -11,6 +13,8 @@ from .commands import repeat_command
 from .results import DrillResult
 
 if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+
     from .options import Options
 
 
@@ -23,6 +27,24 @@ class Interruption:
         self.by = by
         if self._scope is not None:
             self._scope.cancel()
+
+    @contextmanager
+    def by_signals(self, numbers: Sequence[signal.Signals]) -> Iterator[None]:
+        """Let these signals interrupt the run in the block, where they would end the process.
+
+        This is for the time in which no event loop receives them, as while the reports are made.
+        After one has come, the process ignores them.
+        """
+
+        def note(number: int, _: object) -> None:
+            self.interrupt(self.by or signal.Signals(number).name)
+
+        former = [signal.signal(each, note) for each in numbers]
+        try:
+            yield
+        finally:
+            for number, handler in zip(numbers, former, strict=True):
+                signal.signal(number, handler if self.by is None else signal.SIG_IGN)
 
     def scope(self) -> trio.CancelScope:
         """Return the scope for the next stage of the run, which an interruption cancels."""

@@ -317,6 +317,36 @@ def test_after_a_signal_the_reports_of_a_suite_have_what_is_known(tmp_path, runs
     assert report["drills"][-1]["reason"] == "the run was interrupted by SIGTERM"
 
 
+# Sends itself SIGTERM after the last verdict, or while it writes the JSON.
+LATE_SIGNAL = """
+import signal, sys
+from kbroker.cli import drill, main
+from kbroker.drills.results import DrillReport
+
+async def run_drills(options, show, interruption, **_):
+    with interruption.scope():
+        report = DrillReport(command=options.command, is_service=False, drills=[])
+    if sys.argv[1] == "verdict":
+        signal.raise_signal(signal.SIGTERM)
+    return report
+
+drill.run_drills, to_json = run_drills, drill._FILES["json"]
+if sys.argv[1] == "json":
+    drill._FILES["json"] = lambda report: signal.raise_signal(signal.SIGTERM) or to_json(report)
+sys.exit(main(["drill", "--json=out", "true"]))
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("moment", ["verdict", "json"])
+@needs_posix("SIGTERM")
+def test_a_signal_after_the_last_verdict_leaves_the_reports_and_the_status(tmp_path, moment):
+    done = subprocess.run([*python(LATE_SIGNAL), moment], cwd=tmp_path, capture_output=True)
+    assert (done.returncode, done.stderr) == (0, b"")
+    assert json.loads((tmp_path / "out").read_text("utf-8"))["command"] == ["true"]
+    assert done.stdout.strip()
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("command", [["drill", "--only", "calm"], ["run"]], ids=["drill", "run"])
 @needs_posix("nohup")
