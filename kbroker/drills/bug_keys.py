@@ -48,6 +48,16 @@ def bug_of(observed: Observations, finding: DrillFinding) -> BugKey:
     return (*key, finding.service) if finding.service else key
 
 
+def as_standstill(observed: Observations, finding: DrillFinding) -> BugKey:
+    """Return the key that a finding would have if the service were still in its group.
+
+    A consumer that hangs is out of its group only if the trouble has evicted it, or if the drill
+    has waited for longer than its timeout. So one stall can show either way.
+    """
+    services = {name: replace(each, has_members=True) for name, each in observed.services.items()}
+    return bug_of(replace(observed, services=services), finding)
+
+
 def with_id(observed: Observations, finding: DrillFinding) -> DrillFinding:
     """Give a finding the id of its diagnosed mistake, or else the id of its symptom."""
     diagnosed = finding.diagnoses[0].id if finding.diagnoses else ""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from kbroker.drills.bug_keys import bug_of
+from kbroker.drills.bug_keys import as_standstill, bug_of
 from kbroker.drills.judge.grade.levels import failing_warnings
 from kbroker.drills.listing import Occurrence, occurrences_in
 
@@ -37,18 +37,29 @@ def occurrences_of(
     confirmed = {
         bug_of(each.observed, error)
         for _, each in verdicts
-        if each.failures or not each.same_as
+        if not each.same_as
         for error in each.errors
     }
 
-    def key_of(verdict: Verdict, finding: DrillFinding) -> BugKey:
+    def confirmed_key(verdict: Verdict, finding: DrillFinding) -> BugKey:
         key = bug_of(verdict.observed, finding)
-        if key in confirmed or finding.cause:
+        if key in confirmed or any(each.id for each in finding.diagnoses[:1]):
             return key
-        # The search has attributed this error to the failure of a cell with fewer troubles.
+        # The search has attributed this symptom to the failure of another cell.
         others = rounds.get(verdict.same_as or "", ())
         alike = (bug_of(e.observed, f) for e in others for f in e.errors if f.rule == finding.rule)
         return next(alike, key)
+
+    out_of_group = {
+        standstill: confirmed_key(each, error)
+        for _, each in verdicts
+        for error in each.errors
+        if (standstill := as_standstill(each.observed, error)) != bug_of(each.observed, error)
+    }
+
+    def key_of(verdict: Verdict, finding: DrillFinding) -> BugKey:
+        key = confirmed_key(verdict, finding)
+        return out_of_group.get(key, key)
 
     found: dict[Occurrence, Verdict | None] = {}
     for cell, verdict in verdicts:

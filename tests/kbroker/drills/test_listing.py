@@ -6,6 +6,7 @@ from dataclasses import replace
 import pytest
 
 from kbroker.drills.findings import own_finding
+from kbroker.drills.judge.compare.differences import Differences
 from kbroker.drills.listing import RULES, bugs_in
 from kbroker.drills.reports.questions import HARMS
 from kbroker.drills.reports.text import brief
@@ -15,7 +16,7 @@ from kbroker.drills.wording import bug_title
 
 from .failures import EARLY, LOST, failure, report_on
 from .reports.outcomes import drill, finding, report
-from .samples import checked, observed
+from .samples import STALLED, checked, observed, options, records, verdict_on
 
 HANGS = own_finding("stuck", "It has stopped.", cause="Hangs.", causes=["Hangs."])
 
@@ -96,3 +97,26 @@ def test_two_bugs_in_many_cells_take_about_fifty_lines():
     verdicts += [failure(f"db.{at}+down", hangs) for at in range(1, 9)]
     bugs, _, _summary = brief(report_on(verdicts)).rpartition("\n\n")
     assert len(bugs.split("\n")) <= 48
+
+
+def stall(name, fields, **of_verdict):
+    found = verdict_on(options(), observed(name, **STALLED | fields), Differences(records("1")))
+    return replace(found, **of_verdict or {"failures": 3, "repeats": 3})
+
+
+def test_a_stall_is_one_bug_whether_or_not_its_consumer_is_still_in_the_group():
+    stalls = [
+        stall("commit+server-error", {}),
+        stall("commit+eviction", {"has_members": False}),
+        stall("db.1+reset", {}),
+    ]
+    of_consumer, of_link = report_on(stalls).bugs
+    assert (len(of_consumer.cells), of_link.cells) == (2, ["db.1+reset"])
+    (entry,) = tomllib.loads(of_consumer.to_accept)["accept"]
+    assert {entry["id"], *entry["also"]} == {"left-group", "stands-still:consumer"}
+
+
+def test_a_stall_that_the_search_has_put_down_to_another_cell_is_listed_with_that_bug():
+    later = stall("write+move", {"is_polling": False}, same_as="write+reset")
+    (bug,) = report_on([stall("write+reset", {}), later]).bugs
+    assert bug.cells == ["write+reset", "write+move"]
