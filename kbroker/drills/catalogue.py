@@ -250,6 +250,24 @@ _NAMED: Final = (
 NAMED: Final = {each.name: each for each in _NAMED}
 
 
+def own_troubles(drill: NamedDrill) -> set[Trouble]:
+    """Return the troubles for which a named drill stands at any moment, and beside any other.
+
+    Such a trouble is in all its cells, and either has its name or is what sets it apart from the
+    other drills. A fault is none, since it means something else at another call.
+    """
+    others = (each for each in _NAMED if each.cells != drill.cells)
+    shared = {trouble for each in others for trouble in common_troubles(each)}
+    name = split_service(drill.name)[1]
+    own = (each for each in common_troubles(drill) if each.target is not Target.CALL)
+    return {each for each in own if each.name == name or each not in shared}
+
+
+def common_troubles(drill: NamedDrill) -> set[Trouble]:
+    """Return the troubles that all cells of a drill have."""
+    return set.intersection(*({*each.plain.troubles} for each in drill.cells))
+
+
 def drill_named(name: str) -> NamedDrill | None:
     """Return the drill with a name such as `eviction`, or `payments:eviction` for one service."""
     service, rest = split_service(name)

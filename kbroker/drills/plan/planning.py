@@ -4,7 +4,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from kbroker.drills.catalogue import CALM, NAMED, drill_named, drill_of
+from kbroker.drills.catalogue import (
+    CALM,
+    NAMED,
+    common_troubles,
+    drill_named,
+    drill_of,
+    own_troubles,
+)
 from kbroker.drills.troubles.cells import Cell, why_illegal
 from kbroker.drills.troubles.definitions import TROUBLES
 from kbroker.drills.troubles.moments import LOOKUPS, OF_ADMINS, CallMoment, Link, Phase, Site
@@ -47,7 +54,7 @@ class Planned(NamedTuple):
 
 
 class Skipped:
-    """The cells that --skip names, by their own names or by that of their service."""
+    """The cells that --skip names: by themselves, by their service, or by a drill's trouble."""
 
     def __init__(
         self, skip: Sequence[str], links: Collection[str], services: Collection[str]
@@ -58,9 +65,21 @@ class Skipped:
             _check_service(name, services)
         cells = (cell_named(name, links, services) for name in skip if name not in spared)
         self._services, self._cells = set(spared.values()), set(filter(None, cells))
+        drills = filter(None, map(drill_named, skip))
+        self._troubles = {(e.service, trouble) for e in drills for trouble in own_troubles(e)}
 
     def __contains__(self, cell: Cell) -> bool:
-        return cell.service in self._services or any(e.stands_for(cell) for e in self._cells)
+        return self.has(cell, None)
+
+    def has(self, cell: Cell, drill: NamedDrill | None) -> bool:
+        """Return True if a cell is skipped as a part of a named drill, or on its own.
+
+        A named drill keeps its own trouble, as `early-eviction` does if `eviction` is skipped.
+        """
+        if cell.service in self._services or any(e.stands_for(cell) for e in self._cells):
+            return True
+        troubles = {*cell.plain.troubles} - (common_troubles(drill) if drill else set())
+        return any((name, e) in self._troubles for e in troubles for name in ("", cell.service))
 
 
 def chosen_drills(
@@ -130,8 +149,9 @@ def plan(
             for cell in each.cells
         }
         possible = [cell for cell, reason in reasons.items() if reason is None]
+        named = drill_named(each.name)
         cells = tuple(
-            e for e in possible if e not in skipped and not _is_skipped(each, e.service, skip)
+            e for e in possible if not (skipped.has(e, named) or _is_skipped(each, e.service, skip))
         )
         reason = None if cells else "--skip leaves it out" if possible else reasons[each.cells[0]]
         found.append(Planned(each._replace(cells=cells), reason))

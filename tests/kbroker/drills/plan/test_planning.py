@@ -122,8 +122,27 @@ def test_drills_and_cells_are_chosen_and_skipped_by_name(only, skip, expected):
 
 
 def test_skipping_a_drill_or_a_cell_removes_its_cells_from_the_plan():
-    left_out = set(names()) - set(names(skip=["short-outage", "db.3+reset", "zombie"]))
-    assert left_out == {"write+down", "db.3+reset", "write+freeze", "db.3+freeze"}
+    left_out = set(names()) - set(names(skip=["short-outage", "db.3+reset", "crash-at-work"]))
+    assert left_out == {"write+down", "db.3+reset", "write+sigkill", "db.3+sigkill"}
+
+
+@pytest.mark.parametrize(
+    ("drill", "trouble", "left"),
+    [
+        ("second-instance", "second-instance", []),
+        ("zombie", "freeze", []),
+        ("deployment", "sigterm", []),
+        ("eviction", "eviction", ["first.commit+eviction"]),  # which is the drill early-eviction
+    ],
+)
+def test_skipping_the_drill_of_a_trouble_removes_that_trouble_at_any_moment(drill, trouble, left):
+    def split(found):
+        having = [each for each in found if trouble in each.split("+")]
+        return having, {*found} - {*having}
+
+    (before, others), (after, kept) = split(names()), split(names(skip=[drill]))
+    assert any(each.count("+") > 1 for each in before)
+    assert (after, kept) == (left, others)
 
 
 @pytest.mark.parametrize(
