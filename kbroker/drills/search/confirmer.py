@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import math
 from dataclasses import replace
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
 import trio
@@ -24,7 +25,7 @@ from kbroker.drills.troubles.cells import why_illegal
 
 from .allowance import Allowance
 from .announcing import Announcer
-from .reducing import smallest
+from .reducing import smaller_backlogs, smallest
 from .reproducing import (
     RERUNS,
     is_stall,
@@ -186,35 +187,38 @@ class Confirmer:
     async def _reduce(
         self, suspect: Verdict, rerun: Rerunner, allowance: Allowance
     ) -> tuple[Verdict, set[Cell]]:
-        """Try a failed cell with smaller sizes, such as a shorter outage, while there is time.
+        """Try a failed cell with less input, and with other smaller sizes while there is time.
 
-        Returns the verdict on the smallest cell that fails under the same rule, and the smaller
-        cells that did not.
+        Returns the verdict on the smallest cell that shows the harm, and the smaller cells that
+        did not.
         """
         cell, least, passed = suspect.observed.cell, suspect, set()
-        needed_s = self._needed_s(cell)
-        time_s = min(
-            self._suspicions.time_to_reduce_s(cell, needed_s, self._budget.left_s),
-            allowance.left_s - needed_s,
-        )
-        deadline = trio.current_time() + time_s
 
-        async def fails(other: Cell) -> bool:
+        async def fails(other: Cell, deadline: float = math.inf) -> bool:
             nonlocal least
             if self._has_passed(other) or not self._is_possible(other):
                 return False
             if trio.current_time() + self._rerun_s(other) > deadline:
                 return False
             again = (await rerun(other, is_thorough=False)).verdict
-            if again.errors and again.errors[0].rule == suspect.errors[0].rule:
+            if again.errors and _shows_harm_of(least, again.errors[0]):
                 least = again
                 return True
             passed.add(other)
             return False
 
+        # Less input makes each rerun faster, so it is tried even if the budget has no time left.
+        for each in smaller_backlogs(cell) if self._suspicions.may_reduce(cell) else ():
+            if not allowance.admits([each, cell]) or await fails(each):
+                break
+        needed_s = self._needed_s(least.observed.cell)
+        time_s = min(
+            self._suspicions.time_to_reduce_s(cell, needed_s, self._budget.left_s),
+            allowance.left_s - needed_s,
+        )
         if time_s > 0:
-            with trio.move_on_at(deadline):
-                await smallest(cell, fails)
+            with trio.move_on_after(time_s) as scope:
+                await smallest(least.observed.cell, partial(fails, deadline=scope.deadline))
         return least, passed
 
     def _needed_s(self, cell: Cell) -> float:
@@ -232,6 +236,15 @@ class Confirmer:
     def _is_possible(self, cell: Cell) -> bool:
         profile, has_cluster = self._system.profile, self._system.options.allows_cluster
         return not (why_illegal(cell) or why_impossible(cell, profile, has_cluster))
+
+
+def _shows_harm_of(suspect: Verdict, error: DrillFinding) -> bool:
+    """Return True if an error of a smaller cell can be confirmed in place of a suspect's.
+
+    A service that is slow in a backlog looks stuck, which hides what it does to the results.
+    """
+    is_hidden = suspect.observed.cell.backlog_copies and is_stall(suspect)
+    return error.rule in (suspect.errors[0].rule, *(("lost", "wrong") if is_hidden else ()))
 
 
 def _with_known(known: Sequence[tuple[DrillFinding, Cell]], found: Verdict) -> Verdict:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from kbroker.drills.troubles.sizes import Unit
 from kbroker.drills.troubles.trouble import Target
 
 if TYPE_CHECKING:
@@ -12,6 +13,20 @@ if TYPE_CHECKING:
     from kbroker.drills.troubles.cells import Cell
     from kbroker.drills.troubles.sizes import Size
     from kbroker.drills.troubles.trouble import Trouble
+
+
+def smaller_backlogs(cell: Cell) -> list[Cell]:
+    """Return a cell with each backlog that is smaller than its own and the default, least first.
+
+    The time of a round grows with its backlog, so all of these together cost less than the cell.
+    """
+    return [
+        cell.resized(trouble, size, value)
+        for trouble in cell.troubles
+        for size in trouble.sizes
+        for value in size.steps
+        if size.unit is Unit.COPIES and value < min(trouble.size(size), size.default)
+    ]
 
 
 async def smallest(cell: Cell, fails: Callable[[Cell], Awaitable[bool]]) -> Cell:
@@ -36,11 +51,13 @@ async def _smallest_value(
     """Return the cell with one size set to the smallest value that fails, found by bisection.
 
     If the default value fails, it is taken even if a smaller one would, since every search has the
-    cell with the default.
+    cell with the default. A backlog below the default is left to `smaller_backlogs`.
     """
+    value = trouble.size(size)
+    if size.unit is Unit.COPIES and value < size.default:
+        return cell
     if await fails(usual := cell.resized(trouble, size, size.default)):
         return usual
-    value = trouble.size(size)
     # Values on the other side of the default would fail for another reason.
     left = [e for e in size.steps if e < value and (e > size.default or value < size.default)]
     while left:

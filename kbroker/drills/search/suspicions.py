@@ -17,6 +17,8 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.drills.bug_keys import bug_of
 
+from .reproducing import unconfirmed
+
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping
 
@@ -112,13 +114,17 @@ class Suspicions:
             return math.inf
         return left_s if needed_s <= left_s else 0.0
 
+    def may_reduce(self, cell: Cell) -> bool:
+        """Return True if a failure in a cell may be reported with smaller sizes."""
+        # A kept failure is essential, and has been reduced by the run that found it.
+        return bool(cell.is_drawn or cell.backlog_copies) and cell not in self._essential
+
     def time_to_reduce_s(self, cell: Cell, needed_s: float, left_s: float) -> float:
         """Return how many seconds may be spent on trying a failed cell with smaller sizes.
 
         `needed_s` of the budget's `left_s` are reserved for the reruns that follow.
         """
-        # A kept failure is essential, and has been reduced by the run that found it.
-        if not cell.is_drawn or cell in self._essential:
+        if not self.may_reduce(cell):
             return 0.0
         return max(left_s - needed_s, 0.0 if self._bugs else REDUCTION_S)
 
@@ -145,10 +151,11 @@ class Suspicions:
         alike = [each for each in suspect.errors if each.rule in rules]
         self._note_confirmed(replace(suspect, findings=alike), known or found.observed.cell)
         found = replace(found, same_as=None if known is None else str(known))
-        if not cell.is_drawn or (reduced := found.observed.cell) == cell:
+        if not (cell.is_drawn or cell.backlog_copies) or (reduced := found.observed.cell) == cell:
             return Ruling(found)
         self._suspects.add(reduced)
-        return Ruling(replace(suspect, same_as=str(known or reduced)), found)
+        own = replace(suspect, same_as=str(known or reduced)) if alike else unconfirmed(suspect)
+        return Ruling(own, found)
 
     def blame_history(self, suspect: Verdict, alone: Verdict, blamed: Verdict) -> Ruling:
         """Move a failure to the earlier round that has caused it, and return both verdicts.

@@ -222,6 +222,9 @@ RECREATED_INPUT: Final = replace(
     needs=(FROM_A_TOPIC,),
     singles_out=False,
     action=_recreate_input,
+    # After earlier rounds, the new offsets would never pass the old ones. A service that skips
+    # known offsets would then skip all records, and look like one that has only stopped.
+    start=Start.OWN,
     exemptions=MAY_STOP | MAY_DROP | MAY_REPLAY,
     concerns=Concerns.UNREAD,
 )

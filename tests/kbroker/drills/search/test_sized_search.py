@@ -84,6 +84,38 @@ async def test_a_failure_is_reported_with_the_smallest_sizes_that_show_it(
     assert failed(verdicts) == {smallest: (repeats, None), name: (0, smallest)}
 
 
+@pytest.mark.parametrize("name", ["idle+backlog", "idle+backlog:copies=3000"])
+async def test_a_failure_in_a_backlog_is_confirmed_with_the_fewest_copies_that_show_it(
+    autojump_clock, world, name
+):
+    least, world.loses = "idle+backlog:copies=10", lambda each: cell(each).backlog_copies >= 10
+    assert failed(await world.run([name])) == {least: (3, None), name: (0, least)}
+    assert world.starts[1:] == [["idle+backlog:copies=3"], *[[least]] * (1 + 3)]
+
+
+async def test_a_stall_in_a_backlog_stays_a_warning_if_a_smaller_one_loses_records(
+    autojump_clock, world
+):
+    name, least = "idle+backlog", "idle+backlog:copies=3"
+    world.findings = lambda each: [checked("stuck")] * (each == name)
+    world.loses = lambda each: each == least
+    verdicts = await world.run([name])
+    assert failed(verdicts) == {least: (3, None)}
+    assert [(e.level, e.rule) for e in verdicts[name].findings] == [("warning", "stuck")]
+
+
+async def test_a_failure_that_needs_the_whole_backlog_is_confirmed_with_it(autojump_clock, world):
+    world.loses = lambda name: name == "idle+backlog"
+    assert failed(await world.run(["idle+backlog"])) == {"idle+backlog": (3, None)}
+
+
+async def test_recreated_input_meets_a_service_that_has_seen_no_earlier_offsets(
+    autojump_clock, world
+):
+    await world.run([RESETS[0], "idle+recreated-input"])
+    assert world.starts == [[RESETS[0]], ["idle+recreated-input"]]
+
+
 async def test_a_cell_to_which_a_failure_was_reduced_is_not_tried_again(autojump_clock, world):
     world.loses = loses_from(0)
     verdicts = await world.run(["write+down:lasts=8s", "write+down"])
