@@ -38,7 +38,8 @@ def _essentials() -> str:
     rows = ["| trouble | cells | if none of those can happen |", "|---|---|---|"]
     for each in ESSENTIALS:
         first, *others = (", ".join(f"`{cell}`" for cell in cells) for cells in each.choices)
-        rows.append(f"| {each.name} | {first} | {'; or else '.join(others)} |")
+        name = ", ".join(filter(None, (each.name, each.setting)))
+        rows.append(f"| {name} | {first} | {'; or else '.join(others)} |")
     return "\n".join(rows)
 
 

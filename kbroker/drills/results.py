@@ -55,7 +55,7 @@ class DrillFinding(Finding):
 
     `is_of_setup` marks a service that exits before it has done any work, a test suite that fails
     before any client has produced, fetched or committed, a --results that fails in the calm run,
-    and an --invariant whose program or module is missing.
+    an --invariant whose program or module is missing, and an option that cannot be checked.
     """
 
     results: list[str] = field(default_factory=list)
@@ -73,7 +73,7 @@ class DrillFinding(Finding):
     service: str = ""  # in a system, the service that is to blame
     # The topics between two services in which its record was duplicated, as it may be.
     repeated_in: list[str] = field(default_factory=list)
-    is_of_setup: bool = False  # a command could not start in the calm run, which shows no bug
+    is_of_setup: bool = False  # a command or an option has failed the calm run, and shows no bug
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

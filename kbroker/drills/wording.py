@@ -32,7 +32,7 @@ TO_ACCEPT_UNCONFIRMED: Final = (
     "A later run may confirm the harm in {} and fail. These lines would accept it:"
 )
 TO_KEEP: Final = "To try it in every run, append these lines to the options file:"
-SETUP_TITLE: Final = "A problem of the set-up: a command fails before anything can be tested"
+SETUP_TITLE: Final = "A problem of the set-up: nothing can be tested until it is fixed"
 UNVERIFIED: Final = (
     "could not be checked for any record of a place: they had other results than in the calm run. "
     "Name the fields that stay the same with --identify, or leave that promise to --invariant."

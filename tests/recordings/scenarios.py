@@ -40,6 +40,10 @@ WITHOUT_IDS = orders(lambda number: json.dumps({"id": number}))
 KEYS_IN_IDS = orders(lambda number: json.dumps({"id": f"c{number % 6}-{{{{id}}}}"}))
 # The applications of the catalogue read an amount, and some treat a large one differently.
 WITH_AMOUNTS = orders(lambda n: json.dumps({"id": "o{{id}}", "cents": 990 if n else 150_000}))
+UPDATES = TOPICS + [
+    {"topic": "orders", "key": f"c{n % 4}-{{{{round}}}}", "value": {"cents": 100 + n}}
+    for n in range(12)
+]
 TWO_TOPICS = [
     {"topic": topic, "key": f"k{{{{round}}}}-{n}", "value": f"{topic}-{{{{id}}}}"}
     for topic in ("payments", "orders")
@@ -176,6 +180,7 @@ def shipped(folder, which, fix=None):
 
 
 TOTALS = [sys.executable, str(Path(__file__).with_name("totals.py"))]
+BALANCES = [sys.executable, str(Path(__file__).with_name("balances.py"))]
 PAYMENTS = [sys.executable, str(Path(__file__).with_name("payments.py"))]
 AIOKAFKA = [
     sys.executable,
@@ -227,7 +232,10 @@ SCENARIOS: dict[str, Scenario] = {
         [*UNHURRIED, "in-groups", "invoices", "retries"], "idle+more-partitions"
     ),
     "one-service-finds-partition": side_by_side(UNHURRIED, "idle+more-partitions"),
+    "upserts": service([*BALANCES, "set"], CRASH, seed=UPDATES, ordered=True, **IN_A_FILE),
     # Faulty services on librdkafka
+    "wallet": service([*BALANCES, "add"], CRASH, seed=UPDATES, **IN_A_FILE, **ONCE),
+    "reads-uncommitted": service("copier transactional uncommitted", "aborted-input", **ONCE),
     "commit-first-without-ids": service(
         "billing commit-first file", "commit+sigkill", seed=WITHOUT_IDS, **IN_A_FILE
     ),

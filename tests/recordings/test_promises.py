@@ -3,6 +3,7 @@
 import re
 import tomllib
 from dataclasses import replace
+from functools import partial
 
 import pytest
 
@@ -49,6 +50,7 @@ def calm_of(name, **options):
         ("commit-before-work", {"at-least-once": (23, 1, {})}),
         ("two-groups", {"at-least-once": (36, 0, {}), "exactly-once": (35, 1, {})}),
         ("retry-topic-reorders", {"at-least-once": (24, 0, {}), "ordered": (23, 1, {})}),
+        ("wallet", {"at-least-once": (0, 0, {HIDDEN: 1}), "exactly-once": (0, 1, {})}),
         ("exits-at-bad-record", {"at-least-once": (20, 0, {EXCUSED: 4})}),
         ("dead-letter", {"at-least-once": (28, 0, {Exemption.SET_ASIDE: 8})}),
         ("feed-fixed", {"at-least-once": (22, 0, {Exemption.FEED: 2})}),
@@ -212,6 +214,57 @@ def test_the_calm_run_lists_the_fields_that_identify_leaves_out(identify, omitte
 def test_an_order_that_no_two_results_show_fails_the_calm_run():
     (error,) = calm_of("failed-insert-fixed", is_ordered=True).errors
     assert error.message.startswith("--ordered cannot be checked")
+
+
+@pytest.mark.parametrize(
+    ("name", "options"),
+    [
+        ("wallet", {"is_ordered": True}),  # a total is the same in any order
+        ("upserts", {"identify": ["1"]}),
+        ("upserts", {"identify": ["cents"]}),
+        ("upserts", {"exactly_once": ["refunds"]}),
+    ],
+)
+def test_an_option_that_cannot_be_checked_fails_the_run_without_blaming_the_service(name, options):
+    report = replay(load(name).with_options(**options)).report()
+    assert (report.has_failed, report.bugs) == (True, [])
+    assert "does not work" not in text.details(report)
+
+
+def with_changed_cents(name, change, **options):
+    """Return a recording whose round has right results, except for the cents of the first key."""
+    recording = load(name).with_options(**options)
+    ((_, start),) = recording.starts
+    page, calm = next(iter(start.ledger.pages.values())), recording.calm.rounds[0].page
+    translate = partial(recording.calm.ids.translate, source=calm.copy.number)
+    first, *others = (e.changed(partial(translate, target=page.copy.number)) for e in calm.lines)
+    key, cents = first.value.split(b",")
+    page.lines = [first._replace(value=b"%s,%d" % (key, int(cents) + change)), *others]
+    page.history.update(dict.fromkeys(page.history, page.outputs))
+    return recording
+
+
+@pytest.mark.parametrize(
+    ("name", "change", "options", "broken"),
+    [
+        ("wallet", 100, {}, {"exactly-once"}),
+        ("wallet", 100, {"expect": "at-least-once"}, {"at-least-once"}),
+        ("wallet", -100, {}, {"at-least-once", "exactly-once"}),
+        ("upserts", 0, {}, set()),
+        ("upserts", -4, {}, {"at-least-once", "ordered"}),  # the key's record before the last
+        ("upserts", 1000, {}, {"at-least-once"}),
+    ],
+)
+def test_a_wrong_value_breaks_the_promises_that_explain_it(name, change, options, broken):
+    promises = promises_of(with_changed_cents(name, change, **options))
+    assert {promise for promise, (_, count, _) in promises.items() if count} == broken
+
+
+def test_the_last_values_of_a_compacted_topic_show_the_order():
+    recording = load("billing-crashes")._replace(starts=[])
+    recording = recording._replace(calm=replace(recording.calm, compacted_topics={"invoices"}))
+    found = replay(recording)
+    assert (found.calm.errors, found.reference.blind_spots) == ([], [])
 
 
 def test_a_system_is_told_that_no_bad_input_reaches_the_topics_between_its_services():

@@ -85,7 +85,15 @@ VERDICTS = {
         "billing:idle+more-partitions": [],
         "audit:idle+more-partitions": [],
     },
+    "upserts": {CRASH: []},
     # Faulty services on librdkafka
+    "wallet": {CRASH: ["error wrong: counted-again"]},
+    "reads-uncommitted": {
+        "idle+aborted-input": [
+            "error repeated: aborted-records-read",
+            "warning aborted-records-read",
+        ]
+    },
     "commit-first-without-ids": {"commit+sigkill": ["error lost: commit-before-work:result"]},
     "no-commit": {"fetch+short": [], "idle+sigterm": ["error repeated: rereads-without-commits"]},
     # A team may prefer a service that stops at a bad record to one that skips it.

@@ -13,7 +13,9 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from kbroker.drills.verdicts import BROKEN, HELD
 
 from .compare.differences import Differences, Exemption
+from .compare.outputs import is_too_high
 from .grade.cases import Kind
+from .grade.facts import Fact
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Iterator, Sequence
@@ -42,7 +44,7 @@ HIDDEN: Final = "another harm in the same round hides what became of them"
 # With these reasons the judge has seen a difference, and no finding tells the user of it.
 _UNREPORTED: Final = (Exemption.INVARIANT, Exemption.FEED, BAD_RECORD, OTHER_VALUES, HIDDEN)
 _PROMISES: Final[dict[object, PromiseName]] = {
-    **dict.fromkeys((Kind.LOST, Kind.WRONG, Kind.STUCK), "at-least-once"),
+    **dict.fromkeys((Kind.LOST, Kind.STUCK), "at-least-once"),
     Kind.REPEATED: "exactly-once",
     **dict.fromkeys((Kind.OVERTAKEN, Kind.SCATTERED), "ordered"),
 }
@@ -108,14 +110,50 @@ class Accountant:
             note("at-least-once", differences.additional, OTHER_VALUES)
         note("at-least-once", [*differences.missing, *differences.wrong], HIDDEN)
         note("exactly-once", surplus, HIDDEN if observed.cell.bad_record is None else BAD_RECORD)
-        note("ordered", disordered, HIDDEN)
+        note("ordered", [*disordered, *self._last_values_among(differences.missing)], HIDDEN)
         for output, is_missing, reason in differences.exempt:
             note("at-least-once" if is_missing else "exactly-once", [output], reason)
+            note("ordered", self._last_values_among([output] if is_missing else []), reason)
         for level, state in (("note", NOT_ITS_REPEAT), ("warning", EXCUSED), ("error", BROKEN)):
             for case in (case for case, its in cases if its == level):
-                if isinstance(case.subject, Kind) and case.subject in _PROMISES:
+                if case.subject is Kind.WRONG:
+                    for promise, output in self._broken_by_wrong(case, differences.missing):
+                        note(promise, [output], state)
+                elif isinstance(case.subject, Kind) and case.subject in _PROMISES:
                     note(_PROMISES[case.subject], case.outputs, state)
         return Counter((each.promise, str(state), each.place) for each, state in states.items())
+
+    def _broken_by_wrong(
+        self, case: Case, missing: Sequence[Output]
+    ) -> Iterator[tuple[PromiseName, Output]]:
+        """Yield each wrong result of a case with each promise that it breaks.
+
+        A total that is too high has counted a record twice. One that is too low has lost a record,
+        or has subtracted one twice if input came again. An outdated last value has lost a record or
+        taken it too early. If the cause is open, both promises are broken.
+        """
+        replaced: dict[tuple[Page | None, str], list[Output]] = {}
+        for each in missing:
+            replaced.setdefault((self._ledger.page_of(each), each.source), []).append(each)
+        for each in case.outputs:
+            page = self._ledger.page_of(each)
+            right = replaced.get((page, each.source), [])
+            if page is not None and self._baseline.is_outdated(page, each):
+                yield "ordered", each
+            elif each.source in self._places["exactly-once"]:
+                if is_too_high([each], right):
+                    yield "exactly-once", each
+                    continue
+                if Fact.FETCHED_AGAIN in case.facts and any(
+                    is_too_high([e], [each]) for e in right
+                ):
+                    yield "exactly-once", each
+            yield "at-least-once", each
+
+    def _last_values_among(self, outputs: Iterable[Output]) -> Iterator[Output]:
+        for each in outputs if self._places["ordered"] else ():
+            if page := self._ledger.page_of(each):
+                yield from self._baseline.last_values_in(page, [each])
 
     def _entries_of(self, page: Page) -> Iterator[_Entry]:
         for promise, places in self._places.items():
@@ -130,9 +168,11 @@ class Accountant:
         for each in self._entries_of(page):
             if not page.is_judged:
                 yield each, NOT_COMPARED
+            elif each.promise == "ordered" and (each.position, each.place) in has_order:
+                yield each, HELD
             elif each.promise != "at-least-once" and each.place in baseline.expected.tables:
                 yield each, IN_TABLE
-            elif each.promise == "ordered" and (each.position, each.place) not in has_order:
+            elif each.promise == "ordered":
                 yield each, NO_NEIGHBOUR
             else:
                 yield each, HELD
@@ -145,7 +185,8 @@ class Accountant:
         partitions = Counter((each.source, each.partition) for each in outputs)
         key = frozenset(partitions.items()) if is_right else page
         if key not in self._orders:
-            ordered = (each for pair in baseline.neighbours_in(page) for each in pair)
+            ordered = [each for pair in baseline.neighbours_in(page) for each in pair]
+            ordered += baseline.last_values_in(page, outputs)
             self._orders[key] = {(baseline.owner_in(page, each), each.source) for each in ordered}
         return self._orders[key]
 

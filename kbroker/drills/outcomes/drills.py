@@ -77,7 +77,7 @@ def drill_result(
     """
     drill, baseline = planned.drill, reference.baseline
     is_ordered = options.is_ordered or any(e.is_ordered for e in options.services)
-    if not (is_ordered and baseline.ordering.has_order):
+    if not (is_ordered and baseline.has_order):
         drill = drill._replace(questions=tuple(q for q in drill.questions if q != "order"))
     found = [verdicts[each] for each in drill.cells if each in verdicts]
     result = _result(options, drill, found, known)

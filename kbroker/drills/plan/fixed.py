@@ -51,6 +51,7 @@ def fixed_part(
     found = [
         _derived(each, service, profile, has_cluster)
         for each in ESSENTIALS
+        if any(each.has_setting(profile.of(name)) for name in services_of(profile))
         for service in ([""] if each.choices[0][0].hits_all else services_of(profile))
     ]
     for entry in kept:

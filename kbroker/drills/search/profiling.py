@@ -58,7 +58,6 @@ def _of_system(profiles: Mapping[str, Profile]) -> Profile:
         pace=pace,
         aims={},
         has_group=all(each.has_group for each in entries),
-        reads_committed=all(each.reads_committed for each in entries),
         reads_one_topic=all(each.reads_one_topic for each in entries),
         has_state=any(each.has_state for each in every),
         may_skip=any(each.may_skip for each in every),

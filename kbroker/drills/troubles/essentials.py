@@ -6,11 +6,16 @@ some more, but each takes as long as several of these. tests/interop/essential_t
 
 from __future__ import annotations
 
-from typing import Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from .cells import Cell, why_illegal
 from .moments import Link
 from .names import parse_cell
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from .profile import Profile
 
 EACH_LINK: Final = Link("db")  # a cell at this link stands for one at each link of a service
 
@@ -25,6 +30,9 @@ class Essential(NamedTuple):
     name: str  # a noun
     choices: tuple[tuple[Cell, ...], ...]
     preposition: str  # before the name of a system's service
+    # A setting that makes the trouble essential, since it would break the service's promise.
+    setting: str = ""  # a clause for the reference
+    has_setting: Callable[[Profile], bool] = lambda _: True
 
     def name_for(self, service: str) -> str:
         return f"{self.name} {self.preposition} {service}" if service else self.name
@@ -66,6 +74,11 @@ ESSENTIALS: Final = (
     _essential("a write that fails for good", "write+rejection", preposition="in"),
     _essential("an eviction", "commit+eviction"),
     _essential("a fenced producer", "end+fencing"),
+    _essential("an aborted transaction in the input", "idle+aborted-input")._replace(
+        setting="if the service promises exactly-once, commits offsets in transactions, and lacks "
+        "`read_committed`",
+        has_setting=lambda profile: profile.lacks_read_committed,
+    ),
     _essential(
         "a rebalance", "write+second-instance", "db+second-instance", "work.30+second-instance"
     ),

@@ -117,6 +117,7 @@ class Profile:
     ignores_sigterm: bool = False
     has_slow_timer: bool = False  # only one calm round lasted until a commit
     is_parallel: bool = False  # two calm rounds had the results of a key in different orders
+    promises_exactly_once: bool = False  # by the options, for any of its results
 
     def of(self, service: str) -> Profile:
         """Return the profile of the named service, or this profile if the name is empty."""
@@ -135,6 +136,15 @@ class Profile:
         if any(callee is Site.COMMIT for _, callee in self.calls):
             return False
         return not self.has_group or (Phase.STOP, Site.LEAVE) in self.calls
+
+    @property
+    def lacks_read_committed(self) -> bool:
+        """True if the service relies on transactions for exactly-once, but reads aborted records.
+
+        Any other service may take for granted that no producer of its input has transactions.
+        """
+        relies = self.promises_exactly_once and self.has_transactional_offsets
+        return relies and not (self.reads_committed or self.is_downstream or self.is_fed)
 
     @property
     def fetch_api(self) -> str:

@@ -23,6 +23,7 @@ class Habits:
     has_state: bool = False
     has_transactions: bool = False
     has_transactional_offsets: bool = False
+    lacks_read_committed: bool = False
     has_refusable_writes: bool = False
     acks: frozenset[int] = frozenset()
     framework: str = ""
@@ -43,6 +44,7 @@ def habits_of(profile: Profile) -> Habits:
         has_state=profile.has_state,
         has_transactions=profile.has_transactions,
         has_transactional_offsets=profile.has_transactional_offsets,
+        lacks_read_committed=profile.lacks_read_committed,
         has_refusable_writes=profile.has_refusable_writes,
         acks=profile.acks,
         framework=profile.framework,

@@ -123,9 +123,11 @@ def unverifiable(
             yield own_finding(
                 COMMAND_FAILED,
                 "--ordered cannot be checked: no two results in one partition, or lines of "
-                "--results, belong to the same key of the seed.",
+                "--results, belong to the same key of the seed, and none shows which record of "
+                "its key came last.",
                 fix=f"{_ORDER_FIX}. Or leave out --ordered",
                 service=service,
+                is_of_setup=True,
             )
         elif promise == "exactly-once" and hides_repeats.issuperset(places):
             why = "another service reads each topic with results"
@@ -136,7 +138,7 @@ def unverifiable(
                 fix = "compare results that show each record, or leave that check to --invariant "
                 fix += "and do not expect exactly-once"
             message = f"exactly-once cannot be checked: {why}."
-            yield own_finding(COMMAND_FAILED, message, fix=fix, service=service)
+            yield own_finding(COMMAND_FAILED, message, fix=fix, service=service, is_of_setup=True)
 
 
 def _stated(options: Options, reference: Reference) -> Iterator[_Stated]:

@@ -305,10 +305,11 @@ def _unknown_field(names: Sequence[str], outputs: Sequence[Output]) -> DrillFind
     for name in names:
         if not any(is_named(field, name) for field in fields):
             hint = suggestion(name, [short_name(each) for each in fields])
-            return _failure(
+            return own_finding(
+                COMMAND_FAILED,
                 f"No result has the field {name!r} of --identify.{hint}",
-                "",
-                "name a member of the JSON value, the number of a column, key or value",
+                fix="name a member of the JSON value, the number of a column, key or value",
+                is_of_setup=True,
             )
     return None
 

@@ -39,6 +39,10 @@ def planted(harm: Planted, reference: Reference, page: Page, place: str) -> Iter
         for first, second in {writer_of(each[0]): each for each in pairs}.values():
             swapped = {first: second, second: first}
             yield _with_outputs(page, [swapped.get(each, each) for each in outputs])
+        # In a table of upserts, a swap leaves another last value.
+        last = baseline.last_values_in(page, (each for each in outputs if each.source == place))
+        for each in {writer_of(each): each for each in last}.values():
+            yield from _with_each_change(page, each)
         return
     by_writer: dict[str | None, list[Output]] = {}
     for each in baseline.expected.judged(e for e in outputs if e.source == place):
@@ -50,8 +54,12 @@ def planted(harm: Planted, reference: Reference, page: Page, place: str) -> Iter
         elif harm == "loss":
             yield _with_outputs(page, [each for each in outputs if each != chosen])
         else:
-            for changed in islice(_changes_of(chosen), FIELDS_MAX):
-                yield _with_outputs(page, [changed if e == chosen else e for e in outputs])
+            yield from _with_each_change(page, chosen)
+
+
+def _with_each_change(page: Page, chosen: Output) -> Iterator[Page]:
+    for changed in islice(_changes_of(chosen), FIELDS_MAX):
+        yield _with_outputs(page, [changed if e == chosen else e for e in page.outputs])
 
 
 def _changes_of(output: Output) -> Iterator[Output]:

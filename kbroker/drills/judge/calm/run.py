@@ -15,6 +15,7 @@ from kbroker.drills.judge.compare.outputs import is_of_lines
 from kbroker.drills.judge.explain.findings import explain
 from kbroker.drills.judge.grade.cases import graded
 from kbroker.drills.judge.inputs import Reference
+from kbroker.drills.options.services import UNNAMED
 from kbroker.drills.verdicts import Verdict
 
 from .blind_spots import blind_spots, unnoticed_harm, unverifiable
@@ -47,7 +48,7 @@ def judge_calm(options: Options, run: CalmRun) -> tuple[Verdict, Reference | Non
     differences = baseline.differences_in(second.page, second.outputs)
     # The second round can have the results of each key in one partition by chance.
     differences.scattered = differences.scattered or baseline.ordering.scattered(first.outputs)
-    reference = _reference_of(run, baseline, differences)
+    reference = _reference_of(options, run, baseline, differences)
     disordered = [*_disorder(options, run, reference, differences)]
     unnoticed = unnoticed_harm(options, run, reference)
     errors = [
@@ -95,12 +96,24 @@ def _baseline_of(options: Options, run: CalmRun) -> Baseline:
     return baseline
 
 
-def _reference_of(run: CalmRun, baseline: Baseline, differences: Differences) -> Reference:
+def _reference_of(
+    options: Options, run: CalmRun, baseline: Baseline, differences: Differences
+) -> Reference:
     """Build the reference. A service whose calm rounds differ in order is marked as parallel."""
     late = {each.late.source for each in differences.overtakings}
     parallel = {name for each in late for name in run.topology.writers_of(each)}
-    services = {n: replace(e, is_parallel=n in parallel) for n, e in run.profile.services.items()}
-    profile = replace(run.profile, is_parallel=bool(late), services=services)
+    promises = {e: _promise_of(options, run, e, run.rounds[0]) for e in run.topology.services}
+    once = {name for name, each in promises.items() if each.is_exactly_once}
+    services = {
+        name: replace(each, is_parallel=name in parallel, promises_exactly_once=name in once)
+        for name, each in run.profile.services.items()
+    }
+    profile = replace(
+        run.profile,
+        is_parallel=bool(late),
+        promises_exactly_once=UNNAMED in once,
+        services=services,
+    )
     return Reference(baseline=baseline, profile=profile, topology=run.topology)
 
 

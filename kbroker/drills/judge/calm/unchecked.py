@@ -48,6 +48,7 @@ def promise_without_results(options: Options, reference: Reference) -> DrillFind
             COMMAND_FAILED,
             message + suggestion(topic, sources),
             fix="name a topic that a service writes",
+            is_of_setup=True,
         )
     if not topology.is_system:
         return None
@@ -55,7 +56,9 @@ def promise_without_results(options: Options, reference: Reference) -> DrillFind
     for each in options.services:
         if (each.expect or each.is_ordered) and not topology.sources_of(each.name, sources):
             message = f"The promise of {each.name} cannot be checked, since it has no results."
-            return own_finding(COMMAND_FAILED, message, fix=fix, service=each.name)
+            return own_finding(
+                COMMAND_FAILED, message, fix=fix, service=each.name, is_of_setup=True
+            )
     return None
 
 

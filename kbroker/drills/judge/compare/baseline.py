@@ -12,6 +12,7 @@ from kbroker.drills.seed.inputs import ordered_keys
 
 from .differences import Differences, Exempt, Exemption
 from .expected import Expected, without
+from .last_values import LastValues
 from .ordering import Ordering, Origin, Overtaking
 from .outputs import Identifier, is_of_lines
 from .varying import find_varying
@@ -22,6 +23,7 @@ if TYPE_CHECKING:
     from kbroker.drills.seed.ids import Ids
 
     from .expected import Comparison
+    from .last_values import Marks
     from .ledger import Page
     from .outputs import Output
 
@@ -55,6 +57,9 @@ class Baseline:
         records = page.copy.records
         self._record_keys = [each.key for each in records]
         marks = [self._marks([each.key or b"", each.value or b""]) for each in records]
+        self._marks_by_key: dict[bytes | None, list[Marks]] = {}
+        for record, own in zip(records, marks, strict=True):
+            self._marks_by_key.setdefault(record.key, []).append(own)
         counts = Counter(mark for each in marks for mark in each)
         # Maps each id or word that occurs in only one input record to that record's position.
         self._owners = {m: at for at, each in enumerate(marks) for m in each if counts[m] == 1}
@@ -74,8 +79,16 @@ class Baseline:
         self._first_owner, self._last_owner = min(owners, default=None), max(owners, default=None)
         judged = expected.judged(expected.outputs)
         self.size = len(judged)
+        self.last_values = LastValues(
+            judged, self._marks_by_key, self.ordering.key_of, self._compared_marks
+        )
         # Each input record's position with each place in which it has a result.
         self.expected_places = [*dict.fromkeys((self._owner(e), e.source) for e in judged)]
+
+    @property
+    def has_order(self) -> bool:
+        """True if any result would show that the records of a key were handled out of order."""
+        return self.ordering.has_order or bool(self.last_values.results)
 
     def add_tables(self, sources: Collection[str]) -> None:
         topics = (each for each in sources if not is_of_lines(each))
@@ -122,6 +135,17 @@ class Baseline:
         pairs = self.ordering.neighbours(self.translated(page, page.outputs))
         own = (self._translate(each, self.copy.number, page.copy.number) for each in pairs)
         return [(first, second) for first, second in own]
+
+    def last_values_in(self, page: Page, outputs: Iterable[Output]) -> list[Output]:
+        """Return those of a page's `outputs` that are the right last value of a key in a table."""
+        identify = self.expected.identify
+        if not (right := {*map(identify, self.last_values.results)}):
+            return []
+        return [e for e in outputs if identify(self.translated(page, [e])[0]) in right]
+
+    def is_outdated(self, page: Page, output: Output) -> bool:
+        """Return True if a wrong result in a table has the value of a key's earlier record."""
+        return self.last_values.is_outdated(self.translated(page, [output])[0])
 
     def compare(self, page: Page) -> Comparison:
         return self.expected.compare(self.translated(page, page.outputs))
@@ -245,7 +269,13 @@ class Baseline:
         at = self._owner(output)
         return None if at is None else Origin(at, self._record_keys[at])
 
-    def _marks(self, contents: Sequence[bytes]) -> set[bytes | int]:
+    def _compared_marks(self, output: Output) -> Marks:
+        """Return the marks of a result without those in fields that --identify leaves out."""
+        identify = self.expected.identify
+        named = [text.encode(errors="replace") for _, text in identify(output)[1]]
+        return self._marks(named if identify.names else output.contents)
+
+    def _marks(self, contents: Sequence[bytes]) -> Marks:
         ids = (self._ids.numbers_in(each, self.copy.number) for each in contents)
         return {mark for each in (*ids, *map(_WORD.findall, contents)) for mark in each}
 

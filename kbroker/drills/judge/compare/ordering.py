@@ -4,7 +4,7 @@ Only the first occurrence of a result counts, because a redelivery repeats earli
 later ones, and a reader that drops repeats still sees them in order. A result is assigned to the
 key of the seed that appears in it. An output record without such a key is assigned to the key of
 the input record that it was made from. Kafka keeps no order between partitions, so the results of a
-key must lie in one partition. If no key has two results, the calm run fails.
+key must lie in one partition. `last_values.py` covers the tables that have one result for each key.
 """
 
 from __future__ import annotations
@@ -122,6 +122,11 @@ class Ordering:
             if each.source not in self._expected.tables and len(keys := self._keys_of(each)) == 1:
                 sequences.setdefault((each.source, keys[0]), []).append(each)
         return sequences
+
+    def key_of(self, output: Output) -> bytes | None:
+        """Return the one key of the seed to which a result belongs, or None."""
+        keys = self._keys_of(output)
+        return keys[0] if len(keys) == 1 and keys[0] in self._keys else None
 
     def _keys_of(self, output: Output) -> list[bytes | None]:
         if None in self._keys or output.key in self._keys:

@@ -34,7 +34,9 @@ FROM_A_TOPIC: Final = Need(
 )
 READS_COMMITTED: Final = Need(
     "the service also reads aborted records: isolation.level is read_uncommitted",
-    lambda _, profile: profile.reads_committed,
+    # In a system, each service that takes the input must meet it.
+    lambda _, p: p.services or p.is_downstream or p.reads_committed or p.lacks_read_committed,
+    is_of_all=True,
 )
 
 # Stock frameworks stop at a record that they cannot read. Nothing is expected of that record, and

@@ -45,6 +45,28 @@ def test_the_essential_cells_follow_from_the_calls_of_the_calm_run(seen, expecte
     assert set(expected.split()) <= set(names(scheduled(seen).essential))
 
 
+@pytest.mark.parametrize(
+    ("facts", "is_planned", "is_essential"),
+    [
+        ({}, True, True),
+        ({"reads_committed": True}, True, False),
+        ({"promises_exactly_once": False}, False, False),
+        ({"has_transactional_offsets": False}, False, False),
+    ],
+)
+def test_read_uncommitted_spares_a_service_aborted_input_unless_it_relies_on_transactions(
+    facts, is_planned, is_essential
+):
+    own = replace(
+        SHOP, **{"promises_exactly_once": True, "has_transactional_offsets": True} | facts
+    )
+    reader = replace(SHOP, reads_committed=True)
+    services = {"a": reader, "b": own, "c": replace(SHOP, is_downstream=True)}
+    for schedule in map(scheduled, (own, replace(reader, services=services))):
+        assert any(each.aborts_input for each in schedule.cells) == is_planned
+        assert ("idle+aborted-input" in names(schedule.essential)) == is_essential
+
+
 def test_the_speed_and_the_batches_of_a_calm_run_do_not_change_the_essential_cells():
     fast = profile(calls=working(Site.FETCH, Site.WRITE, Site.COMMIT, DB, count=2), record_count=30)
     calls = working(Site.FETCH, Site.WRITE, Site.COMMIT, DB, count=11)

@@ -4,7 +4,8 @@ With the argument `transactional` it does so exactly once, and with `latest` or 
 bug. With `modern` it uses the consumer protocol, and with `pattern` it subscribes by one. With
 `one-address` it takes no list of servers, and with `periodic` it repeats a result now and then.
 With `forward-only` it stops its work once it gets an offset that is not higher than the last,
-and with `skips-seen` it skips and commits such records.
+and with `skips-seen` it skips and commits such records. With `uncommitted` it reads records of
+aborted transactions.
 """
 
 import os
@@ -71,6 +72,8 @@ def main():
     if "modern" in sys.argv:
         del reading["heartbeat.interval.ms"]
         reading["group.protocol"] = "consumer"
+    if "uncommitted" in sys.argv:
+        reading["isolation.level"] = "read_uncommitted"
     writing = {"enable.idempotence": True}
     if IS_TRANSACTIONAL:
         writing["transactional.id"] = f"copier-{os.environ['KBROKER_DRILL_INSTANCE']}"

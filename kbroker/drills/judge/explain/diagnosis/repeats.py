@@ -101,6 +101,13 @@ def why_repeated(evidence: Evidence) -> Mistake:
             "subscribe with a group id, which divides the partitions, or never run two instances",
         )
     if trace.subject.is_aborted or (trace.subject.has_aborted_twin and len(trace.deliveries) == 1):
+        if evidence.habits.lacks_read_committed:
+            return Mistake(
+                "aborted-records-read",
+                "The consumer reads with read_uncommitted, so it handles records of aborted "
+                "transactions, and then their retries.",
+                fix_for(evidence, "read_committed"),
+            )
         return Mistake(
             "aborted-records-delivered",
             "The client delivers records of aborted transactions, although it is told not to.",

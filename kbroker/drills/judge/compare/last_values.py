@@ -1,0 +1,61 @@
+"""Finds the results that show the order of a key's records by holding only the last one.
+
+A table of upserts has one result for each key, so no two of its results can change places. If the
+key's records are handled in another order, the result shows an earlier record. A total is the same
+in any order, and shows none of its records.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, TypeAlias
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Mapping, Sequence
+
+    from .outputs import Output
+
+Marks: TypeAlias = "set[bytes | int]"  # the words and the ids in a record or a result
+
+
+class LastValues:
+    def __init__(
+        self,
+        results: Iterable[Output],
+        records: Mapping[bytes | None, Sequence[Marks]],
+        key_of: Callable[[Output], bytes | None],
+        marks_of: Callable[[Output], Marks],
+    ) -> None:
+        """Find the last values among the `results` that count in the calm run.
+
+        `records` has the marks of each key's records in the seed's order. `key_of` returns the key
+        of the seed to which a result belongs, or None.
+        """
+        self._records, self._key_of, self._marks_of = records, key_of, marks_of
+        updated: dict[tuple[str, bytes], list[Output]] = {}
+        for each in results:
+            if (key := key_of(each)) is not None and self._earlier(key):
+                updated.setdefault((each.source, key), []).append(each)
+        # Some results of a filter or of a total look like a last value by chance, but not all.
+        others = {
+            source
+            for (source, key), own in updated.items()
+            if own[1:] or not self._shows(own[0], records[key][-1], self._earlier(key))
+        }
+        self.results = {own[0] for (source, _), own in updated.items() if source not in others}
+        self._sources = {each.source for each in self.results}
+
+    def is_outdated(self, output: Output) -> bool:
+        """Return True if a result in place of a last value shows an earlier record of its key."""
+        if output.source not in self._sources or (key := self._key_of(output)) is None:
+            return False
+        last = self._records[key][-1]
+        return any(self._shows(output, each, [last]) for each in self._earlier(key))
+
+    def _earlier(self, key: bytes) -> list[Marks]:
+        *earlier, last = self._records[key]
+        return [each for each in earlier if each != last]
+
+    def _shows(self, output: Output, record: Marks, others: Sequence[Marks]) -> bool:
+        """Return True if a result has more in common with one record than with each other one."""
+        marks = self._marks_of(output)
+        return all(len(marks & record) > len(marks & each) for each in others)
