@@ -378,14 +378,14 @@ class LogSegment:
                     last_offset += delta
                 elif not 0 <= magic < MAGIC:
                     batch_scan.check_whole(file, chunk, at, position, end, self.base_offset)
-                if last_offset >= offset:
-                    if last_offset < self._last_offset:
-                        self._add_bookmarks(last_offset, position + at, LOG_OVERHEAD + length)
-                    return position + at, LOG_OVERHEAD + length, chunk[at:]
                 if length < _MIN_LENGTH and length < length_min(magic):
                     raise CorruptBatch(
                         f"{file.path}: invalid batch length {length} at position {position + at}"
                     )
+                if last_offset >= offset:
+                    if last_offset < self._last_offset:
+                        self._add_bookmarks(last_offset, position + at, LOG_OVERHEAD + length)
+                    return position + at, LOG_OVERHEAD + length, chunk[at:]
                 at += LOG_OVERHEAD + length
             if not at:
                 raise CorruptBatch(
@@ -459,6 +459,7 @@ class LogSegment:
         self.time_index.finish(*self.max_timestamp_and_offset())
         self.offset_index.trim()
         self.txn_index.seal()
+        self._tail_batch_bytes = 0  # a read checks the header, which may be old by then
         if self._config.preallocate and self.disk.size(self.path(file_names.LOG)) > self.size:
             self.file.truncate(self.size)  # only if needed: retention may use the mtime
 

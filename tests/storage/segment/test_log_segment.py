@@ -195,6 +195,24 @@ def test_an_unknown_magic_is_a_newer_format_only_if_its_offset_is_plausible(
             next(walk)
 
 
+@pytest.mark.parametrize("count", [1, LARGE])
+@pytest.mark.parametrize("zeros", [12, 16, 17, 100])
+def test_zero_bytes_before_a_closed_segments_content_raise_corrupt_batch(
+    zeros: int, count: int
+) -> None:
+    disk = new_disk()
+    segment = new_segment(disk, base_offset=0)
+    put(segment, 0, count)
+    segment.deactivate()
+    file = disk.open(segment.path(file_names.LOG))
+    content = file.read_at(0, segment.size)
+    file.truncate(0)
+    file.append(bytes(zeros) + content)
+    for each in (segment, LogSegment(disk, "/data/t-0", 0, CONFIG, created_ms=NOW_MS)):
+        with pytest.raises(CorruptBatch):
+            each.locate(0)
+
+
 def test_the_largest_timestamp_survives_closing_and_reopening_a_segment() -> None:
     disk = new_disk()
     segment = new_segment(disk)
