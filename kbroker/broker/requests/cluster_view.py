@@ -115,7 +115,9 @@ class ClusterView:
         return self._services.rng.choice(self.nodes()).node_id
 
     def reachable(self, node_ids: list[int]) -> list[int]:
-        return [node_id for node_id in node_ids if self.node(node_id) is not None]
+        """Return those of the brokers that have this listener and are not fenced."""
+        nodes = map(self.node, node_ids)
+        return [node.node_id for node in nodes if node is not None and not node.is_fenced]
 
     def offline_replicas(self, partition: PartitionImage | PartitionCopy) -> list[int]:
         return [

@@ -224,11 +224,13 @@ async def test_replicas_on_unavailable_brokers_or_lost_directories_are_listed_as
     assert partition.error_code == 0
 
 
-async def test_version_0_leaves_out_replicas_that_cannot_be_reached() -> None:
+@pytest.mark.parametrize("unreachable", [2, 9], ids=["fenced", "not registered"])
+async def test_version_0_leaves_out_replicas_that_cannot_be_reached(unreachable: int) -> None:
     rig = ClusterRig()
-    rig.add_topic("a", replicas=(1, 9))
+    rig.add_broker(2, fenced=True)
+    rig.add_topic("a", replicas=(1, unreachable))
     (partition,) = only(await ask(rig, named("a"), 0)).partitions
-    assert partition.replica_nodes == [1]
+    assert partition.replica_nodes == partition.isr_nodes == [1]
     assert partition.error_code == ErrorCode.REPLICA_NOT_AVAILABLE
 
 
