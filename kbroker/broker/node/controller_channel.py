@@ -62,6 +62,8 @@ OF_NODES: Final = frozenset(
 )
 # How long a response waits for the change to reach this broker's image.
 CATCH_UP_S: Final = 2.0
+# How long a client's request is sent again and again. Kafka has no key for this.
+FORWARDING_S: Final = 60.0
 
 
 class QuorumChannel:
@@ -75,7 +77,10 @@ class QuorumChannel:
         request_timeout_ms: int,
         release: Release = DEFAULT,
     ) -> None:
-        """Create a channel whose requests look for a controller for `request_timeout_ms`."""
+        """Create a channel that waits `request_timeout_ms` for each response.
+
+        A node's own request is given up after that time, since its sender tries again.
+        """
         self._controller = controller
         self._connect = connect
         self._release = release
@@ -112,7 +117,7 @@ class QuorumChannel:
         self, request: Request[ResponseT], caller: Caller | None, limit: trio.CancelScope
     ) -> ResponseT:
         """Retry until a controller responds. The caller's `limit` pauses while connecting."""
-        with trio.move_on_after(self._timeout_s):
+        with trio.move_on_after(max(self._timeout_s, 0 if caller is None else FORWARDING_S)):
             while True:
                 try:
                     return await self._try(request, caller, limit)

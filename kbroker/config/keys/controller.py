@@ -154,7 +154,7 @@ class ControllerKeys(Keyed):
         "controller.socket.timeout.ms",
         INT,
         30_000,
-        doc="How long a broker looks for a controller that takes its request.",
+        doc="How long a broker waits for the controller's response before it asks again.",
     )
     cordoned_log_dirs = Key[Strings](
         "cordoned.log.dirs",

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import nullcontext
 from functools import partial
 from typing import TYPE_CHECKING, cast
 
@@ -16,7 +17,7 @@ from kbroker.controller.channel import Caller
 from kbroker.controller.raft.voters import Endpoint
 from kbroker.wire import codec, frame
 from kbroker.wire.api_keys import ApiKey
-from kbroker.wire.errors import ErrorCode
+from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.create_topics import (
     CreatableTopicResult,
     CreateTopicsResponse,
@@ -143,4 +144,22 @@ async def test_a_controller_restart_discards_all_pooled_connections_at_once(
     began_s = trio.current_time()
     await create(channel)
     assert trio.current_time() - began_s < 1
+    await channel.close()
+
+
+@pytest.mark.parametrize(("elected_s", "is_created"), [(59, True), (61, False)])
+async def test_forwarding_goes_on_for_a_minute_whatever_the_socket_timeout_is(
+    elected_s: int, is_created: bool, autojump_clock: trio.testing.MockClock
+) -> None:
+    leader, began_s = Leader(), trio.current_time()
+
+    async def connect(host: str, port: int) -> Peer:
+        if trio.current_time() < began_s + elected_s:
+            await trio.sleep_forever()
+        return await leader.connect(host, port)
+
+    channel = QuorumChannel(cast("Controller", Follower()), connect, request_timeout_ms=500)
+    with nullcontext() if is_created else pytest.raises(RequestError):
+        assert await create(channel) == ErrorCode.NONE
+    assert trio.current_time() - began_s == pytest.approx(min(elected_s, 60), abs=0.6)
     await channel.close()
