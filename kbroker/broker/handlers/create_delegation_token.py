@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from kbroker.broker.requests.forward import forward
-from kbroker.common.security.principal import USER, Principal
+from kbroker.common.security.principal import ANONYMOUS, USER, Principal
 from kbroker.common.security.tokens import may_manage_tokens, token_owner
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.create_delegation_token import (
@@ -37,7 +37,19 @@ async def handle(
         response = _refusal(ErrorCode.INVALID_PRINCIPAL_TYPE, owner, requester)
     else:
         response = await forward(request, ctx)
-    if ctx.api_version < WITH_REQUESTER_FIRST:
+    return _in_version(response, ctx.api_version)
+
+
+def refuse(
+    request: CreateDelegationTokenRequest, version: int, code: ErrorCode, message: str | None
+) -> CreateDelegationTokenResponse:
+    return _in_version(_refusal(code, ANONYMOUS, ANONYMOUS), version)
+
+
+def _in_version(
+    response: CreateDelegationTokenResponse, version: int
+) -> CreateDelegationTokenResponse:
+    if version < WITH_REQUESTER_FIRST:
         response.token_requester_principal_type = response.token_requester_principal_name = ""
     return response
 

@@ -438,6 +438,23 @@ class Dispatcher:
         assert isinstance(answer, bytes), "no decision answers with records"
         return answer[_SIZE_BYTES:]
 
+    def refuse(self, view: memoryview, code: ErrorCode, message: str) -> bytes:
+        """Build the framed response that refuses a request, without handling or counting it.
+
+        Returns no bytes if the request has no response, or is too large to decode in one turn.
+        Raises CloseConnection if it is unsupported, and ProtocolError if it is malformed.
+        """
+        header = frame.parse_request_header(view, self.limits)
+        key, version = header.api_key, header.api_version
+        route = self._routes.get(key << 16 | version) or self._route(key, version)
+        if route is None or len(view) > DECODED_AT_ONCE_BYTES_MAX:
+            return b""
+        request = route.decode(view, header.body_position)
+        response = route.api.refuse(request, version, code, message)
+        answer = b"" if response is None else _frame(route, header.correlation_id, response)
+        assert isinstance(answer, bytes), "a refusal has no records"
+        return answer
+
     def _route(self, key: int, version: int) -> _Route | None:
         """Build a route. Return None for an unknown ApiVersions version, which gets a response."""
         api = self._apis.get(key)
@@ -455,7 +472,9 @@ class Dispatcher:
                     version,
                 )
             raise CloseConnection(
-                f"{api.name} is supported in versions {api.versions}, not {version}"
+                # Not `api.versions`: Produce is advertised from version 0, as in Kafka.
+                f"{api.name} is supported in versions {api.min_version}-{api.max_version}, "
+                f"not {version}"
             )
         route = self._routes[key << 16 | version] = _Route(api, version, self)
         if self.create_meter is not None:

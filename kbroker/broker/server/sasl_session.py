@@ -1,8 +1,9 @@
 """The SASL state of one connection. It sees each frame before the dispatcher does.
 
-Until the login is complete, only ApiVersions reaches the dispatcher. SaslHandshake and
+Until the login is complete, only ApiVersions reaches a handler. SaslHandshake and
 SaslAuthenticate are served here, so no handler or intercept sees a credential. After handshake v0,
 tokens travel in bare frames. A failed login is answered after a delay and closes the connection.
+So is any other request in place of a SaslAuthenticate, with ILLEGAL_SASL_STATE.
 
 Source: SaslServerAuthenticator, KafkaChannel (re-authentication, KIP-368).
 """
@@ -22,7 +23,7 @@ from kbroker.security.authentication.errors import AuthenticationError, PublicAu
 from kbroker.security.authentication.sasl.exchange import TOKEN_BYTES_MAX, Challenge
 from kbroker.security.authentication.sasl.servers import refusal
 from kbroker.wire import codec, frame
-from kbroker.wire.api_keys import ApiKey
+from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.errors import ErrorCode, ProtocolError
 from kbroker.wire.messages.sasl_authenticate import (
     SaslAuthenticateRequest,
@@ -130,6 +131,11 @@ class SaslSession:
     def _take_token(self, view: memoryview, connection: ConnectionInfo) -> bytes | Deferred:
         limits = self._dispatcher.limits
         header = frame.parse_request_header(view, limits)
+        if header.api_key != ApiKey.SASL_AUTHENTICATE and header.api_key in API_TABLE:
+            name = ApiKey(header.api_key).name
+            unexpected = f"Unexpected Kafka request of type {name} during SASL authentication."
+            refused = self._dispatcher.refuse(view, ErrorCode.ILLEGAL_SASL_STATE, unexpected)
+            return self._fail(f"expected a SaslAuthenticateRequest, not {name}", refused)
         request = _decode(SaslAuthenticateRequest, header, view, limits)
         try:
             return _framed(header, self._advance(bytes(request.auth_bytes), connection))

@@ -45,7 +45,10 @@ def call(client, request, version):
 
 
 @pytest.mark.parametrize("release", ["4.3", "4.4"])
-async def test_a_removed_version_closes_the_connection_in_later_releases(release, autojump_clock):
+async def test_a_removed_version_closes_the_connection_in_later_releases(
+    release, autojump_clock, caplog
+):
+    caplog.set_level("INFO")
     machine = Machine()
     settings = {"kbroker.release": release, "listeners": "PLAINTEXT://broker:9092"}
     async with machine.broker(settings=settings):
@@ -53,6 +56,7 @@ async def test_a_removed_version_closes_the_connection_in_later_releases(release
             client = Client(await machine.network.connect("broker", 9092))
             with pytest.raises(ConnectionEnded):
                 await call(client, filled(api.request, version, {"acks": 1}, {}), version)
+    assert "Produce is supported in versions 3-13, not 0" in caplog.text
 
 
 @pytest.mark.parametrize("release", RELEASES.values(), ids=str)

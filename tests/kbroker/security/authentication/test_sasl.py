@@ -45,6 +45,7 @@ from kbroker.wire.messages.sasl_authenticate import (
     SaslAuthenticateResponse,
 )
 from kbroker.wire.messages.sasl_handshake import SaslHandshakeRequest, SaslHandshakeResponse
+from tests.kit.messages import error_codes, filled
 from tests.sim.broker import ConnectionEnded
 
 from .secured_broker import MECHANISMS, PASSWORD, SCRAM, login, principal_name, running
@@ -97,13 +98,23 @@ async def test_each_sasl_mechanism_accepts_valid_credentials_and_refuses_invalid
 
 
 async def test_no_api_is_served_before_or_during_a_login(autojump_clock):
+    """After the handshake, a request is refused with its own kind of response."""
+    usual = {"acks": 1, "records": b"", "partition_indexes": [0], "partitions": [0]}
+    usual |= {
+        key: ["g"]
+        for key in ("coordinator_keys", "groups", "group_ids", "groups_names", "transactional_ids")
+    }
     async with running("SASL_PLAINTEXT") as rig:
         for api in APIS:
-            if not api.name.startswith(("Sasl", "ApiVersions")):
-                for caller in (await rig.raw(), await begun(rig, "PLAIN")):
-                    header = api.key.to_bytes(2) + api.max_version.to_bytes(2)
-                    await caller.stream.send_all((104).to_bytes(4) + header + bytes(100))
-                    assert await caller.stream.receive_some() == b""
+            request = filled(api.request, api.max_version, usual, {})
+            if not api.name.startswith(("SaslHandshake", "ApiVersions")):
+                with pytest.raises(ConnectionEnded):
+                    await (await rig.raw()).call(request, api.response)
+            if api.name != "SaslAuthenticate":
+                caller = await begun(rig, "PLAIN")
+                response = await caller.call(request, api.response)
+                assert set(error_codes(response)) - {0} == {ErrorCode.ILLEGAL_SASL_STATE}, api.name
+                assert not await is_served(caller)
 
 
 @pytest.mark.parametrize("token", [ALICE, ALICE + b"!"], ids=["right", "wrong"])
