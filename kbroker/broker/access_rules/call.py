@@ -15,7 +15,6 @@ from kbroker.broker.requests.results import amended, amended_in_turns, completed
 from kbroker.common.security.acl import CLUSTER_NAME, AclOperation, AclResource
 from kbroker.common.steps import ENTRY_COST, converted
 from kbroker.wire.errors import ErrorCode
-from kbroker.wire.message import ZERO_UUID, Message
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine, Iterable, Mapping
@@ -24,6 +23,7 @@ if TYPE_CHECKING:
     from kbroker.broker.requests.services import RequestContext
     from kbroker.security.authorization.authorizer import Access, Authorizer
     from kbroker.storage.record.incremental_compression import Steps
+    from kbroker.wire.message import Message
 
     T = TypeVar("T")
 
@@ -157,18 +157,20 @@ class Call:
         checked = self.ctx.turns.run(converted(getattr(request, fields[0]), is_allowed))
         return proceed(checked) if isinstance(checked, list) else proceed_later(checked)
 
-    def allows_topic(self, operation: AclOperation, name: str, topic_id: bytes) -> bool:
-        """Check a topic that is given by name or by id.
+    def allows_topic(self, operation: AclOperation, topic: Any, ids_version: int) -> bool:
+        """Check a part's topic: by its `topic_id` from `ids_version` on, and else by its `name`."""
+        if self.ctx.api_version >= ids_version:
+            return self.allows_topic_id(operation, topic.topic_id)
+        return self.access.allows(operation, TOPIC, topic.name)
 
-        An unknown id passes, for the handler to answer UNKNOWN_TOPIC_ID. The handler must look the
-        id up before it first waits, or the topic could appear in between.
+    def allows_topic_id(self, operation: AclOperation, topic_id: bytes) -> bool:
+        """Check the topic with this id.
+
+        An unknown or zero id passes, for the handler to answer UNKNOWN_TOPIC_ID. The handler must
+        look the id up before it first waits, or the topic could appear in between.
         """
-        if topic_id != ZERO_UUID:
-            topic = self.ctx.services.image.topics_by_id.get(topic_id)
-            if topic is None:
-                return True
-            name = topic.name
-        return self.access.allows(operation, TOPIC, name)
+        topic = self.ctx.services.image.topics_by_id.get(topic_id)
+        return topic is None or self.access.allows(operation, TOPIC, topic.name)
 
     def authorized_operations(
         self, supported: int, resource: AclResource, name: str = CLUSTER_NAME

@@ -71,7 +71,7 @@ def _check_ids(
 ) -> tuple[list[MetadataRequestTopic], list[MetadataResponseTopic]]:
     ids = dict.fromkeys(topic.topic_id for topic in request.topics or ())
     ids.pop(ZERO_UUID, None)  # names beside ids are ignored
-    allowed, denied = split(ids, lambda topic_id: call.allows_topic(DESCRIBE, "", topic_id))
+    allowed, denied = split(ids, lambda topic_id: call.allows_topic_id(DESCRIBE, topic_id))
     return [MetadataRequestTopic(topic_id=each) for each in allowed], [
         MetadataResponseTopic(error_code=DENIED[TOPIC], name=None, topic_id=each) for each in denied
     ]

@@ -5,11 +5,15 @@ from __future__ import annotations
 from types import CoroutineType
 from typing import TYPE_CHECKING, Any
 
-from kbroker.broker.handlers.offset_fetch import INVALID_OFFSET, VERSION_WITH_GROUPS
+from kbroker.broker.handlers import offset_commit, txn_offset_commit
+from kbroker.broker.handlers.offset_fetch import (
+    INVALID_OFFSET,
+    VERSION_WITH_GROUPS,
+    VERSION_WITH_TOPIC_IDS,
+)
 from kbroker.broker.requests.results import amended
 from kbroker.common.security.acl import AclOperation
 from kbroker.common.steps import ENTRY_COST, keep
-from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.offset_delete import (
     OffsetDeleteRequest,
     OffsetDeleteResponse,
@@ -43,7 +47,11 @@ if TYPE_CHECKING:
     from kbroker.wire.messages.txn_offset_commit import TxnOffsetCommitRequest
 
 
-def commit(request: OffsetCommitRequest | TxnOffsetCommitRequest, call: Call) -> Result:
+def commit(
+    request: OffsetCommitRequest | TxnOffsetCommitRequest,
+    call: Call,
+    ids_version: int = offset_commit.VERSION_WITH_TOPIC_IDS,
+) -> Result:
     """Require Read on the group and on each topic."""
     if not call.access.allows(READ, GROUP, request.group_id):
         return call.refuse(request, GROUP)
@@ -51,7 +59,7 @@ def commit(request: OffsetCommitRequest | TxnOffsetCommitRequest, call: Call) ->
         request,
         ("topics", "topics"),
         TOPIC,
-        lambda topic: call.allows_topic(READ, topic.name, topic.topic_id),
+        lambda topic: call.allows_topic(READ, topic, ids_version),
         order=Order.REFUSED_FIRST,
     )
 
@@ -63,7 +71,7 @@ async def commit_in_transaction(request: TxnOffsetCommitRequest, call: Call) -> 
     """
     if not call.access.allows(WRITE, TRANSACTIONAL_ID, request.transactional_id):
         return call.refuse(request, TRANSACTIONAL_ID)
-    result = commit(request, call)
+    result = commit(request, call, txn_offset_commit.TOPIC_IDS_VERSION)
     return await result if isinstance(result, CoroutineType) else result
 
 
@@ -126,8 +134,11 @@ def _hide(
         return
     for topic in group.topics:
         yield ENTRY_COST
-        topic_id = ZERO_UUID if topic.name else getattr(topic, "topic_id", ZERO_UUID)
-        if not call.allows_topic(DESCRIBE, topic.name, topic_id):
+        if topic.name:  # the handler has resolved the id, and the topic may be gone by now
+            is_allowed = call.access.allows(DESCRIBE, TOPIC, topic.name)
+        else:
+            is_allowed = call.allows_topic(DESCRIBE, topic, VERSION_WITH_TOPIC_IDS)
+        if not is_allowed:
             topic.partitions = [
                 type(each)(
                     partition_index=each.partition_index,

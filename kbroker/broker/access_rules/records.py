@@ -5,12 +5,12 @@ from __future__ import annotations
 from types import CoroutineType
 from typing import TYPE_CHECKING, Any, Final
 
+from kbroker.broker.handlers.produce import TOPIC_IDS_VERSION
 from kbroker.broker.requests.results import amended
 from kbroker.broker.requests.services import CloseConnection
 from kbroker.broker.requests.transactional import has_transactional_batch
 from kbroker.common.security.acl import AclOperation
 from kbroker.wire.errors import ErrorCode
-from kbroker.wire.message import ZERO_UUID, Message
 from kbroker.wire.messages.produce import ProduceRequest, TopicProduceData, TopicProduceResponse
 
 from .call import (
@@ -32,6 +32,7 @@ if TYPE_CHECKING:
 
     from kbroker.broker.requests.delayed import Delayed
     from kbroker.broker.requests.results import Result
+    from kbroker.wire.message import Message
     from kbroker.wire.messages.list_offsets import ListOffsetsRequest
     from kbroker.wire.messages.offset_for_leader_epoch import OffsetForLeaderEpochRequest
 
@@ -40,7 +41,7 @@ def produce(request: ProduceRequest, call: Call) -> Result | Delayed[Any]:
     """Require Write on each topic, and on the transactional id if a batch is transactional."""
     if request.transactional_id is None:
         for topic in request.topic_data:
-            if not call.allows_topic(WRITE, topic.name, topic.topic_id):
+            if not call.allows_topic(WRITE, topic, TOPIC_IDS_VERSION):
                 break
         else:
             return call.api.begin(request, call.ctx)  # it refuses transactional batches itself
@@ -58,9 +59,9 @@ def _produce_in_part(request: ProduceRequest, call: Call) -> Result:
     topics_by_id = call.ctx.services.image.topics_by_id
     for topic in request.topic_data:
         # A transactional Produce may wait before it appends, and an unknown id could become known.
-        if topic.topic_id != ZERO_UUID and topic.topic_id not in topics_by_id:
+        if call.ctx.api_version >= TOPIC_IDS_VERSION and topic.topic_id not in topics_by_id:
             code = ErrorCode.UNKNOWN_TOPIC_ID
-        elif call.allows_topic(WRITE, topic.name, topic.topic_id):
+        elif call.allows_topic(WRITE, topic, TOPIC_IDS_VERSION):
             allowed.append(topic)
             continue
         else:
