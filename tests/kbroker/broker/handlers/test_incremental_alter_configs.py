@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from kbroker.broker.handlers import incremental_alter_configs
+from kbroker.broker.requests import loggers
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.incremental_alter_configs import (
@@ -168,3 +169,17 @@ async def test_a_logger_resource_that_is_listed_twice_is_rejected() -> None:
         twice = [resource(LOGGER, "1", "root", SET, "INFO")] * 2
         refusal = (ErrorCode.INVALID_REQUEST, "Each resource must appear at most once.")
         assert await alter(broker, *twice) == [refusal] * 2
+
+
+async def test_kafkas_logger_names_set_the_levels_of_kbrokers_loggers(
+    caplog: pytest.LogCaptureFixture,
+) -> None:
+    names = ("kbroker", "kbroker.replication", "kbroker.groups")
+    for name in names:
+        caplog.set_level(logging.NOTSET, name)  # so that it is restored
+    async with admin() as broker:
+        for name, level in (("kafka", "ERROR"), ("kafka.server.ReplicaManager", "DEBUG")):
+            assert await alter(broker, resource(LOGGER, "1", name, SET, level)) == [(0, None)]
+    found = [logging.getLogger(name).getEffectiveLevel() for name in names]
+    assert found == [logging.ERROR, logging.DEBUG, logging.ERROR]
+    assert loggers.levels()["kafka.network.SocketServer"] == "ERROR"

@@ -3,6 +3,8 @@
 import ast
 from pathlib import Path
 
+from kbroker.broker.requests.loggers import KAFKA_NAMES
+
 ROOT = Path(__file__).parents[4]
 # Those of release 0.6.0, without `kbroker.`. A new logger is added here; none may be removed.
 NAMES = """
@@ -36,3 +38,9 @@ def test_the_loggers_have_the_names_of_earlier_releases():
     paths = (path for folder in folders for path in (ROOT / folder).rglob("*.py"))
     found = {name for path in paths if path.resolve() == path for name in names_in(path)}
     assert found == {"kbroker", *NAMES.split()}
+
+
+def test_each_of_kafkas_names_stands_for_loggers_that_are_in_use():
+    used = [f"kbroker.{name}." for name in NAMES.split()]
+    for target in KAFKA_NAMES.values():
+        assert any(name.startswith(f"{target}.") for name in used), target
