@@ -17,9 +17,10 @@ from kbroker.wire.messages.list_transactions import (
     ListTransactionsResponse,
 )
 from tests.kbroker.broker.transactional import EXPLICIT, Producer, read_committed
-from tests.sim.broker import ConnectionEnded
-from tests.sim.cluster import DATA, simulate
+from tests.sim.broker import Caller, ConnectionEnded
+from tests.sim.cluster import DATA, PORT, simulate
 
+from .fencing import fence_together
 from .replicated import BROKERS, CONTROLLER, TOPIC, create_on, in_sync, others, reassign
 from .transacting import LIMIT_S, NAME, calling, coordinator, settings
 
@@ -530,5 +531,20 @@ def test_waiting_produce_requests_go_on_as_soon_as_a_silent_coordinator_is_repla
             async with trio.open_nursery() as nursery:
                 for producer in producers:
                     nursery.start_soon(send, cluster, producer)
+
+    simulate(story, nodes=CONTROLLER, settings=settings, limit_s=LIMIT_S)
+
+
+@pytest.mark.parametrize("is_bumping", [False, True], ids=["keeping epochs", "bumping epochs"])
+def test_no_older_epoch_commits_after_several_producers_are_fenced_at_once(
+    is_bumping: bool,
+) -> None:
+    async def story(cluster: SimCluster) -> None:
+        async def connect(node_id: int) -> Caller:
+            return Caller(await cluster.here.open_stream(cluster.node(node_id).name, PORT))
+
+        await cluster.ready()
+        await create_on(cluster, list(BROKERS))
+        assert await fence_together(connect, 1, TOPIC, rounds=3, is_bumping=is_bumping) == []
 
     simulate(story, nodes=CONTROLLER, settings=settings, limit_s=LIMIT_S)
