@@ -20,6 +20,7 @@ class Caller(NamedTuple):
     # The version of the client's request, which may have fields that no other version has. None if
     # the broker built the request while it served another one; then the newest version is used.
     version: int | None
+    is_forwarded: bool = True  # False if the client itself is connected to the controller
 
 
 class ControllerChannel(Protocol):

@@ -41,10 +41,13 @@ class ConfigSchema(Protocol):
         """Return the key's default value, from which APPEND starts if the key is unset."""
         ...
 
-    def check(
+    def check_at_controller(
         self, resource_type: int, resource_name: str, values: Mapping[str, str]
     ) -> tuple[ErrorCode, str] | None:
-        """Validate a resource's full config. Return an error code and message, or None."""
+        """Validate a resource's full config, but of a broker only the keys.
+
+        Returns an error code and message, or None.
+        """
         ...
 
     def effective_topic(self, values: Mapping[str, str]) -> list[EffectiveConfig]:

@@ -1,7 +1,7 @@
 """Decides IncrementalAlterConfigs and AlterConfigs.
 
 The first changes single values of a resource, and the second replaces them all. The broker that
-receives the request makes the checks that only it can: its own id and its loggers.
+receives the request makes the checks that only it can: its own id, values and loggers.
 
 Source: ConfigurationControlManager, ControllerConfigurationValidator,
 QuorumController.ConfigResourceExistenceChecker.
@@ -31,6 +31,7 @@ from .result import Result
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping, Sequence
 
+    from kbroker.controller.channel import Caller
     from kbroker.controller.context import DecisionContext
     from kbroker.controller.image.metadata_image import MetadataImage
     from kbroker.wire.message import Message
@@ -56,9 +57,7 @@ def decide_incremental_alter_configs(
     context: DecisionContext, request: IncrementalAlterConfigsRequest
 ) -> Result[IncrementalAlterConfigsResponse]:
     """Change each resource's configs atomically, and independently of other resources."""
-    records, errors = _decide(
-        request.resources, lambda each: _alter(context.image, each, context.schema)
-    )
+    records, errors = _decide(request.resources, lambda each: _alter(context, each))
     response = IncrementalAlterConfigsResponse(
         responses=[
             AlterConfigsResourceResponse(
@@ -77,9 +76,7 @@ def decide_alter_configs(
     context: DecisionContext, request: alter_configs.AlterConfigsRequest
 ) -> Result[alter_configs.AlterConfigsResponse]:
     """Replace all configs of each resource atomically, and independently of the others."""
-    records, errors = _decide(
-        request.resources, lambda each: _replace(context.image, each, context.schema)
-    )
+    records, errors = _decide(request.resources, lambda each: _replace(context, each))
     response = alter_configs.AlterConfigsResponse(
         responses=[
             alter_configs.AlterConfigsResourceResponse(
@@ -116,10 +113,9 @@ def _decide(
     return tuple(records), errors
 
 
-def _alter(
-    image: MetadataImage, resource: AlterConfigsResource, schema: ConfigSchema
-) -> list[Message]:
+def _alter(context: DecisionContext, resource: AlterConfigsResource) -> list[Message]:
     """Return the records that change one resource. Raises RequestError if a change is invalid."""
+    image, schema = context.image, context.schema
     resource_type, name = resource.resource_type, resource.resource_name
     check_changes(resource.configs)
     _check_resource(resource_type, name, schema)
@@ -133,29 +129,31 @@ def _alter(
         # A broker's values are written even if unchanged: it makes the broker load them again.
         if values.get(key) != current.get(key) or resource_type == ResourceType.BROKER
     ]
-    problem = schema.check(resource_type, name, values)
+    problem = schema.check_at_controller(resource_type, name, values)
     if problem is not None:
         raise RequestError(*problem)
     _check_existence(image, resource_type, name)
     changed = {record.name: record.value for record in records}
     _check_levels(image, resource_type, name, changed)
+    _check_cordoning(context.caller, resource_type, current, changed)
     if MIN_INSYNC_REPLICAS in changed and image.elr_enabled:
         return [*records, _clear_elr(resource_type, name)]
     return list(records)
 
 
 def _replace(
-    image: MetadataImage, resource: alter_configs.AlterConfigsResource, schema: ConfigSchema
+    context: DecisionContext, resource: alter_configs.AlterConfigsResource
 ) -> list[Message]:
     """Return the records that replace a resource's configs.
 
     Raises RequestError if the new configs are invalid.
     """
+    image, schema = context.image, context.schema
     resource_type, name = resource.resource_type, resource.resource_name
     check_values(resource.configs)
     _check_resource(resource_type, name, schema)
     values = {each.name: each.value for each in resource.configs if each.value is not None}
-    problem = schema.check(resource_type, name, values)
+    problem = schema.check_at_controller(resource_type, name, values)
     if problem is not None:
         raise RequestError(*problem)
     _check_existence(image, resource_type, name)
@@ -171,6 +169,7 @@ def _replace(
         for key, value in changes.items()
     ]
     _check_levels(image, resource_type, name, changes)
+    _check_cordoning(context.caller, resource_type, current, changes)
     if MIN_INSYNC_REPLICAS in changes and image.elr_enabled:
         records.append(_clear_elr(resource_type, name))
     return records
@@ -318,6 +317,27 @@ def _check_levels(
         )
 
 
+def _check_cordoning(
+    caller: Caller | None,
+    resource_type: int,
+    current: Mapping[str, str],
+    changes: Mapping[str, str | None],
+) -> None:
+    """Raise RequestError if a directory is to be cordoned without its broker's check."""
+    if resource_type != ResourceType.BROKER or caller is None or caller.is_forwarded:
+        return
+    if _entries(changes.get(CORDONED_LOG_DIRS)) - _entries(current.get(CORDONED_LOG_DIRS)):
+        raise RequestError(
+            ErrorCode.INVALID_CONFIG,
+            "When updating cordoned.log.dirs via controllers,  the new value must be a subset of "
+            "the current configuration value.",
+        )
+
+
+def _entries(text: str | None) -> set[str]:
+    return {each.strip() for each in text.split(",")} if text and text.strip() else set()
+
+
 def _check_min_isr(name: str, value: str | None) -> None:
     if name:
         raise RequestError(
@@ -337,7 +357,7 @@ def _check_existence(image: MetadataImage, resource_type: int, name: str) -> Non
             ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"The topic '{name}' does not exist."
         )
     if resource_type == ResourceType.BROKER and name:
-        node_id = int(name)  # validated by ConfigSchema.check
+        node_id = int(name)  # validated by the schema
         if node_id not in image.brokers and node_id not in image.controllers:
             raise RequestError(
                 ErrorCode.BROKER_ID_NOT_REGISTERED, f"No node with id {node_id} found."

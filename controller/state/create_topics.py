@@ -222,7 +222,7 @@ def _check_configs(topic: CreatableTopic, schema: ConfigSchema) -> dict[str, str
         )
     # If a key is given twice, the last value wins, as in Kafka.
     values = {c.name: c.value for c in topic.configs if c.value is not None}
-    problem = schema.check(ResourceType.TOPIC, topic.name, values)
+    problem = schema.check_at_controller(ResourceType.TOPIC, topic.name, values)
     if problem is not None:
         raise RequestError(*problem)
     return values

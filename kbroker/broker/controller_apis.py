@@ -67,10 +67,15 @@ def _refuse_fetch(
     return refuse(request, version, code, message)
 
 
+# These need only what every node has. Kafka's controller lists the last two, but fails on them.
+_AS_AT_A_BROKER = (
+    *(ApiKey.SASL_HANDSHAKE, ApiKey.SASL_AUTHENTICATE),
+    *(ApiKey.DESCRIBE_ACLS, ApiKey.DESCRIBE_CONFIGS),
+    *(ApiKey.DESCRIBE_DELEGATION_TOKEN, ApiKey.DESCRIBE_USER_SCRAM_CREDENTIALS),
+)
+
 CONTROLLER_APIS: tuple[Api, ...] = (
-    *(api for api in APIS if api.key in DECISIONS),
-    *(api for api in APIS if api.key in (ApiKey.DESCRIBE_ACLS, ApiKey.DESCRIBE_CONFIGS)),
-    *(api for api in APIS if api.key in (ApiKey.SASL_HANDSHAKE, ApiKey.SASL_AUTHENTICATE)),
+    *(api for api in APIS if api.key in DECISIONS or api.key in _AS_AT_A_BROKER),
     _serve(ApiVersionsRequest, 0, 5, api_versions.handle, rule=OPEN),
     _serve(
         DescribeClusterRequest,
@@ -105,6 +110,6 @@ def controller_apis_of(release: Release) -> tuple[Api, ...]:
     """Return the APIs that `release` has, each with that release's versions."""
     return tuple(
         api.within(*versions)
-        for api in CONTROLLER_APIS
+        for api in sorted(CONTROLLER_APIS, key=lambda row: row.key)  # as in Kafka's ApiVersions
         if (versions := release.api_versions(api.key, "CONTROLLER")) is not None
     )

@@ -21,7 +21,7 @@ from kbroker.config.keys.security import SecurityKeys
 from kbroker.config.keys.server import ServerKeys
 
 from .fixed import LISTENER_PREFIX, is_fixed_name
-from .key import READ_ONLY, Key, T, keys_of
+from .key import PER_BROKER, READ_ONLY, Key, T, keys_of
 from .keys import known_keys
 from .values import Value, text_of
 
@@ -42,6 +42,12 @@ _MECHANISM_KEYS = (
     "sasl.login.class",
     "sasl.server.callback.handler.class",
     "connections.max.reauth.ms",
+)
+# The only keys that a default of the cluster may set for one listener.
+_CLUSTER_WIDE_LISTENER_KEYS = (
+    "max.connections",
+    "max.connection.creation.rate",
+    "num.network.threads",
 )
 
 
@@ -180,6 +186,13 @@ class BrokerValues(
         """Return True if the key can be set while the broker runs."""
         key = self.keys.get(name)
         return key is not None and key.scope is not READ_ONLY
+
+    def is_per_broker(self, name: str) -> bool:
+        """Return True if a dynamic value of the key cannot be a default of the cluster."""
+        if name.startswith(LISTENER_PREFIX):
+            _, dot, base = name.removeprefix(LISTENER_PREFIX).partition(".")
+            return bool(dot) and base not in _CLUSTER_WIDE_LISTENER_KEYS
+        return name in self.keys and self.keys[name].scope is PER_BROKER
 
     def is_fixed(self, name: str) -> bool:
         """Return True if a dynamic value of the key is refused, and a stored one ignored."""

@@ -16,7 +16,7 @@ from .topic import TopicConfig, group_keys, topic_keys
 from .values import JAVA_BLANKS, ConfigType, text_of
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Container, Iterator, Mapping
+    from collections.abc import Container, Iterator, Mapping
 
     from .broker import BrokerConfig
     from .key import Key
@@ -53,16 +53,12 @@ class _All:
 ALL: Container[str] = _All()
 
 
-def describe_topic(
-    topic: TopicConfig,
-    wanted: Container[str] = ALL,
-    value_of: Callable[[TopicConfig, Key[Value]], Value] = TopicConfig.shown,
-) -> Iterator[DescribedConfig]:
+def describe_topic(topic: TopicConfig, wanted: Container[str] = ALL) -> Iterator[DescribedConfig]:
     """Yield a topic's configs. Internal keys are included only if they are set."""
     for name, key in topic_keys(topic.broker.release).items():
         if name not in wanted or (key.internal and name not in topic.overrides):
             continue
-        value = text_of(value_of(topic, key))
+        value = text_of(topic.shown(key))
         synonyms = (
             _broker_synonyms(topic.broker, key.synonyms[0].name, False) if key.synonyms else []
         )

@@ -11,16 +11,18 @@ from typing import TYPE_CHECKING
 
 from kbroker.wire.codes import CLUSTER_DEFAULT, ResourceType
 
+from .broker import BrokerConfig
+from .checks import check_update
 from .client_metrics import CLIENT_METRICS_KEYS
 from .errors import ConfigError
 from .keys.quotas import QUOTA_KEYS
 from .topic import GroupConfig, TopicConfig, group_keys, topic_keys
-from .values import text_of
+from .validators import at_least
+from .values import ConfigType, parse, text_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping
 
-    from .broker import BrokerConfig
     from .key import Key
     from .values import Value
 
@@ -60,6 +62,14 @@ class DynamicConfigs:
         """Return a resource's dynamic values, which may be empty."""
         return self._values.get((resource_type, name), _NOTHING)
 
+    def valid(self, resource_name: str) -> dict[str, str]:
+        """Return a broker resource's dynamic values, without those that brokers ignore."""
+        return {
+            name: text
+            for name, text in self.overrides(ResourceType.BROKER, resource_name).items()
+            if not (self.broker.is_fixed(name) or self._why_not(resource_name, name, text))
+        }
+
     def topic(self, name: str) -> TopicConfig:
         """Return a topic's config, cached until it changes and shared if it has no overrides."""
         overrides = self._values.get((ResourceType.TOPIC, name))
@@ -79,11 +89,8 @@ class DynamicConfigs:
 
     def throttle(self, key: str) -> int | None:
         """Return the rate of a key in QUOTA_KEYS in bytes/s, at least 1, or None if unlimited."""
-        for name in (self._node, CLUSTER_DEFAULT):
-            value = self.overrides(ResourceType.BROKER, name).get(key)
-            if value is not None:
-                return max(int(value), 1)
-        return None
+        text = self.broker.dynamic.get(key) or self.broker.dynamic_defaults.get(key)
+        return None if text is None else max(int(text), 1)
 
     def on_topic_change(self, listener: Callable[[str | None], None]) -> None:
         """Call `listener(topic)` after a topic's config changes, or with None if any may have."""
@@ -121,19 +128,36 @@ class DynamicConfigs:
         return str(self.broker.node_id)
 
     def _update_broker(self) -> frozenset[str]:
-        return self.broker.update_dynamic(self._valid(CLUSTER_DEFAULT), self._valid(self._node))
+        """Apply the stored values, which no broker has checked if they were sent to a controller.
 
-    def _valid(self, resource_name: str) -> dict[str, str]:
-        """Return a broker resource's values, without those that only another release accepts."""
-        valid: dict[str, str] = {}
-        for name, text in self.overrides(ResourceType.BROKER, resource_name).items():
-            if self.broker.is_fixed(name):
-                continue  # it has a warning of its own
-            if problem := _problem(self.broker.find_key(name), text):
-                logger.error("Dynamic broker configuration is not applied: %s", problem)
+        As in Kafka, a resource whose values conflict keeps those that it had.
+        """
+        broker = self.broker
+        for resource_name in (CLUSTER_DEFAULT, self._node):
+            for name, text in self.overrides(ResourceType.BROKER, resource_name).items():
+                # A fixed key has a warning of its own.
+                if not broker.is_fixed(name) and (why := self._why_not(resource_name, name, text)):
+                    logger.error("Dynamic broker configuration is not applied: %s", why)
+        defaults, own = self.valid(CLUSTER_DEFAULT), self.valid(self._node)
+        for layers in (defaults, own), (defaults, broker.dynamic), (broker.dynamic_defaults, own):
+            try:
+                if any(layers):
+                    check_together(broker, *layers)
+            except ConfigError as error:
+                logger.error("Dynamic broker configuration is not applied: %s", error)
             else:
-                valid[name] = text
-        return valid
+                return broker.update_dynamic(*layers)
+        return frozenset()
+
+    def _why_not(self, resource_name: str, name: str, text: str) -> str | None:
+        """Return why a stored value of a broker resource is invalid, or None if it is valid."""
+        if resource_name == CLUSTER_DEFAULT and self.broker.is_per_broker(name):
+            return f"{name} can be set for one broker, but not as a default of the cluster"
+        try:
+            check_value(self.broker, name, text)
+        except ConfigError as error:
+            return str(error)
+        return None
 
     def _tell_without_effect(self, resource_type: int, name: str) -> None:
         """Warn about set keys that have no effect, once per resource type and key."""
@@ -177,6 +201,24 @@ class DynamicConfigs:
     def _tell_topics(self, name: str | None) -> None:
         for listener in self._topic_listeners:
             listener(name)
+
+
+def check_value(broker: BrokerConfig, name: str, text: str) -> None:
+    """Raise ConfigError if the dynamic value of a known broker key is invalid by itself."""
+    if name in QUOTA_KEYS:
+        at_least(0)(name, parse(name, ConfigType.LONG, text))
+    elif (key := broker.find_key(name)) is not None:
+        key.parse(text)
+
+
+def check_together(
+    broker: BrokerConfig, defaults: Mapping[str, str], own: Mapping[str, str]
+) -> None:
+    """Raise ConfigError if dynamic values conflict with each other or with the properties file."""
+    trial = BrokerConfig(broker.static)
+    trial.update_dynamic(defaults, own)
+    trial.check()
+    check_update(trial, [*defaults, *own])
 
 
 def _problem(key: Key[Value] | None, text: str) -> str | None:

@@ -9,11 +9,10 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.controller.state.config_schema import EffectiveConfig
-from kbroker.wire.codes import CLUSTER_DEFAULT, ResourceType
+from kbroker.wire.codes import CLUSTER_DEFAULT, ConfigSource, ResourceType
 from kbroker.wire.errors import ErrorCode
 
-from .broker import BrokerConfig
-from .checks import check_update, has_repeated
+from .checks import has_repeated
 from .client_metrics import (
     INTERVAL_MS_MAX,
     INTERVAL_MS_MIN,
@@ -21,11 +20,10 @@ from .client_metrics import (
     client_metrics_keys,
     match_patterns,
 )
-from .describe import ALL, describe_topic
+from .dynamic import check_together, check_value
 from .errors import ConfigError
 from .fixed import STORE_KEYS
-from .key import PER_BROKER, READ_ONLY, Key
-from .keys.quotas import QUOTA_KEYS
+from .key import READ_ONLY, Key
 from .topic import (
     GROUP_KEYS,
     GroupConfig,
@@ -34,11 +32,12 @@ from .topic import (
     group_keys,
     topic_keys,
 )
-from .validators import at_least
-from .values import ConfigType, Value, java_integer, parse, text_of
+from .values import ConfigType, Value, java_integer, text_of
 
 if TYPE_CHECKING:
-    from collections.abc import Container, Mapping
+    from collections.abc import Mapping
+
+    from .broker import BrokerConfig
 
 _TAGS = "streams.rack.aware.assignment.tags"
 _NOT_DYNAMIC = "Cannot update these configs dynamically"
@@ -98,29 +97,38 @@ class ConfigSchema:
     def effective_topic(self, values: Mapping[str, str]) -> list[EffectiveConfig]:
         """Return the effective configs of a topic with these overrides, sorted by name.
 
-        An override keeps its original text, including whitespace and case (KafkaConfigSchema).
+        A value keeps its original text, including whitespace and case (KafkaConfigSchema).
         """
         if self._plain_topic_since != self._broker.updates:
-            self._plain_topic = self._effective({})
+            self._plain_topic = {
+                name: EffectiveConfig(name, *self._inherited(key), False, False)
+                for name, key in sorted(self._keys[ResourceType.TOPIC].items())
+                if not key.internal
+            }
             self._plain_topic_since = self._broker.updates
         if not values:
             return list(self._plain_topic.values())
-        return sorted((self._plain_topic | self._effective(values, values)).values())
-
-    def _effective(
-        self, values: Mapping[str, str], wanted: Container[str] = ALL
-    ) -> dict[str, EffectiveConfig]:
-        topic = TopicConfig(values, self._broker)
-        return {
-            each.name: EffectiveConfig(
-                each.name,
-                values.get(each.name, each.value),
-                each.source,
-                each.is_sensitive,
-                each.is_read_only,
-            )
-            for each in sorted(describe_topic(topic, wanted, TopicConfig.resolve))
+        own = {
+            name: EffectiveConfig(name, text, ConfigSource.DYNAMIC_TOPIC_CONFIG, False, False)
+            for name, text in values.items()
+            if name in self._keys[ResourceType.TOPIC]
         }
+        return sorted((self._plain_topic | own).values())
+
+    def _inherited(self, key: Key[Value]) -> tuple[str | None, ConfigSource]:
+        """Return the text of a topic key that the topic does not set, and its source.
+
+        Unlike in DescribeConfigs, every synonym counts as a source.
+        """
+        for texts, source in (
+            (self._broker.dynamic, ConfigSource.DYNAMIC_BROKER_CONFIG),
+            (self._broker.dynamic_defaults, ConfigSource.DYNAMIC_DEFAULT_BROKER_CONFIG),
+            (self._broker.static, ConfigSource.STATIC_BROKER_CONFIG),
+        ):
+            for synonym in key.synonyms:
+                if (text := texts.get(synonym.name)) is not None:
+                    return text if synonym.factor == 1 else str(int(text) * synonym.factor), source
+        return text_of(key.default), ConfigSource.DEFAULT_CONFIG
 
     def topic_value(self, values: Mapping[str, str], key: str) -> str:
         """Return the effective value of `key`, as text, for a topic with these overrides."""
@@ -145,6 +153,14 @@ class ConfigSchema:
         except ConfigError as error:
             return ConfigProblem(ErrorCode.INVALID_CONFIG, str(error))
 
+    def check_at_controller(
+        self, resource_type: int, resource_name: str, values: Mapping[str, str]
+    ) -> ConfigProblem | None:
+        """Validate as `check` does, but leave a broker's values to that broker, as Kafka does."""
+        if resource_type != ResourceType.BROKER:
+            return self.check(resource_type, resource_name, values)
+        return self._check_broker_names(resource_name, values) or self._check_fixed(values)
+
     def _check_topic(self, values: Mapping[str, str]) -> ConfigProblem | None:
         for name in values:
             if name not in self._keys[ResourceType.TOPIC]:
@@ -161,6 +177,31 @@ class ConfigSchema:
         return None
 
     def _check_broker(self, name: str, values: Mapping[str, str]) -> ConfigProblem | None:
+        broker = self._broker
+        if problem := self._check_broker_names(name, values):
+            return problem
+        try:
+            for key_name, text in values.items():
+                if key_name not in broker.keys and broker.is_fixed(key_name):
+                    continue  # it is refused below, whatever its value is
+                key = broker.find_key(key_name)
+                if key is not None and broker.release.behaviour.refuses_repeated_entries:
+                    _check_repeated(key, text)
+                check_value(broker, key_name, text)
+            own = [key for key in values if broker.is_per_broker(key)]
+            if own and name == CLUSTER_DEFAULT:
+                return self._refuse_keys(_ONLY_PER_BROKER, own)
+            if problem := self._check_fixed(values):
+                return problem
+            if name == CLUSTER_DEFAULT:
+                check_together(broker, values, {})
+            elif int(name) == broker.node_id:
+                check_together(broker, broker.dynamic_defaults, values)
+        except ConfigError as error:
+            return _invalid_request(str(error))
+        return None
+
+    def _check_broker_names(self, name: str, values: Mapping[str, str]) -> ConfigProblem | None:
         if name != CLUSTER_DEFAULT:
             node_id = java_integer(name)
             if node_id is None:
@@ -173,36 +214,11 @@ class ConfigSchema:
         if fixed:
             return self._refuse_keys(_NOT_DYNAMIC, fixed)
         security = [key for key in known if key in STORE_KEYS]
-        if security:
-            return self._refuse_keys(_ONLY_PER_LISTENER, security, "HashSet")
-        try:
-            for key in QUOTA_KEYS:
-                if key in values:
-                    at_least(0)(key, parse(key, ConfigType.LONG, values[key]))
-            for key in known:
-                if self._broker.release.behaviour.refuses_repeated_entries:
-                    _check_repeated(keys[key], values[key])
-                keys[key].parse(values[key])
-            own = [key for key in known if keys[key].scope is PER_BROKER]
-            if own and name == CLUSTER_DEFAULT:
-                return self._refuse_keys(_ONLY_PER_BROKER, own)
-            if fixed := [key for key in values if self._broker.is_fixed(key)]:
-                return self._refuse_keys(_NOT_DYNAMIC, fixed)
-            for key, text in values.items():
-                if key not in keys and (prefixed := self._broker.find_key(key)) is not None:
-                    prefixed.parse(text)
-            if name != CLUSTER_DEFAULT and int(name) != self._broker.node_id:
-                return None  # that broker has checked against its own properties file
-            trial = BrokerConfig(self._broker.static)
-            if name == CLUSTER_DEFAULT:
-                trial.update_dynamic(values, {})
-            else:
-                trial.update_dynamic(self._broker.dynamic_defaults, values)
-            trial.check()
-            check_update(trial, values)
-        except ConfigError as error:
-            return _invalid_request(str(error))
-        return None
+        return self._refuse_keys(_ONLY_PER_LISTENER, security, "HashSet") if security else None
+
+    def _check_fixed(self, values: Mapping[str, str]) -> ConfigProblem | None:
+        fixed = [key for key in values if self._broker.is_fixed(key)]
+        return self._refuse_keys(_NOT_DYNAMIC, fixed) if fixed else None
 
     def _refuse_keys(self, why: str, keys: list[str], scala_class: str = "Set") -> ConfigProblem:
         names = ", ".join(keys)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from kbroker.broker.handlers.describe_cluster import check_controllers_register
 from kbroker.broker.requests.results import amended
 from kbroker.common.security.acl import AclOperation
 
@@ -83,5 +84,7 @@ def describe_cluster(request: DescribeClusterRequest, call: Call) -> Result:
         supported = response.cluster_authorized_operations
         response.cluster_authorized_operations = call.authorized_operations(supported, CLUSTER)
 
-    result = call.proceed(request) if call.ctx.services.is_broker else alter(request, call)
-    return amended(result, restrict)
+    if call.ctx.services.is_broker:
+        return amended(call.proceed(request), restrict)
+    check_controllers_register(call.ctx.services.image)  # Kafka checks this before the right
+    return amended(alter(request, call), restrict)

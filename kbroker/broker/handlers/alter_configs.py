@@ -12,7 +12,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from kbroker.broker.errors import refusal
-from kbroker.broker.handlers.incremental_alter_configs import check_broker
+from kbroker.broker.handlers.incremental_alter_configs import await_effect, check_broker
 from kbroker.broker.requests.forward import forward_or_refuse
 from kbroker.broker.requests.parts import completed
 from kbroker.controller.state.configs import check_mentions, check_values, count_mentions
@@ -45,6 +45,7 @@ async def handle(request: AlterConfigsRequest, ctx: NodeContext) -> AlterConfigs
         what = "AlterConfigs by the controller"
         version = ctx.api_version
         decided = (await forward_or_refuse(asked, ctx, refuse, what, version=version)).responses
+        await await_effect((each.resource_type for each in rest), ctx.services)
     return AlterConfigsResponse(responses=completed(answers, decided))
 
 

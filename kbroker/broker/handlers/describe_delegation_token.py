@@ -23,7 +23,7 @@ from kbroker.wire.messages.describe_delegation_token import (
 if TYPE_CHECKING:
     from collections.abc import Coroutine
 
-    from kbroker.broker.requests.services import RequestContext
+    from kbroker.broker.requests.services import NodeContext
     from kbroker.storage.record.incremental_compression import Steps
     from kbroker.wire.records.delegation_token_record import DelegationTokenRecord
 
@@ -33,7 +33,7 @@ TOKEN_COST = 4 * ENTRY_COST
 
 
 def handle(
-    request: DescribeDelegationTokenRequest, ctx: RequestContext
+    request: DescribeDelegationTokenRequest, ctx: NodeContext
 ) -> DescribeDelegationTokenResponse | Coroutine[Any, Any, DescribeDelegationTokenResponse]:
     secret_key = ctx.services.config.delegation_token_secret_key
     if not may_manage_tokens(ctx.connection.principal):
@@ -46,7 +46,7 @@ def handle(
 
 
 def _respond(
-    request: DescribeDelegationTokenRequest, secret_key: str, ctx: RequestContext
+    request: DescribeDelegationTokenRequest, secret_key: str, ctx: NodeContext
 ) -> Steps[DescribeDelegationTokenResponse]:
     wanted = {f"{each.principal_type}:{each.principal_name}" for each in request.owners or ()}
 
@@ -64,7 +64,7 @@ def _parties(token: DelegationTokenRecord) -> tuple[str, ...]:
     return token.owner, token.requester, *token.renewers
 
 
-def _is_visible(token: DelegationTokenRecord, ctx: RequestContext) -> bool:
+def _is_visible(token: DelegationTokenRecord, ctx: NodeContext) -> bool:
     authorizer = ctx.services.authorizer
     if authorizer is None or str(ctx.connection.principal) in _parties(token):
         return True

@@ -13,6 +13,7 @@ import trio
 
 from kbroker.broker.errors import refusal
 from kbroker.common.steps import converted
+from kbroker.controller.features import CORDONED_DIRECTORIES_SINCE
 from kbroker.controller.topic_names import CLUSTER_METADATA
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.describe_log_dirs import (
@@ -58,15 +59,13 @@ async def _describe(
     path, services = _path(directory), ctx.services
     try:
         total_bytes, usable_bytes = await trio.to_thread.run_sync(directory.space)
-        broker = services.image.brokers.get(services.node_id)
-        cordoned = () if broker is None else broker.cordoned_log_dirs or ()
-        meta = directory.meta
+        has_cordoning = services.image.metadata_version >= CORDONED_DIRECTORIES_SINCE
         return DescribeLogDirsResult(
             log_dir=path,
             topics=await ctx.turns.finish(_topics(directory, wanted, services)),
             total_bytes=total_bytes,
             usable_bytes=usable_bytes,
-            is_cordoned=meta is not None and meta.directory_id in cordoned,
+            is_cordoned=has_cordoning and services.log_store.is_cordoned(directory),
         )
     except Exception as error:
         return DescribeLogDirsResult(

@@ -26,7 +26,9 @@ async def handle(request: EnvelopeRequest, ctx: ControllerContext) -> EnvelopeRe
         principal = decode_principal(request.request_principal or b"")
     except ProtocolError:
         return EnvelopeResponse(error_code=ErrorCode.PRINCIPAL_DESERIALIZATION_FAILURE)
-    client = replace(ctx.connection, principal=principal, peer_host=host, on_close=None)
+    client = replace(
+        ctx.connection, principal=principal, peer_host=host, on_close=None, is_enveloped=True
+    )
     try:
         answer = await ctx.services.answer_enveloped(memoryview(request.request_data), client)
     except RequestError as error:

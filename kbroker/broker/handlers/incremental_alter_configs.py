@@ -35,7 +35,7 @@ from kbroker.wire.messages.incremental_alter_configs import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
+    from collections.abc import Callable, Iterable, Mapping
 
     from kbroker.broker.requests.services import NodeContext, NodeServices
     from kbroker.wire.messages.incremental_alter_configs import (
@@ -62,6 +62,7 @@ async def handle(
         what = "IncrementalAlterConfigs by the controller"
         version = ctx.api_version
         decided = (await forward_or_refuse(asked, ctx, refuse, what, version=version)).responses
+        await await_effect((each.resource_type for each in rest), ctx.services)
     return IncrementalAlterConfigsResponse(responses=completed(answers, decided))
 
 
@@ -123,9 +124,7 @@ def _preprocess(
         resource.resource_type,
         name,
         services,
-        lambda schema: altered(
-            services.image.configs.get((ResourceType.BROKER, name), {}), resource, schema
-        ),
+        lambda schema: altered(services.configs.valid(name), resource, schema),
     )
     return False
 
@@ -139,7 +138,7 @@ def check_broker(
     """Raise RequestError if a broker resource is another broker's, or has invalid values.
 
     `values` are checked against this broker's properties file, which the controller does not know.
-    A controller skips this check, since it may change any broker.
+    A controller skips this check, as in Kafka, and brokers ignore the values that are invalid.
     """
     if resource_type != ResourceType.BROKER or not isinstance(services, Services):
         return
@@ -155,6 +154,12 @@ def check_broker(
             check(name, wanted)
     except ConfigError as error:
         raise RequestError(ErrorCode.INVALID_REQUEST, str(error)) from error
+
+
+async def await_effect(resource_types: Iterable[int], services: NodeServices) -> None:
+    """Wait for the heartbeat that puts a change of this broker's cordoned.log.dirs in force."""
+    if isinstance(services, Services) and ResourceType.BROKER in resource_types:
+        await services.await_cordoning()
 
 
 def check_node(name: str, node_id: int, unexpected: str) -> None:

@@ -158,6 +158,7 @@ def assemble(
         coordination,
         replicas.moves,
         channel=member.channel,
+        registration=registration,
         telemetry=telemetry,
         strictness=strictness,
         clock=clock,
@@ -205,6 +206,7 @@ def _request_path(
     moves: Moves,
     *,
     channel: ForwardingChannel,
+    registration: Registration,
     telemetry: Telemetry,
     strictness: Strictness | None,
     clock: Clock,
@@ -235,6 +237,7 @@ def _request_path(
         fetch_sessions=FetchSessionCache(config.max_incremental_fetch_session_cache_slots, rng),
         producer_ids=coordination.producer_ids,
         controller_requests=coordination.controller_requests,
+        await_cordoning=registration.await_cordoning,
         clock=clock,
         rng=rng,
         api_versions=api_versions.rows(

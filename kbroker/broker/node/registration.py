@@ -46,6 +46,8 @@ CATCH_UP_POLL_S = 0.005
 REGISTRATION_RETRY_S = 0.1
 # A controlled shutdown is given up after this long without a response, if there is no quorum.
 NO_QUORUM_S = 1.0
+# How long the response to a change of cordoned.log.dirs waits for the controller to know of it.
+CORDONING_S = 2.0
 # Retriable errors. A controller with a full disk hands leadership to another.
 MAY_PASS = (
     ErrorCode.DUPLICATE_BROKER_REGISTRATION,
@@ -103,6 +105,8 @@ class Registration:
         self._interval_ms = interval_ms
         self._applied_offset = applied_offset
         self._cordoned = cordoned
+        self._reported_cordoned: list[bytes] | None = None
+        self._reported = trio.Event()  # set and replaced when a heartbeat is accepted
         self._session_timeout_ms = session_timeout_ms
         self._failure_timeout_s = failure_timeout_ms / 1000
         self._offline: dict[bytes, float] = {}  # reporting deadlines by directory id
@@ -184,8 +188,10 @@ class Registration:
 
         The same incarnation registers again when metadata.version gains log directories
         (BrokerRegistrationTracker). A broker in controlled shutdown waits until the others have
-        seen it, so that triggers a heartbeat.
+        seen it, so that triggers a heartbeat, as does a change of cordoned.log.dirs.
         """
+        if delta.configs_changed and self._cordoned() != self._reported_cordoned:
+            self._urgent.set()
         if any(
             each != self._node_id
             and (broker := image.brokers.get(each)) is not None
@@ -203,6 +209,13 @@ class Registration:
             if knows_directories and not me.log_dirs:
                 self._says_too_little = True
                 self._urgent.set()
+
+    async def await_cordoning(self) -> None:
+        """Wait until the controller knows the cordoned directories, for CORDONING_S at most."""
+        with trio.move_on_after(CORDONING_S):
+            await trio.lowlevel.checkpoint()
+            while self._cordoned() != self._reported_cordoned:
+                await self._reported.wait()
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
         """Send heartbeats until cancelled or until this broker leaves."""
@@ -347,6 +360,11 @@ class Registration:
         if response.error_code:
             raise RequestError(ErrorCode(response.error_code))
         self._untold.difference_update(request.offline_log_dirs)
+        self._reported_cordoned = request.cordoned_log_dirs
+        if self._cordoned() != self._reported_cordoned:
+            self._urgent.set()  # they changed while the heartbeat was under way
+        self._reported.set()
+        self._reported = trio.Event()
         return response
 
 

@@ -56,4 +56,6 @@ async def forward_or_refuse(
 
 def _caller(ctx: NodeContext, version: int | None) -> Caller:
     connection = ctx.connection
-    return Caller(connection.principal, connection.peer_host, ctx.client_id or "", version)
+    is_forwarded = ctx.services.is_broker or connection.is_enveloped
+    client_id = ctx.client_id or ""
+    return Caller(connection.principal, connection.peer_host, client_id, version, is_forwarded)

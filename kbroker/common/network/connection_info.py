@@ -28,6 +28,7 @@ class ConnectionInfo:
     principal: Principal = ANONYMOUS  # set by the TLS handshake or the SASL login
     throttled_until_s: float = 0.0  # Trio's time before which a quota lets no request be handled
     is_lost: bool = False
+    is_enveloped: bool = False  # a broker holds the connection, and has forwarded the request
 
     def when_lost(self, name: str, action: Callable[[], object]) -> None:
         """Call `action` once when the client is gone. It replaces the last action of this name."""

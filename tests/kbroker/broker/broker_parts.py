@@ -152,7 +152,7 @@ def new_services(
     controller = controller or NobodyThere()
     clock = clock or WallClock()
     configs = DynamicConfigs(config, image.configs)
-    store = LogStore(directories, clock)
+    store = LogStore(directories, clock, cordoned=lambda: config.cordoned_log_dirs)
     assignments = Assignments(controller, NODE_ID, lambda: 1)
     table = PartitionTable(image)
     groups = new_groups(config, image, clock)
@@ -172,6 +172,7 @@ def new_services(
     )
     lazy_transactions = LazyCoordinator(lambda: transactions)
     return Services(
+        await_cordoning=trio.lowlevel.checkpoint,
         node_id=NODE_ID,
         cluster_id=CLUSTER_ID,
         config=config,

@@ -126,3 +126,27 @@ def test_configs_of_an_unknown_resource_type_are_logged_as_having_no_effect(
 def test_a_config_change_for_a_deleted_topic_logs_nothing(caplog: pytest.LogCaptureFixture) -> None:
     DynamicConfigs(BrokerConfig(), {}).changed(TOPIC, "gone")
     assert not caplog.messages
+
+
+def test_values_that_only_a_controller_has_accepted_are_ignored() -> None:
+    invalid = {
+        "log.segment.bytes": "many",
+        "leader.replication.throttled.rate": "fast",
+        "listener.name.ssl.ssl.keystore.location": "/of/one/broker",
+    }
+    values: Values = {(BROKER, ""): {**invalid, "log.retention.ms": "9"}}
+    configs = DynamicConfigs(BrokerConfig(), values)
+    assert configs.broker.dynamic_defaults == configs.valid("") == {"log.retention.ms": "9"}
+    assert configs.throttle("leader.replication.throttled.rate") is None
+
+
+def test_a_resource_whose_values_conflict_keeps_its_earlier_values(
+    caplog: pytest.LogCaptureFixture,
+) -> None:
+    values: Values = {(BROKER, "1"): {"log.retention.ms": "9"}}
+    configs = DynamicConfigs(BrokerConfig({"node.id": "1"}), values)
+    values[BROKER, "1"] = {"log.retention.ms": "10", "max.connections.per.ip": "0"}
+    values[BROKER, ""] = {"log.retention.bytes": "5"}
+    configs.apply(values)
+    assert (configs.broker.log_retention_ms, configs.broker.log_retention_bytes) == (9, 5)
+    assert "not applied: max.connections.per.ip can be set to zero only if" in caplog.text

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from kbroker.config import BrokerConfig, ConfigProblem, ConfigSchema
+from kbroker.wire.codes import ConfigSource
 from kbroker.wire.errors import ErrorCode
 
 CONFIG = ErrorCode.INVALID_CONFIG
@@ -408,3 +409,38 @@ def test_validations_added_in_kafka_4_4_do_not_apply_as_kafka_4_3(
 def test_group_configs_at_the_bounds_of_kafka_4_4_are_accepted(values: dict[str, str]) -> None:
     schema = ConfigSchema(BrokerConfig({}))
     assert schema.check(GROUP, "g", values) is None
+
+
+@pytest.mark.parametrize(
+    ("key", "is_cluster_wide"),
+    [
+        ("ssl.keystore.location", False),
+        ("log.retention.ms", False),
+        ("unknown", False),
+        ("max.connections", True),
+        ("max.connection.creation.rate", True),
+        ("num.network.threads", True),
+    ],
+)
+def test_only_limits_of_a_listener_can_be_defaults_of_the_cluster(
+    key: str, is_cluster_wide: bool
+) -> None:
+    schema, values = ConfigSchema(BrokerConfig({"node.id": "1"})), {f"listener.name.x.{key}": "3"}
+    assert (schema.check(BROKER, "", values) is None) is is_cluster_wide
+    assert schema.check(BROKER, "1", values) is None
+    assert schema.check_at_controller(BROKER, "", values) is None
+
+
+def test_a_new_topics_config_has_the_source_of_whichever_synonym_is_set() -> None:
+    broker = BrokerConfig({"log.roll.hours": "2", "log.retention.minutes": "1"})
+    schema = ConfigSchema(broker)
+
+    def found(name: str) -> tuple[str | None, int]:
+        return next(each[1:3] for each in schema.effective_topic({}) if each.name == name)
+
+    assert found("segment.ms") == ("7200000", ConfigSource.STATIC_BROKER_CONFIG)
+    assert found("retention.ms") == ("60000", ConfigSource.STATIC_BROKER_CONFIG)
+    assert found("segment.jitter.ms") == ("0", ConfigSource.DEFAULT_CONFIG)
+    broker.update_dynamic({"log.roll.ms": "5", "log.retention.ms": "6"}, {"log.roll.ms": "7"})
+    assert found("segment.ms") == ("7", ConfigSource.DYNAMIC_BROKER_CONFIG)
+    assert found("retention.ms") == ("6", ConfigSource.DYNAMIC_DEFAULT_BROKER_CONFIG)

@@ -19,7 +19,7 @@ from kbroker.wire.messages.describe_log_dirs import (
     DescribeLogDirsResult,
 )
 from tests.kbroker.broker.broker_parts import NOW_MS, Isrs, connection, new_directory, new_services
-from tests.kbroker.broker.cluster_image import NODE_ID, ClusterImage, directory_id
+from tests.kbroker.broker.cluster_image import ClusterImage
 from tests.sim.disk import SimDisk, reported_path
 
 from .data_path import batch, partition_state
@@ -121,13 +121,15 @@ async def test_a_log_directory_is_described_with_its_total_and_usable_bytes(rig:
 
 
 @pytest.mark.parametrize(
-    ("cordoned", "expected"),
-    [(None, False), ([], False), ([bytes(16)], False), ([directory_id(NODE_ID)], True)],
+    ("cordoned", "level", "expected"),
+    [("", 30, False), ("*", 30, True), ("/data", 30, True), ("*", 29, False)],
 )
 async def test_a_cordoned_log_directory_is_reported_as_cordoned(
-    rig: OneLogDir, cordoned: list[bytes] | None, expected: bool
+    rig: OneLogDir, cordoned: str, level: int, expected: bool
 ) -> None:
-    rig.cluster.add_broker(NODE_ID, cordoned=cordoned)
+    """The broker's own config counts, whatever the controller knows."""
+    rig.services.config.update_dynamic({}, {"cordoned.log.dirs": cordoned})
+    rig.cluster.image.features["metadata.version"] = level
     assert (await rig.ask([])).is_cordoned is expected
 
 
