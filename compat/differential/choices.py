@@ -72,6 +72,7 @@ CHOICES: tuple[Choice, ...] = (
         for step in (
             "share_delivery.sessions: * three an unknown topic id",
             "share_groups.odd_fields: boundary ShareFetch *batches=??",
+            "topic_ids.unknown: * Share*",  # its authorizer fails on a topic without a name
         )
         for path, left in (
             ("error_code", "UNKNOWN_SERVER_ERROR"),
@@ -258,6 +259,13 @@ CHOICES: tuple[Choice, ...] = (
         "* *",
     ),
     Choice("own words", "produce.*", "responses.*.error_message", "* *", "records of a batch*"),
+    # Apache Kafka names the request in some of these responses, and kbroker in more.
+    Choice(
+        "named requests",
+        "logins.*: * after SaslHandshake v1",
+        "*error_message",
+        right="Unexpected Kafka request of type *",
+    ),
     # The documentation texts are our own. Only their presence is compared.
     Choice("own documentation", "configs.*", "results<*>.configs.*.documentation", "* *", "* *"),
     Choice(
@@ -285,6 +293,7 @@ REASONS = {
     "checked by the batch": "Without kbroker.records.strict, most batches are stored unparsed.",
     "no thread pools": "kbroker has no thread pools, so it accepts any valid size for them.",
     "own words": "The messages about refused records have other words, with the same error codes.",
+    "named requests": "More responses name the request that came in place of a SaslAuthenticate.",
     "own documentation": "kbroker has its own sentences for the documentation of configs.",
 }
 

@@ -1,16 +1,17 @@
-"""IncrementalAlterConfigs, validate only: each key with each value, to both brokers."""
+"""IncrementalAlterConfigs, validate only: each key with each value, to brokers and controllers."""
 
 from __future__ import annotations
 
 import re
+from contextlib import ExitStack
 from typing import TYPE_CHECKING
 
 import pytest
 
 from kbroker.compat import apache
-from kbroker.compat.brokers import ApacheKafka, Kbroker
 from kbroker.compat.kit import request_for
 from kbroker.compat.raw import RawClient
+from kbroker.config import BrokerConfig
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.messages.create_topics import (
     CreateTopicsResponse,
@@ -19,11 +20,13 @@ from kbroker.wire.messages.incremental_alter_configs import (
     IncrementalAlterConfigsResponse,
 )
 from tests.interop.configs.candidates import candidates
+from tests.interop.quorum.nodes import nodes, started
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
     from kbroker.common.releases.release import ConfiguredResource
+    from tests.interop.quorum.nodes import Node
 
 
 RELEASE = apache.chosen()
@@ -65,23 +68,23 @@ Answer = tuple[int, str | None]
 
 
 @pytest.fixture(scope="module")
-def brokers(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[RawClient]]:
-    processes = [
-        kind(tmp_path_factory.mktemp(kind.name), {"node.id": "1"})
-        for kind in (Kbroker, ApacheKafka)
+def pair(tmp_path_factory: pytest.TempPathFactory) -> Iterator[list[Node]]:
+    """Provide a node of kbroker and one of Apache Kafka, each a broker and a controller."""
+    found = [
+        nodes(tmp_path_factory.mktemp("node"), ours=frozenset(ours), count=1)[0]
+        for ours in ([1], [])
     ]
-    try:
-        for process in processes:
-            process.start()
-        clients = [RawClient(process.host, process.port) for process in processes]
-        for client in clients:
-            client.ask(request_for.create_topic(TOPIC), 7, CreateTopicsResponse)
-        yield clients
-        for client in clients:
-            client.close()
-    finally:
-        for process in processes:
-            process.wipe()
+    with started(found):
+        for node in found:
+            with RawClient(node.host, node.port) as client:
+                client.ask(request_for.create_topic(TOPIC), 7, CreateTopicsResponse)
+        yield found
+
+
+@pytest.fixture
+def brokers(pair: list[Node]) -> Iterator[list[RawClient]]:
+    with ExitStack() as stack:
+        yield [stack.enter_context(RawClient(node.host, node.port)) for node in pair]
 
 
 def answers(
@@ -154,4 +157,39 @@ def test_dynamic_config_values_are_accepted_or_refused_as_by_apache_kafka(
         for (key, text), one, other in zip(changes, ours, theirs, strict=True)
         if differs(key, keys[key].type == "CLASS", one, other)
     ]
+    assert not differences, "\n".join(differences)
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("name", ["1", ""], ids=["of a broker", "of the cluster"])
+@pytest.mark.parametrize("prefix", ["", "listener.name.plaintext.", "listener.name.other.plain."])
+@pytest.mark.parametrize("port", ["port", "controller_port"])
+def test_each_dynamic_key_is_accepted_in_the_same_scopes_as_by_apache_kafka(
+    pair: list[Node], port: str, prefix: str, name: str
+) -> None:
+    """Only keys that kbroker reads at the start may differ, and only by being refused."""
+    config = BrokerConfig({"kbroker.release": RELEASE.name})
+    keys = {key: RELEASE.key("BROKER", key) for key in RELEASE.keys("BROKER")}
+    changes = [
+        (prefix + key, text)
+        for key, facts in keys.items()
+        if facts.mode != "read-only"
+        for text in (facts.default or "1", "neither a number nor a class")
+    ]
+    with ExitStack() as stack:
+        clients = [stack.enter_context(RawClient(each.host, getattr(each, port))) for each in pair]
+        ours, theirs = (answers(client, ResourceType.BROKER, name, changes) for client in clients)
+
+    def is_intended(key: str, one: Answer, other: Answer) -> bool:
+        base = key.removeprefix(prefix)
+        if config.is_fixed(key) and one[0] == INVALID_REQUEST:
+            return other[0] == INVALID_REQUEST or "dynamically" in (one[1] or "")
+        return not differs(base if port == "port" else "", keys[base].type == "CLASS", one, other)
+
+    differences = [
+        f"{key}={text!r}: {one} for {other}"
+        for (key, text), one, other in zip(changes, ours, theirs, strict=True)
+        if one != other and not is_intended(key, one, other)
+    ]
+    assert len(changes) > 200
     assert not differences, "\n".join(differences)

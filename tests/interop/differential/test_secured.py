@@ -10,7 +10,7 @@ from kbroker.compat.differential.recording import read
 from kbroker.compat.differential.report import as_text
 from kbroker.compat.differential.run import compare_with_recording
 from kbroker.compat.differential.scenarios import secured_scenarios
-from kbroker.compat.differential.scenarios.secured.rights import LOGINS
+from kbroker.compat.differential.scenarios.secured.rights import LOGINS, NOT_AT_CONTROLLER
 from kbroker.compat.differential.secured import recorded_secured, secured_broker
 
 
@@ -27,6 +27,7 @@ def test_every_api_is_authorized_and_throttled_as_in_apache_kafka(tmp_path):
     assert not run.report.lacking, "python -m kbroker.compat.differential record --secured"
     sent = {entry.step for entry in run.right["rights.nothing_user"].transcript}
     for where, apis in (("", apis_of(chosen())), ("controller ", controller_apis_of(chosen()))):
+        left_out = (*LOGINS, *NOT_AT_CONTROLLER) if where else LOGINS
         for api in apis:
-            if api.is_advertised and api.key not in LOGINS:
+            if api.is_advertised and api.key not in left_out:
                 assert f"{where}{api.name} v{api.max_version} #0" in sent

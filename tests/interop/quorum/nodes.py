@@ -166,6 +166,7 @@ def nodes(
     settings: Mapping[str, str] | None = None,
     roles: Mapping[int, str] | None = None,
     on: Sequence[Host] = (),
+    format_options: Sequence[str] = (),
 ) -> list[Node]:
     """Create the nodes of a static quorum, numbered from 1.
 
@@ -189,6 +190,7 @@ def nodes(
             quorum=quorum,
             roles=roles[i],
             settings=settings,
+            format_options=format_options,
             on=places.get(i),
         )
         for i, pair in enumerate(pairs, 1)

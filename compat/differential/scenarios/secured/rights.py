@@ -69,7 +69,7 @@ PROFILES: dict[str, Rights] = {
 AT_EVERY_VERSION = ("nothing", "everything")
 # These profiles also see the groups of other scenarios.
 SEE_ALL_GROUPS = ("cluster_describe", "cluster_alter", "cluster_delete")
-# Kafka's controller advertises these two, but has no handler for them.
+# Kafka's controller advertises these two, but has no handler for them. kbroker serves them.
 NOT_AT_CONTROLLER = (ApiKey.DESCRIBE_DELEGATION_TOKEN, ApiKey.DESCRIBE_USER_SCRAM_CREDENTIALS)
 LOGINS = (ApiKey.SASL_HANDSHAKE, ApiKey.SASL_AUTHENTICATE)
 # Kafka prints the whole request there, with its connection and its buffers.

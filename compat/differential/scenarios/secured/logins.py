@@ -1,0 +1,64 @@
+"""Every API in each state of a SASL login, at a broker and at a controller."""
+
+from __future__ import annotations
+
+from contextlib import closing
+from typing import TYPE_CHECKING
+
+from kbroker.compat.differential.peer import Peer
+from kbroker.compat.differential.scenarios import scenario
+from kbroker.compat.differential.scenarios.boundaries import whole
+from kbroker.compat.differential.secured import BROKER_LOGIN, CONTROLLER_LOGIN, USERS, User
+from kbroker.wire.api_keys import API_TABLE, ApiKey
+from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
+from kbroker.wire.messages.sasl_handshake import SaslHandshakeRequest
+
+if TYPE_CHECKING:
+    from kbroker.wire.message import Message
+
+# The requests that lead to each state, with their versions.
+STATES: dict[str, list[tuple[Message, int]]] = {
+    "at first": [],
+    "after ApiVersions": [(ApiVersionsRequest(), 0)],
+    "after SaslHandshake v0": [(SaslHandshakeRequest(mechanism="PLAIN"), 0)],
+    "after SaslHandshake v1": [(SaslHandshakeRequest(mechanism="PLAIN"), 1)],
+}
+
+
+@scenario(SaslHandshakeRequest)
+def at_a_broker(peer: Peer) -> None:
+    _send_in_each_state(peer, BROKER_LOGIN)
+
+
+@scenario(SaslHandshakeRequest)
+def at_a_controller(peer: Peer) -> None:
+    _send_in_each_state(peer, CONTROLLER_LOGIN)
+
+
+def _send_in_each_state(peer: Peer, listener: str) -> None:
+    with closing(User.of(peer, USERS[0], listener)) as user:
+        listed = user.quietly(ApiVersionsRequest(), 0, ApiVersionsResponse).api_keys
+    # Kafka 3.9 also lists ControlledShutdown, for which it has no handler.
+    served = {api.api_key: api.max_version for api in listed if api.api_key in API_TABLE}
+    peer.note("APIs", {API_TABLE[key].name: served[key] for key in sorted(served)})
+    for state, before in STATES.items():
+        stranger = Peer(
+            peer.host, user.port, peer.versions, peer.prefix, peer.now_ms, peer.transcript
+        )
+        with closing(stranger):
+            # Each refusal is delayed, so all requests are sent before the first response is read.
+            pending = []
+            for key in sorted(served):
+                name = API_TABLE[key].name
+                if key == ApiKey.API_VERSIONS and not before:
+                    continue  # it is served, and compared in other scenarios
+                kept = len(peer.transcript)
+                for request, version in before:
+                    stranger.probe("", request, version, connection=name)
+                del peer.transcript[kept:]
+                request = whole(peer, key, served[key])
+                pending.append(
+                    stranger.send(f"{name} {state}", request, served[key], connection=name)
+                )
+            for each in pending:
+                each.outcome()
