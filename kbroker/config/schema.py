@@ -194,7 +194,7 @@ class ConfigSchema:
             if problem := self._check_fixed(values):
                 return problem
             if name == CLUSTER_DEFAULT:
-                check_together(broker, values, {})
+                check_together(broker, values, broker.dynamic)
             elif int(name) == broker.node_id:
                 check_together(broker, broker.dynamic_defaults, values)
         except ConfigError as error:

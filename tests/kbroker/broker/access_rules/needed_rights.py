@@ -48,6 +48,13 @@ LOGGER = {"resource_type": ResourceType.BROKER_LOGGER, "resource_name": "1"}
 TRANSACTIONAL = batch(producer_id=99, producer_epoch=0, base_sequence=0, is_transactional=True)
 
 OF_BOTH = [
+    Row("DescribeUserScramCredentials", "DESCRIBE CLUSTER"),
+    Row(
+        "DescribeDelegationToken",
+        "DESCRIBE_TOKENS USER User:carol or DESCRIBE DELEGATION_TOKEN *",
+        shows=lambda response: "carol" in [token.principal_name for token in response.tokens],
+        owners=None,
+    ),
     *each("ApiVersions SaslHandshake SaslAuthenticate RenewDelegationToken ExpireDelegationToken"),
     *each("DescribeAcls DescribeQuorum ListPartitionReassignments", "DESCRIBE CLUSTER"),
     *each("CreateAcls DeleteAcls ElectLeaders AlterPartitionReassignments UpdateFeatures", ALTER),
@@ -93,16 +100,10 @@ OF_A_CONTROLLER = [
 OF_A_BROKER = [
     *OF_BOTH,
     *each("GetTelemetrySubscriptions PushTelemetry DescribeCluster"),
-    *each("DescribeLogDirs DescribeUserScramCredentials", "DESCRIBE CLUSTER"),
+    Row("DescribeLogDirs", "DESCRIBE CLUSTER"),
     *each("DescribeClientQuotas ListConfigResources", "DESCRIBE_CONFIGS CLUSTER"),
     Row("AlterReplicaLogDirs", ALTER),
     Row("IncrementalAlterConfigs", "ALTER_CONFIGS CLUSTER", **LOGGER),
-    Row(
-        "DescribeDelegationToken",
-        "DESCRIBE_TOKENS USER User:carol or DESCRIBE DELEGATION_TOKEN *",
-        shows=lambda response: "carol" in [token.principal_name for token in response.tokens],
-        owners=None,
-    ),
     # Records
     *(Row("Produce", WRITE_T, version=v, acks=1, records=batch()) for v in (12, None)),
     Row("Produce", WRITE_X, WRITE_T, acks=1, records=TRANSACTIONAL),

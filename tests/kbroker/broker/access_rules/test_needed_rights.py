@@ -199,6 +199,8 @@ def test_each_api_of_a_controller_needs_exactly_its_rights():
         for name in "tu":
             await create(admin, name)
         examiner.usual["topic_id"] = cluster.node(1).image.topics["t"].topic_id
+        carol = await log_in(await cluster.here.open_stream("node1", LOGIN_PORT), "carol")
+        assert not (await examiner.ask(carol, "CreateDelegationToken", 2, renewers=[])).error_code
         await examiner.check(OF_A_CONTROLLER)
 
     simulate(story, nodes=2, settings=lambda node_id: settings(node_id) | TOKENS)

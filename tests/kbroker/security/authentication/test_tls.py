@@ -207,7 +207,8 @@ async def test_a_tls_reload_changes_the_keystores_but_not_ssl_client_auth(
     async with running("SSL", settings) as rig:
         connection = await rig.open(alice)
         with monkeypatch.context() as earlier_release:
-            earlier_release.setattr("kbroker.config.ConfigSchema.check", accept_all)
+            for check in ("check", "check_at_controller"):
+                earlier_release.setattr(f"kbroker.config.ConfigSchema.{check}", accept_all)
             assert await set_key(connection, "ssl.client.auth", "none") is None
         assert "are ignored" in caplog.text
         assert await set_key(connection, "ssl.truststore.certificates", CA.certificate) is None
