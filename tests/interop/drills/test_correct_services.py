@@ -35,8 +35,12 @@ LOSING = {services.confluent_kafka: {"format-1"}}
 
 # The troubles after which a service is rightly warned, in any cell.
 WARNED = {
-    services.spring_kafka: {"damaged-batch"},  # it never seeks past it: see docs/found.md
+    services.spring_kafka: {
+        "damaged-batch",  # it never seeks past it: see docs/found.md
+        "binary-key",  # it reads its keys as strings
+    },
     services.kafka_streams: {
+        "binary-key",  # it reads its keys as strings
         *("no-timestamps", "format-0"),  # it stops at a record without a timestamp
         "recreated-input",  # it stops committing: see docs/found.md
         # An order that comes again is added to its total again.

@@ -12,7 +12,7 @@ func init() {
 		options := franzOptions("billing", "orders", kgo.RecordDeliveryTimeout(2*time.Second), kgo.ProducerLinger(0))
 		eachPoll(ctx, options, func(client *kgo.Client, records []*kgo.Record) (done []*kgo.Record) {
 			bill := func(record *kgo.Record) bool {
-				return !work(record.Value) || !failed(client.ProduceSync(context.Background(), invoiceFor(record)).FirstErr())
+				return !work(record.Value) || billed(client, record)
 			}
 			for _, record := range records {
 				ok := bill(record)

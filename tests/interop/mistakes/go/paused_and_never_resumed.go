@@ -16,7 +16,7 @@ func init() {
 				if heldBack[record.Partition] {
 					continue
 				}
-				if work(record.Value) && failed(client.ProduceSync(context.Background(), invoiceFor(record)).FirstErr()) {
+				if work(record.Value) && !billed(client, record) {
 					heldBack[record.Partition] = true
 					holdBack(client, record)
 					continue

@@ -2,8 +2,10 @@ package main
 
 import (
 	"context"
+	"errors"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -33,6 +35,12 @@ func eachPoll(ctx context.Context, options []kgo.Opt, handler func(*kgo.Client, 
 		client.AllowRebalance()
 	}
 	must(client.Flush(context.Background()))
+}
+
+// billed writes an invoice, and returns false after an error that a retry may overcome.
+func billed(client *kgo.Client, record *kgo.Record) bool {
+	err := client.ProduceSync(context.Background(), invoiceFor(record)).FirstErr()
+	return !failed(err) || errors.Is(err, kerr.MessageTooLarge)
 }
 
 func invoiceFor(record *kgo.Record) *kgo.Record {

@@ -55,7 +55,8 @@ class Service {
     }
 
     static boolean isOrder(String value) {
-        return value != null && value.startsWith("{\"id\"") && value.endsWith("}");
+        // A larger one could never be written, and would abort every transaction that has it.
+        return value != null && value.length() < 1_000_000 && value.startsWith("{\"id\"") && value.endsWith("}");
     }
 
     /** Writes the invoices of a poll, and its offsets, in one transaction. */
