@@ -11,7 +11,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.storage.record.any_format import header_of, timestamps
-from kbroker.storage.record.batch import INT64_MIN
+from kbroker.storage.record.batch import NO_TIMESTAMP
 
 if TYPE_CHECKING:
     from kbroker.storage.segment.log_segment import LogSegment
@@ -124,7 +124,7 @@ def _find_max(log: Log) -> TimestampOffset | None:
     if not header.magic:
         return None  # it has no timestamp at all
     # The second pass is for a header that names a later time than its records have.
-    for since in (header.max_timestamp, INT64_MIN):
+    for since in (header.max_timestamp, NO_TIMESTAMP):
         offset, largest = -1, since - 1
         for record in timestamps(batch, header, *_limits(log), since):
             if record[1] > largest:
@@ -133,4 +133,4 @@ def _find_max(log: Log) -> TimestampOffset | None:
                     break
         if offset >= 0:
             return TimestampOffset(offset, largest, header.leader_epoch)
-    return None  # compaction has left nothing of the batch but its header
+    return None  # compaction has left only the header, or all records are from before 1970

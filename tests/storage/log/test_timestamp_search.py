@@ -65,6 +65,12 @@ def test_without_timestamps_the_max_timestamp_search_returns_the_first_record() 
     assert offset_of_max_timestamp(log) == TimestampOffset(0, -1, 0)
 
 
+def test_the_max_timestamp_search_does_not_find_a_record_from_before_1970() -> None:
+    log = open_at(new_disk())
+    append(log, 2, timestamp=-100)
+    assert offset_of_max_timestamp(log) is None
+
+
 def test_the_first_of_equal_largest_timestamps_is_found() -> None:
     log = open_at(new_disk())
     assert offset_of_max_timestamp(log) is None
