@@ -396,6 +396,8 @@ def test_each_record_with_a_timestamp_out_of_range_is_reported(codec: Codec) -> 
     with pytest.raises(InvalidTimestamp) as refused:
         accept(batch, both, now_ms=10**6)
     assert [error.batch_index for error in refused.value.record_errors] == [0, 3, 4]
+    with pytest.raises(InvalidTimestamp):  # although the newest record is in range
+        accept(build_batch(news[:2], codec=codec), both, now_ms=10**6)
     accept(build_batch(news[1:3], codec=codec), both, now_ms=10**6)
 
 

@@ -64,11 +64,15 @@ def test_a_record_of_tomorrow_between_new_ones_is_refused(codec):
 @pytest.mark.parametrize("age_ms", [0, RECENT_MS, RECENT_MS + 1])
 @pytest.mark.parametrize("retention_ms", [1000, 21 * HOUR_MS, 7 * DAY_MS])
 @pytest.mark.parametrize("after_max_ms", [0, HOUR_MS, 365 * DAY_MS])
+@pytest.mark.parametrize("compression_type", ["producer", "uncompressed"])
 def test_no_valid_record_expires_early_and_none_more_than_a_twentieth_late(
-    count, age_ms, retention_ms, after_max_ms
+    count, age_ms, retention_ms, after_max_ms, compression_type
 ):
     config = replace(
-        DEFAULT, retention_ms=retention_ms, message_timestamp_after_max_ms=after_max_ms
+        DEFAULT,
+        retention_ms=retention_ms,
+        message_timestamp_after_max_ms=after_max_ms,
+        compression_type=compression_type,
     )
     log = log_with(batch_with([age_ms, -after_max_ms, age_ms], count), config)
     due_ms = NOW_MS + after_max_ms + retention_ms
