@@ -15,7 +15,7 @@ from kbroker.compat.differential.run import compare_brokers
 from kbroker.compat.differential.scenarios import all_scenarios, cluster_scenarios
 from kbroker.compat.kit.waiting import TIMEOUT_S, comes_to
 from tests.interop.quorum.node_requests import listed_brokers
-from tests.interop.quorum.nodes import BOTH, BROKER, CONTROLLER, nodes, start_together
+from tests.interop.quorum.nodes import BOTH, BROKER, CONTROLLER, ONE_REPLICA, nodes, start_together
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -24,13 +24,6 @@ if TYPE_CHECKING:
     from tests.interop.quorum.nodes import Node
 
 AT_ONCE = 12
-ONE_REPLICA = {
-    "offsets.topic.replication.factor": "1",
-    "transaction.state.log.replication.factor": "1",
-    "transaction.state.log.min.isr": "1",
-    "share.coordinator.state.topic.replication.factor": "1",
-    "share.coordinator.state.topic.min.isr": "1",
-}
 TIMING = {key: value for key, value in SETTINGS.items() if key != "node.id"}
 # A busy machine can hold up a node for seconds. An election or a fencing in only one cluster would
 # then change its responses: a forwarded CreateTopics is sent again, and finds its own topic.

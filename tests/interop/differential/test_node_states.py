@@ -26,11 +26,9 @@ from kbroker.wire.messages.create_topics import CreatableReplicaAssignment
 from kbroker.wire.messages.describe_cluster import DescribeClusterRequest
 from kbroker.wire.messages.describe_log_dirs import DescribeLogDirsRequest
 from tests.interop.quorum.node_requests import listed_brokers
-from tests.interop.quorum.nodes import BROKER, CONTROLLER, nodes, started
+from tests.interop.quorum.nodes import BROKER, CONTROLLER, ONE_REPLICA, nodes, started
 from tests.kbroker.broker.node.fencing import fence_together
 from tests.sim.broker import Caller
-
-from .test_clusters import ONE_REPLICA
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence

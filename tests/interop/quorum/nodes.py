@@ -37,6 +37,13 @@ if TYPE_CHECKING:
 CLUSTER_ID = "bWl4ZWQtY2x1c3Rlci0wMQ"
 BROKER, CONTROLLER = "broker", "controller"
 BOTH = f"{BROKER},{CONTROLLER}"
+ONE_REPLICA = {
+    "offsets.topic.replication.factor": "1",
+    "transaction.state.log.replication.factor": "1",
+    "transaction.state.log.min.isr": "1",
+    "share.coordinator.state.topic.replication.factor": "1",
+    "share.coordinator.state.topic.min.isr": "1",
+}
 
 
 class Node(BrokerProcess):
