@@ -88,7 +88,11 @@ def _not_reached(report: DrillReport, names_max: int) -> Iterator[str]:
         return
     told = {cell for each in report.missing_essentials for cell in each.cells}
     tried = [each for each in missed if not told.issuperset(cell.name for cell in each.cells)]
-    if tried:
+    if textless := [each for each in tried if each.reason.endswith(wording.NOTHING_TO_COMPARE)]:
+        names = _names([each.name for each in textless], "drill", names_max)
+        advice = "Give the seed a key and a free text that reach the results."
+        yield f"{names}: {wording.NOTHING_TO_COMPARE}. {advice}"
+    if tried := [each for each in tried if each not in textless]:
         names = _names([each.name for each in tried], "drill", names_max)
         why = "kbroker could not carry them out" if tried[1:] else tried[0].reason
         yield f"{names}: {_ended(why)} Try again with --only {tried[0].name}."

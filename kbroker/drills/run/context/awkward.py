@@ -17,6 +17,7 @@ from kbroker.drills.seed.inputs import NO_POSITION, Input, visible
 from kbroker.drills.seed.texts import CONTROL, Insertion, texts_of, with_insertion
 from kbroker.drills.troubles.context import Unreached
 from kbroker.drills.troubles.profile import TIMER_S
+from kbroker.drills.wording import NOTHING_TO_COMPARE
 from kbroker.harness.control.batches import Batch, encode
 from kbroker.harness.control.errors import InvalidArgument
 
@@ -34,7 +35,6 @@ POSITIONS_MAX: Final = 50  # of the seed's first records, among which one is cho
 TEXTS_MAX: Final = 3  # of that record
 FITTINGS: Final = 4  # corrections of a size, since the varints of lengths grow with it
 FILLERS: Final = "abcdefghijklmnoprstuvwy"  # without the letters of the marks
-NOTHING_TO_COMPARE: Final = "the check had nothing to compare"
 
 
 class AwkwardInput:

@@ -212,6 +212,15 @@ def test_a_trouble_that_did_not_happen_is_listed_once_with_what_to_do():
     ]
 
 
+def test_a_drill_that_had_nothing_to_compare_asks_for_another_seed_and_not_for_a_rerun():
+    reason = "no such text of the seed is in a result, so the check had nothing to compare"
+    drills = [replace(missed(each, cells=cells(not_reached=each)), reason=reason) for each in "ab"]
+    assert untested(run(*drills)) == [
+        "a and b: the check had nothing to compare. Give the seed a key and a free text that reach "
+        "the results."
+    ]
+
+
 def test_the_page_has_all_that_the_summary_has_no_room_for():
     gaps = [f"Gap {at}." for at in range(30)]
     impossible = [drill(f"d{at}", result="not reached", reason=f"reason {at}") for at in range(9)]
