@@ -19,8 +19,6 @@ _INT64_MAX = (1 << 63) - 1
 
 # A batch whose first timestamp is older than this always has its largest timestamp checked.
 RECENT_MS = 10_000
-# Retention may be longer by this share of retention.ms, to save reading every batch.
-_RETENTION_MARGIN_SHARE = 1 / 20
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -61,8 +59,7 @@ class LogConfig:
     # True if no setting makes an append read or rewrite a batch with ordinary timestamps.
     keeps_batches: bool = field(init=False, repr=False, compare=False)
     # If a recent batch is stored unread, a valid record in it is at most this much newer than its
-    # header says, and retention waits so much longer. It is 0 if every batch has its timestamps
-    # checked or replaced, which is also the case if the margin would be too long.
+    # header says. It is 0 if a setting has the timestamps of every batch checked or replaced.
     unread_margin_ms: int = field(init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:
@@ -76,13 +73,7 @@ class LogConfig:
         )
         object.__setattr__(self, "keeps_batches", keeps_batches)
         margin_ms = RECENT_MS + self.message_timestamp_after_max_ms
-        expires = self.deletes and self.retention_ms >= 0
-        if (
-            (expires and margin_ms > self.retention_ms * _RETENTION_MARGIN_SHARE)
-            or self.message_timestamp_type != "CreateTime"
-            or self.strict_records
-            or self.compacts
-        ):
+        if self.message_timestamp_type != "CreateTime" or self.strict_records or self.compacts:
             margin_ms = 0
         object.__setattr__(self, "unread_margin_ms", margin_ms)
 

@@ -195,7 +195,8 @@ class Log:
 
     def age_ms(self, segment: LogSegment, now_ms: int) -> int:
         """Return the age of the newest record of a segment."""
-        return now_ms + self.ages.added_ms(self.end_of(segment) - 1) - segment.largest_timestamp()
+        newest_ms = max(segment.largest_timestamp(), segment.read_max_timestamp)
+        return now_ms + self.ages.added_ms(self.end_of(segment) - 1) - newest_ms
 
     def update_config(self, config: LogConfig) -> None:
         """Replace the configuration. An open segment keeps its index settings."""

@@ -160,7 +160,7 @@ def prepare(
     ):
         if is_max_checked:
             return Prepared(view, header, NO_TIMESTAMP, False)
-        if _stays_unread(header, config, now_ms):
+        if _stays_unread(header, now_ms):
             return Prepared(view, header, NO_TIMESTAMP, False, True)
     return _apply_config(view, header, config, now_ms, is_client)
 
@@ -189,7 +189,7 @@ def _apply_config(
                 or max_timestamp < NO_TIMESTAMP
                 or config.message_timestamp_before_max_ms != INT64_MAX
             )
-            is_unread = not reads_records and _stays_unread(header, config, now_ms)
+            is_unread = not reads_records and _stays_unread(header, now_ms)
             if not reads_records and not is_unread:
                 try:
                     reads_records = not _has_right_max_timestamp(view, header, config)
@@ -219,9 +219,9 @@ def _apply_config(
     return Prepared(view, header, NO_TIMESTAMP, codec_wanted != codec_id, is_unread)
 
 
-def _stays_unread(header: BatchHeader, config: LogConfig, now_ms: int) -> bool:
+def _stays_unread(header: BatchHeader, now_ms: int) -> bool:
     """Return True if a batch is stored without comparing its largest timestamp with its records."""
-    if not config.unread_margin_ms or now_ms - header.base_timestamp > RECENT_MS:
+    if now_ms - header.base_timestamp > RECENT_MS:
         return False
     if header.record_count > _CHEAP_RECORDS_MAX:
         return True

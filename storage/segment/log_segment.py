@@ -75,6 +75,7 @@ class LogSegment:
         "is_age_known",
         "is_written",
         "offset_index",
+        "read_max_timestamp",
         "roll_jitter_ms",
         "suffix",
         "time_index",
@@ -115,6 +116,7 @@ class LogSegment:
         self.is_written = False  # since it was opened, so closing has work to do
         self.is_age_known = False  # whether the time index is known to have the largest timestamp
         self.has_unread_batches = True  # whether a header's largest timestamp may be wrong
+        self.read_max_timestamp = -1  # the largest that retention has found in the records
         self.created_ms = created_ms
         self.directory = directory
         self.roll_jitter_ms = roll_jitter_ms

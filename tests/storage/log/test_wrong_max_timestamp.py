@@ -9,9 +9,10 @@ import pytest
 from kbroker.harness.control.agent.aged_records import AgedRecords
 from kbroker.storage.append_origin import Origin
 from kbroker.storage.errors import InvalidTimestamp
+from kbroker.storage.log import unread_batches
 from kbroker.storage.log.follower_append import append_assigned
 from kbroker.storage.log.lifecycle import close
-from kbroker.storage.log.retention import delete_old_segments
+from kbroker.storage.log.retention import delete_old_segments, retention
 from kbroker.storage.log.timestamp_search import offset_for_timestamp, offset_of_max_timestamp
 from kbroker.storage.log_config import RECENT_MS, LogConfig
 from kbroker.storage.record.batch import TimestampType, set_max_timestamp
@@ -91,9 +92,48 @@ def test_an_unread_batch_does_not_expire_early_after_a_restart_or_on_a_follower(
 
 
 def test_an_unread_batch_expires_at_once_when_a_test_advances_the_clock():
-    log = log_with(batch_with([0, 0, 0], 500))
-    log.ages = AgedRecords([(500, 7 * DAY_MS + 1)])
-    assert delete_old_segments(log, NOW_MS) == 1
+    log = log_with(batch_with([0, -5, 0], 500))
+    log.ages = AgedRecords([(500, 7 * DAY_MS + 5)])
+    assert delete_old_segments(log, NOW_MS) == 0
+    assert delete_old_segments(log, NOW_MS + 1) == 1
+
+
+@pytest.mark.parametrize("step_bytes", [500, 5000, 1 << 20])
+@pytest.mark.parametrize("codec", [Codec.NONE, Codec.LZ4])
+def test_a_shortened_retention_counts_from_the_newest_record_of_any_unread_batch(
+    step_bytes, codec, monkeypatch
+):
+    monkeypatch.setattr(unread_batches, "STEP_BYTES", step_bytes)
+    log = open_at(new_disk(), DEFAULT)
+    for ahead_ms in (1, 2, HOUR_MS, 3):
+        log.append(batch_with([0, -ahead_ms, 0], 500, codec), leader_epoch=0, now_ms=NOW_MS)
+    log.update_config(replace(DEFAULT, retention_ms=5000))
+    assert delete_old_segments(log, NOW_MS + HOUR_MS + 5000) == 0
+    assert not list(retention(log, NOW_MS + HOUR_MS + 5000)), "it is read only once"
+    assert delete_old_segments(log, NOW_MS + HOUR_MS + 5001) == 1
+
+
+def test_a_batch_that_is_appended_while_its_segment_is_read_is_read_later():
+    log = log_with(batch_with([0, 0, 0], 500), replace(DEFAULT, retention_ms=5000))
+    for step in retention(log, NOW_MS + 5001):
+        step()
+        log.append(batch_with([0, -HOUR_MS, 0], 500), leader_epoch=0, now_ms=NOW_MS)
+    assert delete_old_segments(log, NOW_MS + HOUR_MS) == 0
+
+
+def test_a_record_that_kafka_would_refuse_does_not_keep_its_segment_beyond_the_margin():
+    log = log_with(batch_with([0, -365 * DAY_MS, 0], 500), replace(DEFAULT, retention_ms=5000))
+    assert delete_old_segments(log, NOW_MS + 5001) == 0
+    assert delete_old_segments(log, NOW_MS + 5001 + HOUR_MS + RECENT_MS) == 1
+
+
+def test_an_unreadable_batch_expires_by_its_header_and_later_batches_are_still_read(caplog):
+    config = replace(DEFAULT, retention_ms=5000, max_decompressed_batch_bytes=3600)
+    log = log_with(batch_with([0, -HOUR_MS, 0], 500, Codec.LZ4), config)
+    log.append(batch_with([0, -7, 0], 500), leader_epoch=0, now_ms=NOW_MS)
+    assert delete_old_segments(log, NOW_MS + 5007) == 0
+    assert "unreadable records expire by their header" in caplog.text
+    assert delete_old_segments(log, NOW_MS + 5008) == 1
 
 
 @pytest.mark.parametrize("count", [1, 3, 500])

@@ -13,7 +13,7 @@ from kbroker.storage.errors import InvalidRecord
 from kbroker.storage.record.builder import append_record
 from kbroker.storage.record.fast_scan import rising_deltas, timestamp_delta_range
 from kbroker.storage.record.record import keyed, spans
-from tests.storage.record.test_hostile_batches import PIECES, edited
+from tests.storage.record.damage import PIECES, edited
 
 # On both sides of each change in a varint's length.
 EDGES = [

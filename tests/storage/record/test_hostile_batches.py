@@ -32,10 +32,9 @@ from kbroker.storage.record.batch import (
 from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.storage.record.compression import Codec, compress
 from tests.storage.logs import NOW_MS, new_disk, open_at
+from tests.storage.record.damage import PIECES, edited
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-
     from kbroker.storage.log.unified_log import Log
 
 INT64 = st.one_of(
@@ -52,21 +51,6 @@ CONFIGS = (
         LogConfig(compression_type=name, message_timestamp_after_max_ms=2**63 - 1)
         for name in ("uncompressed", "gzip", "snappy", "lz4", "zstd")
     ),
-)
-# Boundary values for sizes, deltas and counts.
-PIECES = (
-    b"\xff" * 11,  # never ends
-    b"\xff\xff\xff\xff\x7f",  # more than 32 bits
-    b"\xff\xff\xff\xff\xff\xff\xff\xff\xff\x7f",  # more than 64
-    b"\xfe\xff\xff\xff\x0f",  # 2^31 - 1
-    b"\xff\xff\xff\xff\x0f",  # -2^31
-    b"\xfe\xff\xff\xff\xff\xff\xff\xff\xff\x01",  # 2^63 - 1
-    b"\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01",  # -2^63
-    b"\x00",
-    b"\x01",
-    b"\x03",
-    b"\x80",
-    b"\x7e",
 )
 
 new_records = st.builds(
@@ -95,14 +79,6 @@ header_edits = st.lists(
     ),
     max_size=2,
 )
-
-
-def edited(content: bytes, changes: Sequence[tuple[int, int, bytes]]) -> bytes:
-    out = bytearray(content)
-    for at, gone, new in changes:
-        at %= len(out) + 1
-        out[at : at + gone] = new
-    return bytes(out)
 
 
 def sealed(header: bytes, payload: bytes) -> bytes:
