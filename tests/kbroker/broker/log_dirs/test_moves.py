@@ -83,7 +83,7 @@ class MovablePartition:
         self.controller = Controller()
         self.home, self.target = self._directory("/home", HOME), self._directory("/target", TARGET)
         clock, config = WallClock(), BrokerConfig({"node.id": str(NODE_ID)})
-        configs = DynamicConfigs(config, self.cluster.image.configs)
+        self.configs = configs = DynamicConfigs(config, self.cluster.image.configs)
         self.store = store = LogStore([self.home, self.target], clock)
         self.assignments = Assignments(self.controller, NODE_ID, lambda: 1)
         self.moves = Moves(store, self.assignments, config, configs, clock)
@@ -116,6 +116,7 @@ class MovablePartition:
 
     def set_rate(self, rate: int | None, name: str = str(NODE_ID)) -> None:
         self.cluster.set_config(ResourceType.BROKER, name, MOVE_RATE, str(rate or 1 << 40))
+        self.configs.changed(ResourceType.BROKER, name)
 
 
 @pytest.mark.parametrize(
