@@ -59,6 +59,7 @@ SEAMS = {
     "kbroker/common/network/local_hosts.py": {"socket"},  # only for listeners on every interface
     "kbroker/common/network/transport.py": {"socket"},
     "kbroker/common/network/binding.py": {"socket"},  # for that transport
+    "kbroker/common/network/reserved_port.py": {"socket"},  # likewise
     "kbroker/common/network/connection_info.py": {"socket"},  # only formats an address
     "kbroker/client/json_records.py": {"datetime"},  # only parses a time
     "storage/checkpoint/leader_epoch_cache.py": {"threading"},
