@@ -17,9 +17,14 @@ if TYPE_CHECKING:
 
 _OF_TEXTS: Final = ("text-garbled", "text-unescaped", "text-merged", "retried-without-end")
 # Add the id of a new mistake or symptom here. A star stands for its variable part.
-OWN_IDS: Final = (*SENTENCES, "acks-1", "missing-topic:*", "lost-on-the-way:*", *_OF_TEXTS)
+OWN_IDS: Final = (
+    *SENTENCES,
+    *("acks-1", "missing-topic:*", "lost-on-the-way:*", "aborted-records-read"),
+    *_OF_TEXTS,
+)
 LIBRARY_IDS: Final = frozenset(each.id for each in KNOWN_BUGS if each.id)
-_IDS: Final = (*OWN_IDS, *sorted(LIBRARY_IDS), *RULE_NAMES)
+# A mistake may have the name of the checker's rule that finds it too.
+_IDS: Final = tuple(dict.fromkeys((*OWN_IDS, *sorted(LIBRARY_IDS), *RULE_NAMES)))
 # By the beginnings of their ids, the mistakes and symptoms whose variable part is known in advance.
 _OF_LINKS: Final = ("call-made-again", "failed-call-")
 _OF_BAD_RECORDS: Final = ("bad-record-",)
