@@ -167,12 +167,36 @@ def codecs(peer: Peer) -> None:
 def not_compressed(peer: Peer) -> None:
     """Produce batches whose content does not match the codec in their header."""
     version = peer.last(ProduceRequest)
+    # kbroker reads a batch that is some seconds old, so a slow run would have another result.
+    plain = batch(peer, b"x", timestamps=[peer.now_ms + 600_000])
     for config in ("producer", "uncompressed", "gzip", "zstd"):
         topic = make_topic(peer, f"to-{config}", len(Codec), compression_type=config)
         for codec in list(Codec)[1:]:
-            records = with_field(batch(peer, b"x"), ATTRIBUTES_AT, ">h", int(codec))
+            records = with_field(plain, ATTRIBUTES_AT, ">h", int(codec))
             request = produce_request(topic, records, version=version, partition=int(codec))
             peer.probe(f"{codec.name} to {config}", request, version)
+
+
+@scenario(ProduceRequest)
+def last_timestamp_as_largest(peer: Peer) -> None:
+    """Produce batches whose header has the last record's timestamp, as kafka-go writes them."""
+    version = peer.last(ProduceRequest)
+    for label, (first, second, last), count in (
+        ("days old", (9 * 24 * 60, 0, 8 * 24 * 60), 100),
+        ("minutes old", (30, 10, 20), 100),
+        ("tomorrow", (0, -24 * 60, 0), 3),
+    ):
+        topic = make_topic(peer, label.replace(" ", "-"))
+        ages_min = [first, second, *[last] * (count - 2)]
+        stamps = [peer.now_ms - age * 60_000 for age in ages_min]
+        records = batch(peer, *[b"x"] * count, timestamps=stamps)
+        records = with_field(records, MAX_TIMESTAMP_AT, ">q", stamps[-1])
+        peer.probe(label, produce_request(topic, records, version=version), version)
+        read_back(peer, label, topic)
+        wanted = ListOffsetsPartition(partition_index=0, timestamp=peer.now_ms - 15 * 60_000)
+        topics = [ListOffsetsTopic(name=topic.name, partitions=[wanted])]
+        search = ListOffsetsRequest(replica_id=-1, topics=topics)
+        peer.probe(f"{label}: search", search, peer.last(ListOffsetsRequest))
 
 
 @scenario(ProduceRequest)
