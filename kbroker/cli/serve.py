@@ -69,7 +69,7 @@ The advertised address
 A client uses its bootstrap address only to ask for the brokers' addresses, and then connects to
 those. By default, kbroker returns the listener's host if that is a name, such as localhost, and
 otherwise the local address at which the client's connection arrived, or 127.0.0.1 for ::1 unless
-the listener's host is an IPv6 address. Other nodes on its machine get the same host. That is right
+the listener's host is an IPv6 address. A local cluster does so for all nodes. That is right
 unless something translates addresses, such as a container's published port, NAT or a tunnel. Then
 the first connection works and the next one fails. Give the address that clients can reach, as here
 for a container that runs with `-p 19092:9092`:

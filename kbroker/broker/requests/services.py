@@ -127,8 +127,10 @@ class Services(NodeServices):
         endpoint = broker.endpoints.get(connection.listener)
         if endpoint is None:
             return None
+        if str(node_id) not in self.config.kbroker_local_node_ids:
+            return endpoint.host, endpoint.port, broker.rack
         # Brokers on every interface register their machine's name, which a client may not resolve.
-        # It reaches those on our machine where it has reached us.
+        # The name alone proves nothing: another broker may listen on its address only.
         own = self.image.brokers.get(self.node_id)
         ours = None if own is None else own.endpoints.get(connection.listener)
         is_beside = ours is not None and ours.host == endpoint.host

@@ -125,6 +125,13 @@ class OwnKeys(Keyed):
         doc="The names of listeners on 127.0.0.1 that also listen on ::1, if the machine has it. "
         "Commands and fixtures set it for a listener whose host you leave to them.",
     )
+    kbroker_local_node_ids = Key[Strings](
+        "kbroker.local.node.ids",
+        LIST,
+        (),
+        doc="Set for the nodes of a local cluster: those that listen on the same interfaces as "
+        "this one, so that a client reaches them at the host that it dialled.",
+    )
     kbroker_max_decompressed_batch_bytes = Key(
         "kbroker.max.decompressed.batch.bytes",
         INT,

@@ -27,10 +27,11 @@ LISTENER: Final = "CONTROLLER"
 REPLICAS_MAX: Final = 3
 STEP: Final = 10  # from the ports of one node to those of the next
 PID_FILE: Final = "kbroker.pid.file"
+_LOCAL_NODE_IDS: Final = "kbroker.local.node.ids"
 # Keys that nodes cannot share, besides those that `node_keys` sets.
 _OF_ONE_NODE: Final = (
     *("advertised.listeners", "broker.id", "controller.quorum.bootstrap.servers"),
-    *("log.dir", "metadata.log.dir", PID_FILE),
+    *("log.dir", "metadata.log.dir", PID_FILE, _LOCAL_NODE_IDS),
 )
 
 
@@ -93,6 +94,7 @@ def node_keys(node_id: int, ports: Sequence[Ports], data: str) -> dict[str, str]
         "listeners": f"{clients},{LISTENER}://{HOST}:{own.controllers}",
         # A user who names 127.0.0.1 gets no socket on ::1.
         **({} if own.host == HOST else {IPV6_LOOPBACK: on_ipv6}),
+        **({} if own.host is None else {_LOCAL_NODE_IDS: ",".join(map(str, by_id))}),
         "controller.listener.names": LISTENER,
         "controller.quorum.voters": ",".join(voters),
         "log.dirs": data,

@@ -45,12 +45,13 @@ class ClusterImage:
         node_id: int,
         *,
         listener: str = LISTENER,
+        host: str | None = None,
         fenced: bool = False,
         rack: str | None = None,
         cordoned: Sequence[bytes] | None = None,
     ) -> ImageDelta:
         end_point = BrokerEndpoint(
-            name=listener, host=f"host{node_id}", port=9000 + node_id, security_protocol=0
+            name=listener, host=host or f"host{node_id}", port=9000 + node_id, security_protocol=0
         )
         return self.replay(
             RegisterBrokerRecord(

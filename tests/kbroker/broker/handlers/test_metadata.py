@@ -65,6 +65,15 @@ async def test_metadata_lists_only_unfenced_brokers_that_have_the_clients_listen
     assert response.topics == []
 
 
+async def test_only_the_nodes_of_a_local_cluster_get_the_dialled_host() -> None:
+    rig = ClusterRig({"kbroker.local.node.ids": "1,2,3"})
+    rig.add_broker(2, host="host1")
+    rig.add_broker(3)  # restarted with advertised.listeners
+    rig.add_broker(4, host="host1")  # on this machine, but it may listen on that address alone
+    response = await ask(rig, named())
+    assert [each.host for each in response.brokers] == [DIALLED[0], DIALLED[0], "host3", "host1"]
+
+
 @pytest.mark.parametrize(("version", "topics"), [(0, []), (1, None), (13, None)])
 async def test_a_null_topic_list_or_an_empty_one_in_v0_returns_all_topics(
     version: int, topics: list[MetadataRequestTopic] | None
