@@ -23,6 +23,7 @@ from kbroker.local.environment import client_environment, command_environment
 from kbroker.local.preparation import broker_process, end_start
 from kbroker.local.settings import broker_settings, with_test_defaults
 from kbroker.local.stop_signals import receiving_stop_signals
+from kbroker.local.variables.environment import configures_broker
 from kbroker.system import commands
 from kbroker.system.processes import STOP_SIGNALS, hang_up_signals, restoring_descriptor_limit
 
@@ -149,6 +150,7 @@ def _run_with_cluster(
             lambda _, bootstrap, signals: _run_command(command, bootstrap, signals),
             serve=serve_file,
             signals=ending_signals(),
+            hidden_variables=set(filter(configures_broker, os.environ)),
             topics=[parse_topic(text) for text in arguments.topic],
         )
     return INTERRUPTED_STATUS if status is None else status

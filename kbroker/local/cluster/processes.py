@@ -24,7 +24,7 @@ from kbroker.system import children
 from kbroker.system.processes import HAS_FORKS_AND_SIGNALS, SIGCONT, SIGKILL, send_signal
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Collection, Sequence
     from signal import Signals
 
     from .files import NodeFiles
@@ -100,7 +100,9 @@ class NodeProcess:
             return None
 
 
-def launch(nodes: Sequence[NodeFiles], cluster_id: str) -> list[NodeProcess] | NodeFiles:
+def launch(
+    nodes: Sequence[NodeFiles], cluster_id: str, hidden_variables: Collection[str]
+) -> list[NodeProcess] | NodeFiles:
     """Start a process for each node, and hold back signals. Raises UserError if that fails.
 
     The parent gets the processes, and each fork gets the node that it must `become`. Call this
@@ -109,9 +111,10 @@ def launch(nodes: Sequence[NodeFiles], cluster_id: str) -> list[NodeProcess] | N
     if HAS_FORKS_AND_SIGNALS:
         import_ahead()  # once for all nodes
         gc.freeze()  # a collection in a child would touch, and so copy, every object
+    visible = {name: text for name, text in os.environ.items() if name not in hidden_variables}
     # The files already have the settings from the environment that apply.
-    applied = read_environment(os.environ).variables.values()
-    environment = {name: text for name, text in os.environ.items() if name not in applied}
+    applied = read_environment(visible).variables.values()
+    environment = {name: text for name, text in visible.items() if name not in applied}
     environment |= {CLUSTER_ID: cluster_id, NODE_VARIABLE: "1"}
     children.hold_back_signals()  # a launcher that exited now would orphan its nodes
     launched: list[NodeProcess] = []
@@ -122,8 +125,8 @@ def launch(nodes: Sequence[NodeFiles], cluster_id: str) -> list[NodeProcess] | N
             if (child := children.start_bound(command, environment, log.fd)) is None:
                 for each in launched:
                     each.abandon()
-                for name in applied:
-                    os.environ.pop(name, None)
+                for name in sorted(os.environ.keys() - environment.keys()):
+                    del os.environ[name]
                 os.environ[CLUSTER_ID] = cluster_id
                 children.release_signals()
                 return node

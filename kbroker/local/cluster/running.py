@@ -26,7 +26,7 @@ from .topics import create_topics
 from .watch import Watch
 
 if TYPE_CHECKING:
-    from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
+    from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapping, Sequence
 
     from kbroker.common.inputs import TopicArgument
 
@@ -46,6 +46,7 @@ def run_cluster(
     signals: Sequence[signal.Signals],
     directory: str | None = None,
     new_cluster_id: str | None = None,
+    hidden_variables: Collection[str] = (),
     racks: Sequence[str] = (),
     topics: Sequence[TopicArgument] = (),
     around: Callable[[], AbstractAsyncContextManager[None]] = nullcontext,
@@ -56,6 +57,7 @@ def run_cluster(
     fork, with that node's exit status. Without `directory`, the data is temporary and the nodes
     are killed at the end. Raises UserError if the cluster cannot start.
     The launcher enters `around` before it waits for the nodes, and leaves it after their end.
+    The nodes do not inherit `hidden_variables`.
     """
     temporary = None
     if (path := directory) is None:
@@ -64,7 +66,7 @@ def run_cluster(
     try:
         cluster_id = cluster_id_of(path, node_ids(ports)) or new_cluster_id
         cluster_id = cluster_id or uuid_text(random_uuid(random.SystemRandom()))
-        launched = launch(write_nodes(path, ports, settings, racks), cluster_id)
+        launched = launch(write_nodes(path, ports, settings, racks), cluster_id, hidden_variables)
     except BaseException:
         if temporary is not None:
             temporary.remove()

@@ -109,6 +109,13 @@ def read_environment(
     return Environment(settings, variables, listeners, tuple(ignored), is_for_bitnami)
 
 
+def configures_broker(variable: str) -> bool:
+    """Return True if `serve` takes a key, topics or logins from a variable of this name."""
+    if variable == "KAFKA_CREATE_TOPICS" or is_of_bitnami(variable):
+        return True
+    return variable.startswith(_PREFIX) and is_known(_key(variable.removeprefix(_PREFIX)))
+
+
 def is_of_bitnami(variable: str) -> bool:
     """Return True if only Bitnami's image has a variable of this name."""
     return variable.startswith(_OTHER_PREFIX) or _OF_BITNAMI.fullmatch(variable) is not None

@@ -245,3 +245,21 @@ def test_kbroker_run_with_nodes_gives_its_command_a_cluster(tmp_path: Path) -> N
     assert {each["leader"] for each in partitions} == {1, 2}
     assert list(tmp_path.iterdir()) == []
     assert running(tmp_path) == []
+
+
+@pytest.mark.slow
+def test_the_variables_of_images_reach_the_command_of_run_but_not_its_nodes() -> None:
+    variables = {
+        "KAFKA_CREATE_TOPICS": "other:1:1",
+        "KAFKA_LOG_DIRS": r"C:\users",  # not a valid value of a property
+        **dict.fromkeys(("KAFKA_NUM_PARTITIONS", "KAFKA_CFG_NUM_PARTITIONS"), "3"),
+        **dict.fromkeys(("KAFKA_BROKER_RACK", "KAFKA_CFG_BROKER_RACK"), "r"),
+    }
+    status = "import kbroker.cli; sys.exit(kbroker.cli.main('cluster status --json'.split()))"
+    command = printing("KAFKA_CREATE_TOPICS", then=status)
+    done = run("run", "--nodes=1", "--topic=t", "--", *command, env=os.environ | variables)
+    assert (done.returncode, done.stderr) == (0, "")
+    printed, _, described = done.stdout.partition("\n")
+    assert printed == "other:1:1"
+    found = json.loads(described)
+    assert (found["topics"], found["partitions"], found["brokers"][0]["rack"]) == (1, 1, None)
