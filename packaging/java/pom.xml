@@ -88,7 +88,7 @@
         <artifactId>maven-surefire-plugin</artifactId>
         <version>3.5.4</version>
         <configuration>
-          <!-- StartOptionsTest changes the JVM's variables. -->
+          <!-- Some tests change the JVM's variables. -->
           <argLine>-XX:TieredStopAtLevel=1 -XX:+UseSerialGC --add-opens=java.base/java.util=ALL-UNNAMED</argLine>
         </configuration>
       </plugin>

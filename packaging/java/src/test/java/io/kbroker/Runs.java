@@ -4,6 +4,7 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.io.IOException;
+import java.lang.reflect.Field;
 import java.net.BindException;
 import java.net.InetAddress;
 import java.net.ServerSocket;
@@ -60,6 +61,14 @@ public final class Runs {
             text.append(each).append('\n');
         }
         assertTrue(text.toString().contains(expected), text::toString);
+    }
+
+    /** Returns the map behind System.getenv(), which libraries such as JUnit Pioneer change too. */
+    @SuppressWarnings("unchecked")
+    public static Map<String, String> variables() throws ReflectiveOperationException {
+        Field field = System.getenv().getClass().getDeclaredField("m");
+        field.setAccessible(true);
+        return (Map<String, String>) field.get(System.getenv());
     }
 
     public static boolean isRunning(KBroker kafka) {

@@ -1,27 +1,18 @@
 package io.kbroker;
 
 import static io.kbroker.Runs.assertSays;
+import static io.kbroker.Runs.variables;
 import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import java.lang.reflect.Field;
 import java.net.URI;
-import java.util.Map;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 
 class StartOptionsTest {
-    /** Returns the map behind System.getenv(), which libraries such as JUnit Pioneer change too. */
-    @SuppressWarnings("unchecked")
-    private static Map<String, String> variables() throws ReflectiveOperationException {
-        Field field = System.getenv().getClass().getDeclaredField("m");
-        field.setAccessible(true);
-        return (Map<String, String>) field.get(System.getenv());
-    }
-
     @Test
     void aVariableAppliesToTheStartsWhileItIsSet() throws Exception {
         KBroker.builder().start().close();

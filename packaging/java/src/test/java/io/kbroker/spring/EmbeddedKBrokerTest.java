@@ -1,6 +1,7 @@
 package io.kbroker.spring;
 
 import static io.kbroker.Runs.assertSays;
+import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertNotNull;
@@ -13,6 +14,11 @@ import io.kbroker.Fault;
 import io.kbroker.KBroker;
 import io.kbroker.Runs;
 import io.kbroker.StartOptions;
+import java.io.IOException;
+import java.net.HttpURLConnection;
+import java.net.URI;
+import java.net.URL;
+import java.util.Base64;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
@@ -168,6 +174,35 @@ class EmbeddedKBrokerTest {
             assertNull(environment.getProperty("spring.kafka.bootstrap-servers"));
             assertEquals("SASL_SSL", environment.getProperty("spring.kafka.properties.security.protocol"));
             assertEquals(kafka.registryUrl(), environment.getProperty("spring.kafka.properties.schema.registry.url"));
+            assertNull(environment.getProperty("spring.kafka.properties.basic.auth.credentials.source"));
+        }
+    }
+
+    @SpringJUnitConfig(Empty.class)
+    @EmbeddedKBroker(registry = true)
+    @DirtiesContext
+    static class RegistryWithALogin {
+        @Test
+        void test(@Autowired Environment environment) throws IOException {
+            UnaryOperator<String> client = key -> environment.getProperty("spring.kafka.properties." + key);
+            URL subjects = URI.create(client.apply("schema.registry.url") + "/subjects").toURL();
+            assertEquals(401, ((HttpURLConnection) subjects.openConnection()).getResponseCode());
+
+            assertEquals("USER_INFO", client.apply("basic.auth.credentials.source"));
+            String login = Base64.getEncoder().encodeToString(client.apply("basic.auth.user.info").getBytes(UTF_8));
+            var connection = (HttpURLConnection) subjects.openConnection();
+            connection.setRequestProperty("Authorization", "Basic " + login);
+            assertEquals(200, connection.getResponseCode());
+        }
+    }
+
+    @Test
+    void clientsGetTheLoginOfTheRegistry() throws Exception {
+        Runs.variables().put("KBROKER_REGISTRY_LOGIN", "app:p@ss:word\n");
+        try {
+            Runs.pass(RegistryWithALogin.class);
+        } finally {
+            Runs.variables().remove("KBROKER_REGISTRY_LOGIN");
         }
     }
 
