@@ -6,7 +6,7 @@ import re
 import pytest
 
 from kbroker.cli import main
-from kbroker.cli.shared.times import now_ms
+from kbroker.cli.shared.times import now_ms, time_text
 from kbroker.client.json_records import SchemaContext, parse_record
 from kbroker.client.notes import NOTES_MAX, Notes
 from kbroker.common.inputs import UserError
@@ -399,9 +399,12 @@ def test_produce_warns_once_if_the_topics_retention_will_soon_delete_a_record(
     topic = tmp_path.name
     shared.create_topics([f"{topic}:1:{config}" if config else topic])
     old = {"key": "k", "value": "v", "timestamp": now_ms() - age_days * DAY_MS}
-    path = write(tmp_path, old | {"timestamp": now_ms() - 1}, old, old)
+    new = old | {"timestamp": now_ms() - 1}
+    path = write(tmp_path, new, old, new, old | {"timestamp": old["timestamp"] + 1})
     assert main(["produce", topic, "--json", "--file", path, "--bootstrap", shared.bootstrap]) == 0
-    assert capfd.readouterr().err.count("may be deleted soon") == warns
+    errors = capfd.readouterr().err
+    assert errors.count("may be deleted soon") == warns
+    assert (time_text(old["timestamp"]) in errors) == warns
 
 
 def test_produce_sends_old_records_if_it_may_not_read_the_retention(kafka, tmp_path, capfd):

@@ -47,6 +47,17 @@ async def main():
 
 trio.run(main)
 """
+COLLECTING = """
+import gc, sys
+from kbroker.cli import main
+
+def tell(event, arguments):
+    if event == "subprocess.Popen" and arguments[0].endswith("true"):
+        print(gc.isenabled())
+
+sys.addaudithook(tell)
+sys.exit(main(sys.argv[1:]))
+"""
 
 
 @pytest.mark.parametrize(
@@ -68,3 +79,8 @@ def test_a_low_limit_on_open_files_is_raised_for_the_broker_but_not_for_the_user
     command = [*limited, sys.executable, *words, sys.executable, "-c", CLIENT]
     subprocess.run(command, cwd=tmp_path, timeout=TIMEOUT_S, check=True)
     assert ((tmp_path / "limit").read_text() == f"256{os.linesep}") == keeps_limit
+
+
+def test_run_collects_garbage_again_before_its_command_starts():
+    command = [sys.executable, "-c", COLLECTING, "run", "--", "true"]
+    assert subprocess.check_output(command, text=True, timeout=TIMEOUT_S) == "True\n"
