@@ -9,6 +9,7 @@ import pytest
 
 from kbroker.drills.judge.account import (
     EXCUSED,
+    EXPLANATIONS,
     HIDDEN,
     NOT_COMPARED,
     NOT_JUDGED,
@@ -83,7 +84,9 @@ def test_a_repeat_that_looks_like_another_outcome_is_listed_as_not_checked():
     report = replay(without_further_calm_rounds(load("pod-name-with-invariant"))).report()
 
     assert (report.bugs, report.unverified_promises) == ([], ["exactly-once"])
-    sentence = f"exactly-once for some records, since {Exemption.INVARIANT}."
+    sentence = (
+        f"exactly-once was not checked for some records, since {EXPLANATIONS[Exemption.INVARIANT]}"
+    )
     assert sentence in report.drills[1].unchecked
     assert "exactly-once   UNPROVEN" in text.details(report)
     assert f"times, since {Exemption.INVARIANT}." in html_text(report)
@@ -97,7 +100,7 @@ def test_a_repeat_with_other_values_does_not_count_as_held_under_at_least_once()
     page.history.update(dict.fromkeys(page.history, page.outputs))
 
     assert promises_of(recording) == {"at-least-once": (47, 0, {OTHER_VALUES: 1})}
-    assert f"for some records, since {OTHER_VALUES}." in unwrapped(
+    assert f"for some records, since {EXPLANATIONS[OTHER_VALUES]}" in unwrapped(
         text.details(replay(recording).report())
     )
 
@@ -203,7 +206,11 @@ def test_exactly_once_fails_the_calm_run_if_it_applies_only_to_topics_between_se
 
 @pytest.mark.parametrize(
     ("identify", "omitted"),
-    [([], []), (["key", "id", "number"], []), (["key", "id"], ["the field number of invoices."])],
+    [
+        ([], []),
+        (["key", "id", "number"], []),
+        (["key", "id"], ["the field number of invoices. Add any that matter."]),
+    ],
 )
 def test_the_calm_run_lists_the_fields_that_identify_leaves_out(identify, omitted):
     unchecked = calm_of("counts-in-memory", identify=identify).observed.transcript.unchecked

@@ -43,12 +43,12 @@ def test_a_loss_that_the_checker_sees_too_prints_one_entry():
     ("name", "harm"),
     [
         ("no-commit", "duplicates at a clean restart"),
-        ("exits-at-bad-record", "a stop at an unreadable record"),
+        ("exits-at-bad-record", "getting stuck at an unreadable record"),
     ],
 )
 def test_the_summary_names_a_tolerated_harm_and_how_to_fail_on_it(form, name, harm):
     text = form(report_of(name, expect="at-least-once"))
-    assert f"which include {harm}. --fail-on warning fails the run on them." in unwrapped(text)
+    assert f"such as {harm}. To fail on them, add --fail-on warning." in unwrapped(text)
     strict = report_of(name, expect="at-least-once", fail_on="warning")
     assert (strict.has_failed, "which include" in form(strict)) == (True, False)
 
@@ -66,13 +66,14 @@ def test_many_masked_fields_are_summed_up_and_the_files_list_them_all():
     report = replayed.report()
 
     summed = "80 fields in 40 places, namely at, column 0, column 1, column 2, column 3 and 36 more"
-    assert f"What differs between calm rounds: {summed}." in report.drills[0].unchecked
+    advice = "No action is needed for times and random ids."
+    assert f"What differs even when nothing fails: {summed}. {advice}" in report.drills[0].unchecked
     assert len(json.loads(json_text(report))["drills"][0]["masked"]) == 80
     assert "column 39 of topic39" in words(page_of(report).find("body"))
 
 
 def test_a_field_that_only_a_further_calm_round_has_masked_is_listed_as_not_checked():
-    assert "What differs between calm rounds" in details(report_of("pod-name-with-invariant"))
+    assert "What differs even when nothing fails" in details(report_of("pod-name-with-invariant"))
 
 
 def test_a_calm_run_lists_each_lost_result_once_although_the_other_round_repeats_it():

@@ -11,6 +11,7 @@ from collections import Counter
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.drills.verdicts import BROKEN, HELD
+from kbroker.drills.wording import NO_ACTION
 
 from .compare.differences import Differences, Exemption
 from .compare.outputs import is_too_high
@@ -41,6 +42,24 @@ NOT_ITS_REPEAT: Final = "the duplicate is due to an earlier service, or to one w
 BAD_RECORD: Final = "a further result may be that of the bad record"
 OTHER_VALUES: Final = "they have a further result whose values the calm run did not have"
 HIDDEN: Final = "another harm in the same round hides what became of them"
+# The reasons are keys in the JSON. The summary has these plainer words, which say what to do.
+EXPLANATIONS: Final[dict[str, str]] = {
+    NOT_JUDGED: f"kbroker had to discard that attempt. {NO_ACTION}",
+    NOT_COMPARED: f"they were only extra load, or time ran out. {NO_ACTION}",
+    IN_TABLE: "a compacted topic keeps only the last record of each key. To compare all records, "
+    "do not make it compacted in the seed.",
+    NO_NEIGHBOUR: "their key has no other result that differs. Give each key of the seed several "
+    "records, with {{id}}.",
+    EXCUSED: "their harm is only a warning. Read the warnings above.",
+    NOT_ITS_REPEAT: f"a service without that promise has duplicated them. {NO_ACTION}",
+    BAD_RECORD: f"an extra result may belong to a bad record that kbroker sent. {NO_ACTION}",
+    OTHER_VALUES: "a duplicate had other values than the original. To forbid that, add --expect "
+    "exactly-once.",
+    HIDDEN: "another bug or warning hides what became of them. Fix that one first.",
+    Exemption.INVARIANT: "--invariant allows results to differ. Let its command check them.",
+    Exemption.FEED: f"the service did not accept them from --feed. {NO_ACTION}",
+    Exemption.SET_ASIDE: "they went to a dead-letter topic. Check that you want them there.",
+}
 # With these reasons the judge has seen a difference, and no finding tells the user of it.
 _UNREPORTED: Final = (Exemption.INVARIANT, Exemption.FEED, BAD_RECORD, OTHER_VALUES, HIDDEN)
 _PROMISES: Final[dict[object, PromiseName]] = {
@@ -200,4 +219,7 @@ class Accountant:
 def unreported_in(account: Account) -> list[str]:
     """Return a sentence for "Not checked" on each kind of difference that has no finding."""
     found = dict.fromkeys((name, state) for name, state, _ in account if state in _UNREPORTED)
-    return [f"{promise} for some records, since {reason}." for promise, reason in found]
+    return [
+        f"{promise} was not checked for some records, since {EXPLANATIONS[reason]}"
+        for promise, reason in found
+    ]

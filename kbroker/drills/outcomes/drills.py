@@ -32,7 +32,8 @@ if TYPE_CHECKING:
 
 UNTRIED: Final = "the budget left no time for it"
 BACKLOG_RESULTS: Final = (
-    "The results of the backlog, because its records duplicate those of the seed."
+    "The results of the backlog, because its records duplicate those of the seed. Put {{id}} "
+    "into the seed where it reaches the results."
 )
 _WORST_FIRST: Final = ("failed", "warning", "ok", "not reached", "untried")
 

@@ -35,4 +35,4 @@ def _harms_in(verdict: Verdict) -> Iterator[str]:
         yield "duplicates at a clean restart"
     if "stuck" in rules and cell.bad_record is not None:
         is_valid = not cell.has_unreadable_record
-        yield "a stop at an awkward record" if is_valid else "a stop at an unreadable record"
+        yield f"getting stuck at an {'unusual but valid' if is_valid else 'unreadable'} record"

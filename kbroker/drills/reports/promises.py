@@ -21,6 +21,7 @@ State: TypeAlias = Literal["held", "held so far", "not checked", "UNPROVEN", "BR
 FAILING: Final[tuple[State, ...]] = ("UNPROVEN", "BROKEN")
 TEXT_CHARACTERS_MAX: Final = 63  # with the promise's name, that fills a line of 80
 OTHER_CHECKS: Final = "other checks"  # for failures that break none of the promises
+_SEE_WARNINGS: Final = ", but see the warnings above"
 _MEANINGS: Final[dict[PromiseName, str]] = {
     "at-least-once": "no record was lost, stuck or given a wrong result",
     "exactly-once": "no duplicates where you have ruled them out",
@@ -109,10 +110,11 @@ def _unbroken(
         return _line(name, "UNPROVEN", detail="kbroker could not cause a required scenario")
     if not scenarios_tried(report):
         return _line(name, "not checked", detail=f"no {SCENARIO} was tried")
-    if warned or accepted:
-        excuses = {"warnings": warned, "accepted bugs": accepted}
-        but = names_text([each for each, harms in excuses.items() if harms])
-        return _line(name, _held(report), f", except for {but}", _harms_text([*warned, *accepted]))
+    if accepted:
+        but = ", except for accepted bugs" + " and the warnings above" * bool(warned)
+        return _line(name, _held(report), but, _harms_text([*warned, *accepted]))
+    if warned:
+        return _line(name, _held(report), _SEE_WARNINGS, _harms_text(warned))
     if counts is not None and counts.broken:
         return _line(name, _held(report), ", except for harm that no rerun has confirmed")
     if counts is None or not counts.held or counts.is_unverified:
@@ -133,7 +135,7 @@ def _of_suite(report: DrillReport) -> list[PromiseLine]:
         report, "Kafka clients", mistaken, "no mistake that loses, duplicates or reorders records"
     )
     if clients.state == _held(report) and any(each.level == "warning" for each in findings):
-        clients = _line(clients.name, clients.state, ", except for warnings")
+        clients = _line(clients.name, clients.state, _SEE_WARNINGS)
     return [_of_runs(report, "your tests", red, "they passed in each scenario"), clients]
 
 

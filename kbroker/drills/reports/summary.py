@@ -32,7 +32,7 @@ def summary_lines(report: DrillReport) -> list[str]:
     """Return at most LINES_MAX lines of at most WIDTH characters."""
     head = [*_wrapped(_verdict(report)), *_wrapped(_basics_text(report))]
     head += [f"  {each.name:<{NAME_WIDTH}} {each.text}" for each in promise_lines(report)]
-    order = "" if report.order is None else f" --order {report.order} reruns the same scenarios."
+    order = "" if report.order is None else f" To rerun these scenarios: --order {report.order}"
     tail = [
         *_wrapped(_next_step(report)),
         *_wrapped(f"--report FILE writes the HTML report.{order}"),
@@ -93,10 +93,10 @@ def _next_step(report: DrillReport) -> str:
     if report.has_failed or not scenarios_tried(report):
         return f'Next: follow the first advice under "{TITLE}", and run this again.'
     if _warning_count(report):
-        harms = f", which include {names_text(report.tolerated)}" if report.tolerated else ""
+        harms = f", such as {names_text(report.tolerated)}" if report.tolerated else ""
         can_fail = any(each.has_warning for each in report.drills)
-        strict = " --fail-on warning fails the run on them." * can_fail
-        return f"Next: read the warnings above{harms}.{strict}"
+        strict = " To fail on them, add --fail-on warning." * can_fail
+        return f"Next: decide whether to fix the warnings above{harms}.{strict}"
     if any(each.state == "no longer fails" for each in report.accepted):
         return "Next: remove the [[accept]] entry of each bug above that no longer fails."
     if report.interrupted_by or report.accepted:
@@ -112,7 +112,7 @@ def _listed(items: Sequence[str], lines_max: int) -> list[str]:
     for shown in range(len(blocks), 0, -1):
         lines = [f"{TITLE}:", *(line for each in blocks[:shown] for line in each)]
         if rest := len(items) - shown:
-            lines.append(f"  - {count_text(rest, 'more item')}, which the HTML report lists.")
+            lines.append(f"  - {count_text(rest, 'more gap')}. To see all, add --report FILE.")
         if len(lines) <= lines_max:
             return lines
     return []

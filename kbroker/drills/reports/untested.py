@@ -6,7 +6,8 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.common.text import printable
 from kbroker.drills import wording
-from kbroker.drills.wording import names_text, one_line
+from kbroker.drills.judge.account import EXPLANATIONS
+from kbroker.drills.wording import NO_ACTION, names_text, one_line
 
 from .coverage import SCENARIO, essential_text, is_unplanned, scenarios_tried, services_without_own
 from .promises import promises_in
@@ -19,6 +20,7 @@ if TYPE_CHECKING:
 TITLE: Final = "Not tested"
 NAMES_MAX: Final = 3
 _UNRESTRICTED: Final = "Run without --only and --skip."
+_ADD_OPTION: Final = ": add --"  # in a reason that says what makes its drill possible
 # The promises that the user can add, each with the harm that it forbids, a noun and the option.
 _OPTIONAL: Final = (
     ("exactly-once", "repeated", "duplicates", "--expect exactly-once"),
@@ -56,9 +58,9 @@ def _left_out(report: DrillReport, names_max: int) -> Iterator[str]:
     if report.interrupted_by:
         advice = "Let the run finish."
     elif report.untried:
-        advice = "There was no time for them. Raise --budget."
+        advice = "To try more of them, raise --budget SECONDS."
     elif report.has_failed:
-        advice = "kbroker tries them once the undisturbed run passes."
+        advice = "Fix the failure above, which needs no scenario."
     else:
         advice = _UNRESTRICTED
     if skipped := [each.name for each in report.missing_essentials if each.state == "skipped"]:
@@ -104,7 +106,7 @@ def _not_promised(report: DrillReport) -> Iterator[str]:
     covered = {*promises_in(report), *(each.harm for each in report.bugs)}
     if absent := [each[2:] for each in _OPTIONAL if covered.isdisjoint(each[:2])]:
         harms, options = (" and ".join(each) for each in zip(*absent, strict=True))
-        yield f"{harms.capitalize()}: allowed unless you add {options}."
+        yield f"{harms.capitalize()} would not fail this run. To change that, add {options}."
 
 
 def _not_compared(report: DrillReport) -> Iterator[str]:
@@ -116,17 +118,21 @@ def _not_compared(report: DrillReport) -> Iterator[str]:
             total = each.held + each.broken + count
             reason = max(each.not_checked, key=each.not_checked.__getitem__)
             since = "since" if len(each.not_checked) == 1 else "mostly since"
-            yield f"{each.name} for {count:,} of {total:,} results, {since} {reason}."
+            share = f"{count:,} of {total:,} results"
+            yield f"{each.name} was not checked for {share}, {since} {EXPLANATIONS[reason]}"
 
 
 def _impossible(report: DrillReport, names_max: int) -> Iterator[str]:
     """Yield the drills of a service that the calm run has ruled out."""
     drills = [each for each in report.drills if report.is_service and is_unplanned(each)]
-    reasons = [*_by_reason(drills, names_max)]
-    if len(reasons) < names_max:
-        yield from reasons
+    with_advice = [each for each in drills if _ADD_OPTION in each.reason]
+    yield from _by_reason(with_advice, names_max)
+    others = [each for each in drills if each not in with_advice]
+    advice = NO_ACTION if scenarios_tried(report) else "Choose other scenarios."
+    if len(reasons := [*_by_reason(others, names_max)]) < names_max:
+        yield from (f"{each} {advice}" for each in reasons)
     else:
-        yield f"Scenarios that do not apply here, such as {reasons[0]}"
+        yield f"Scenarios that do not apply here, such as {others[0].name}. {advice}"
 
 
 def _by_reason(drills: Sequence[DrillResult], names_max: int) -> Iterator[str]:

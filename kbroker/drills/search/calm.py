@@ -105,7 +105,10 @@ async def _attempt(system: System, usage: Usage | None) -> tuple[Calm, list[str]
     if system.template.has_ids:
         calm, reason, earlier = await _on_one_start(replace(system, can_share_start=True), usage)
         if calm is None:
-            remarks.append(f"Many rounds on one start, because {reason}. Each needs a new start.")
+            remarks.append(
+                f"Several scenarios without a restart between them, because {reason}. No action is "
+                "needed, but the run is slower."
+            )
     return calm or await _on_two_starts(system, usage, earlier), remarks
 
 

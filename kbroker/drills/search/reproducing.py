@@ -211,7 +211,7 @@ def _cleared(suspect: Verdict, slow: Rerun, *, is_out_of_time: bool) -> Rerun:
     doubt = (
         f"In {suspect.observed.cell}, one round ended with this: {first.rule}: {first.message}. "
         f"No rerun did{until}, but one took {slow.slow_s:.0f} s to go on, so this counts as "
-        "slowness."
+        f"slowness. To be sure, try again with --only {suspect.observed.cell}."
     )
     return slow._replace(verdict=replace(slow.verdict, observed=observed.with_unchecked([doubt])))
 

@@ -195,7 +195,7 @@ def test_a_budget_without_time_for_any_drill_is_an_error(monkeypatch, capsys, ot
     monkeypatch.setattr(drill, "run_drills", run_drills)
     assert main(["drill", "--", "true"]) == status
     out = capsys.readouterr().out
-    assert ("FAILED: the run ended before" in out, "Raise --budget" in out) == (bool(status), True)
+    assert ("FAILED: the run ended before" in out, "raise --budget" in out) == (bool(status), True)
 
 
 @pytest.mark.parametrize(
@@ -203,7 +203,7 @@ def test_a_budget_without_time_for_any_drill_is_an_error(monkeypatch, capsys, ot
     [
         ("--budget 0 --shard 1/8", [], ""),
         ("--budget 0 --shard 1/8", [outcomes.missed("rebalance")], ""),
-        ("--budget 1 --shard 1/8", [], "Raise --budget"),
+        ("--budget 1 --shard 1/8", [], "raise --budget"),
         ("--budget 0", [outcomes.missed("rebalance")], "FAILED: the run ended before any"),
     ],
 )
@@ -394,7 +394,7 @@ def test_a_drill_that_cannot_apply_to_a_service_has_a_line_only_if_it_was_chosen
     main(["drill", "--service", *only, "--", "true"])
     lines = capsys.readouterr().out.splitlines()
     assert sum(each.startswith("zombie") for each in lines) == count
-    assert "  - zombie: no transaction was made." in lines
+    assert "  - zombie: no transaction was made. Choose other scenarios." in lines
 
 
 @pytest.mark.parametrize("is_terminal", [False, True])

@@ -27,15 +27,17 @@ TIMED: Final = (
 )
 SHARE_START: Final = (
     "Where the share group begins in production. Unless the service or --setup sets "
-    "share.auto.offset.reset, the drills use earliest. Kafka's default can skip records."
+    "share.auto.offset.reset, the drills use earliest. Kafka's default can skip records, so "
+    "set it as in production."
 )
 FEW_ACKS: Final = (
-    "The crash of a leader. Something is written without acks=all, so Kafka may lose it then."
+    "The crash of a leader. Something is written without acks=all, so Kafka may lose it then. "
+    "Set acks=all if that matters."
 )
 _SHOWN_WITH_ACKS_1: Final = " --only write+isolated-node shows such a loss."
 BAD_INPUT_BETWEEN: Final = (
     "Bad input in {}. Unusual records are put only into the topics of the seed, and never into "
-    "those between services."
+    "those between services. To test that, drill the reading service alone."
 )
 
 
@@ -69,7 +71,7 @@ def unchecked_by(reference: Reference) -> list[str]:
     few_acks = FEW_ACKS + (_SHOWN_WITH_ACKS_1 if 1 in profile.acks else "")
     found = [few_acks] * (not profile.acks <= {-1})
     if omitted := _omitted_fields(expected):
-        found.append(f"What --identify leaves out: {_fields_text(omitted)}.")
+        found.append(f"What --identify leaves out: {_fields_text(omitted)}. Add any that matter.")
     found += alike(expected)
     at_work = (callee for phase, callee in profile.calls if phase is Phase.WORKING)
     if not profile.services and not any(
@@ -97,7 +99,8 @@ def _omitted_fields(expected: Expected) -> list[tuple[str, str]]:
 
 
 def masked_text(masked: Sequence[tuple[str, str]]) -> str:
-    return f"What differs between calm rounds: {_fields_text(masked)}."
+    advice = "No action is needed for times and random ids."
+    return f"What differs even when nothing fails: {_fields_text(masked)}. {advice}"
 
 
 def _fields_text(masked: Sequence[tuple[str, str]]) -> str:
@@ -140,8 +143,11 @@ def _unchecked_services(reference: Reference) -> list[str]:
             and not profile.writes
             and not topology.services[name].callees
         ):
-            found.append(f"The work of {name}, since it has no results.")
+            found.append(f"The work of {name}, since it has no results. Give it a results command.")
         elif is_idle and not profile.writes:
             topics = names_text(sorted(profile.reads))
-            found.append(f"The work of {name}, since the calm run wrote nothing to {topics}.")
+            found.append(
+                f"The work of {name}, since the calm run wrote nothing to {topics}. Add records to "
+                "the seed that reach it."
+            )
     return found

@@ -39,7 +39,7 @@ if TYPE_CHECKING:
 
 RESULTS_MAX: Final = 100  # how many results a finding lists
 _ALLOWED_REPEAT: Final = Mistake(
-    "allowed-repeat", "At-least-once delivery duplicates records after such troubles.", ""
+    "allowed-repeat", "At-least-once delivery allows duplicates in these scenarios.", ""
 )
 _SET_ASIDE: Final = Mistake(
     "gives-up", "The service gives up on a record during such troubles.", ""

@@ -40,7 +40,7 @@ if TYPE_CHECKING:
     from kbroker.drills.run.system.live_system import LiveSystem
     from kbroker.drills.troubles.cells import Cell
 
-CUT_SHORT: Final = "the search had no more time for the backlog, which the service was working off"
+CUT_SHORT: Final = "--budget ran out before the service had read all the waiting records"
 
 
 async def run_round(live: LiveSystem, cell: Cell, cut_s: float = float("inf")) -> Observations:

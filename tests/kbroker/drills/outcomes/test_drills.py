@@ -127,7 +127,7 @@ def test_the_cell_to_which_a_pair_was_reduced_shows_its_harm_and_not_a_reference
 def test_the_report_says_what_the_budget_has_left_untried():
     untried = ["write+second-instance", "commit+second-instance"]
     report = report_of(result_of("second-instance", [Verdict(observed())]), untried=untried)
-    assert "2 other failure scenarios. There was no time for them." in details(report)
+    assert "2 other failure scenarios. To try more of them" in details(report)
     assert "The budget had time for 1 of their 3 cells." in html_text(report)
     found = json.loads(json_text(report))
     assert found["untried"] == untried

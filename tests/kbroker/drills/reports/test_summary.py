@@ -6,6 +6,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from kbroker.drills.judge import account
+from kbroker.drills.judge.account import EXPLANATIONS, HIDDEN, NO_NEIGHBOUR, NOT_COMPARED
+from kbroker.drills.judge.compare.differences import Exemption
 from kbroker.drills.listing import RULES
 from kbroker.drills.reports.summary import summary_lines
 from kbroker.drills.reports.untested import untested
@@ -65,8 +68,9 @@ def reports(draw):
         return outcome
     promised = [NAMES[0], *draw(st.sets(st.sampled_from(NAMES[1:])))]
     counts, seldom = st.sampled_from([0, 21_682]), st.sampled_from([False] * 7 + [True])
+    reasons = st.dictionaries(st.sampled_from([*EXPLANATIONS]), counts, max_size=2)
     promises = [
-        promise(each, draw(counts), draw(counts), {"why": draw(counts)}, is_unverified=draw(seldom))
+        promise(each, draw(counts), draw(counts), draw(reasons), is_unverified=draw(seldom))
         for each in promised
         if not draw(seldom)
     ]
@@ -81,7 +85,7 @@ def reports(draw):
         accepted=draw(st.lists(entries, max_size=2)),
         untried=draw(st.sampled_from([[], ["a+b"]])),
         never_hit=draw(st.sampled_from([[], ["the group audit"]])),
-        tolerated=["duplicates at a clean restart", "a stop at an unreadable record"],
+        tolerated=["duplicates at a clean restart", "getting stuck at an unreadable record"],
         order=draw(st.sampled_from([None, 0, 10**18])),
         shard=draw(st.sampled_from([None, "2/8"])),
     )
@@ -94,7 +98,7 @@ def test_any_summary_agrees_with_the_exit_status_and_fits_in_15_lines(outcome):
 
 
 def test_a_passing_run_says_what_held_and_what_was_not_tested():
-    promises = [promise(not_checked={"they were set aside": 8}), promise("ordered")]
+    promises = [promise(not_checked={NOT_COMPARED: 8}), promise("ordered")]
     outcome = run(PASSED, promises=promises, untried=[f"a.{at}" for at in range(1009)], order=7)
     assert summary_lines(outcome) == [
         "PASSED: tried 2 failure scenarios and found no bug.",
@@ -102,18 +106,20 @@ def test_a_passing_run_says_what_held_and_what_was_not_tested():
         "  at-least-once  held: no record was lost, stuck or given a wrong result",
         "  ordered        held: the results of each key kept their order",
         "Not tested:",
-        "  - 1,009 other failure scenarios. There was no time for them. Raise --budget.",
-        "  - Duplicates: allowed unless you add --expect exactly-once.",
-        "  - at-least-once for 8 of 108 results, since they were set aside.",
+        "  - 1,009 other failure scenarios. To try more of them, raise --budget SECONDS.",
+        "  - Duplicates would not fail this run. To change that, add --expect",
+        "    exactly-once.",
+        "  - at-least-once was not checked for 8 of 108 results, since they were only",
+        "    extra load, or time ran out. No action is needed.",
         'Next: nothing needs fixing. To test more, see "Not tested".',
-        "--report FILE writes the HTML report. --order 7 reruns the same scenarios.",
+        "--report FILE writes the HTML report. To rerun these scenarios: --order 7",
     ]
 
 
 @pytest.mark.parametrize(
     ("findings", "text"),
     [
-        ([finding("lost", "warning")], "held, except for warnings: lost records"),
+        ([finding("lost", "warning")], "held, but see the warnings above: lost records"),
         (
             [finding("lost", "note", accepted_by=[1])],
             "held, except for accepted bugs: lost records",
@@ -148,13 +154,32 @@ def test_a_bug_breaks_only_the_promises_that_it_concerns(rules, counted, broken)
 def test_a_bug_that_breaks_no_promise_gets_its_own_line():
     outcome = run(drill("a", finding("stored-twice")))
     assert states_in(outcome) == {"at-least-once": "held", "other checks": "BROKEN"}
-    assert untested(outcome) == ["Reordering: allowed unless you add --ordered."]
+    assert untested(outcome) == [
+        "Reordering would not fail this run. To change that, add --ordered."
+    ]
 
 
 def test_a_promise_without_a_checked_result_does_not_count_as_held():
-    outcome = run(PASSED, promises=[promise(), promise("ordered", 0, not_checked={"why": 5})])
+    outcome = run(PASSED, promises=[promise(), promise("ordered", 0, 0, {NO_NEIGHBOUR: 5})])
     assert states_in(outcome) == {"at-least-once": "held", "ordered": "not checked"}
-    assert "ordered for 5 of 5 results, since why." in untested(outcome)
+    assert untested(outcome)[-1].startswith("ordered was not checked for 5 of 5 results, since")
+
+
+def test_each_reason_why_a_promise_was_not_checked_has_an_explanation():
+    texts = {e for name, e in vars(account).items() if name.isupper() and isinstance(e, str)}
+    others = {account.NO_ACTION, account.HELD, account.BROKEN}
+    assert {*EXPLANATIONS} == (texts - others) | {*Exemption}
+
+
+@pytest.mark.parametrize(
+    ("drills", "advice"), [([PASSED], "No action is needed."), ([], "Choose other scenarios.")]
+)
+def test_a_scenario_that_does_not_apply_says_whether_the_user_can_do_anything(drills, advice):
+    impossible = [missed("a"), drill("b", result="not reached", reason="no TLS: add --secure")]
+    assert untested(run(*drills, *impossible))[-2:] == [
+        "b: no TLS: add --secure.",
+        f"a: no transaction was made. {advice}",
+    ]
 
 
 @pytest.mark.parametrize(
@@ -224,7 +249,7 @@ def test_a_drill_that_had_nothing_to_compare_asks_for_another_seed_and_not_for_a
 def test_the_page_has_all_that_the_summary_has_no_room_for():
     gaps = [f"Gap {at}." for at in range(30)]
     impossible = [drill(f"d{at}", result="not reached", reason=f"reason {at}") for at in range(9)]
-    reasons = {"they were set aside": 8, "they came late": 2}
+    reasons = {NOT_COMPARED: 8, HIDDEN: 2}
     outcome = run(
         replace(PASSED, unchecked=gaps),
         *impossible,
@@ -233,14 +258,14 @@ def test_the_page_has_all_that_the_summary_has_no_room_for():
         untried=["write+freeze"],
         order=7,
     )
-    assert "  - 28 more items, which the HTML report lists." in summary_lines(outcome)
+    assert "  - 28 more gaps. To see all, add --report FILE." in summary_lines(outcome)
     page = words(page_of(outcome).find("body"))
     for each in (
         *gaps,
         *(f"d{at}: reason {at}." for at in range(9)),
         *outcome.never_hit,
         "at-least-once 100 held, 3 broken, 10 not checked. Broken also counts harm that",
-        "at-least-once was not checked 2 times, since they came late.",
+        f"at-least-once was not checked 2 times, since {HIDDEN}.",
         "This result covers the 1 essential trouble",
         "10 drills: 1 ok, 0 failed, 9 not reached.",
     ):

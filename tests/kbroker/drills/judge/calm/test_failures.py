@@ -104,7 +104,7 @@ def test_calm_runs_that_differ_in_a_field_are_equal_once_it_is_masked_and_the_re
     baseline.learn(page_with(second))
     assert calm_difference(baseline, outcome(second)) is None
     said = masked_text(masked_fields(baseline.expected))
-    assert said == "What differs between calm rounds: the field at of out."
+    assert said.startswith("What differs even when nothing fails: the field at of out. No action")
 
 
 def test_calm_runs_that_differ_in_every_field_cannot_be_masked():

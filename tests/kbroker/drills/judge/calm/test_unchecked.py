@@ -87,6 +87,6 @@ def test_a_promise_under_which_no_result_falls_fails_the_run(options, message):
 def test_a_service_without_results_is_named_as_unchecked():
     seen = profile(services={"orders": profile(writes={"placed"}), "payments": profile()})
     assert unchecked_by(calm_with("placed", seen=seen))[1:] == [
-        "The work of payments, since it has no results."
+        "The work of payments, since it has no results. Give it a results command."
     ]
     assert unchecked_by(calm_with("placed", "payments:results", seen=seen))[1:] == []
