@@ -99,8 +99,10 @@ def _next_step(report: DrillReport) -> str:
         return f"Next: decide whether to fix the warnings above{harms}.{strict}"
     if any(each.state == "no longer fails" for each in report.accepted):
         return "Next: remove the [[accept]] entry of each bug above that no longer fails."
-    if report.interrupted_by or report.accepted:
+    if report.interrupted_by:
         return ""
+    if report.accepted:
+        return "Next: nothing new needs fixing. Fix the accepted bugs above when you can."
     how = f'see "{TITLE}"' if report.is_service else "add tests that close these gaps"
     return "Next: nothing needs fixing." + (f" To test more, {how}." if untested(report) else "")
 

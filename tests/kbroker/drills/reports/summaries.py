@@ -28,7 +28,7 @@ def check_summary(outcome):
         assert is_failing == (status == 65)
     if status == 1 or lines[0].startswith("INCONCLUSIVE"):
         assert set(states.values()) == {"not checked"}
-    if status in (1, 65) or lines[0].startswith("INCONCLUSIVE"):
+    if status < 128:
         assert any(each.startswith("Next: ") for each in lines)
     assert states.keys() >= {*outcome.promised, *(each.name for each in outcome.promises)}
     assert len(lines) <= 15
