@@ -50,11 +50,11 @@ def test_the_summary_names_a_tolerated_harm_and_how_to_fail_on_it(form, name, ha
     text = form(report_of(name, expect="at-least-once"))
     assert f"such as {harm}. To fail on them, add --fail-on warning." in unwrapped(text)
     strict = report_of(name, expect="at-least-once", fail_on="warning")
-    assert (strict.has_failed, "which include" in form(strict)) == (True, False)
+    assert (strict.has_failed, "To fail on them" in unwrapped(form(strict))) == (True, False)
 
 
 def test_the_summary_names_no_tolerated_harm_for_another_warning():
-    assert "which include" not in details(report_of("two-epochs", fail_on="error"))
+    assert "above, such as" not in unwrapped(details(report_of("two-epochs", fail_on="error")))
 
 
 def test_many_masked_fields_are_summed_up_and_the_files_list_them_all():

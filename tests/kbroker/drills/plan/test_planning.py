@@ -2,7 +2,7 @@ from dataclasses import replace
 
 import pytest
 
-from kbroker.drills.plan.planning import chosen_drills, plan, why_impossible
+from kbroker.drills.plan.planning import Skipped, chosen_drills, plan, why_impossible
 from kbroker.drills.plan.ranking import cost_s
 from kbroker.drills.troubles.moments import Phase, Site
 from kbroker.drills.troubles.profile import Trait
@@ -143,6 +143,13 @@ def test_skipping_the_drill_of_a_trouble_removes_that_trouble_at_any_moment(dril
     (before, others), (after, kept) = split(names()), split(names(skip=[drill]))
     assert any(each.count("+") > 1 for each in before)
     assert (after, kept) == (left, others)
+
+
+def test_skipping_a_drill_of_one_service_leaves_its_trouble_to_the_others():
+    services = ["orders", "payments"]
+    skipped = Skipped(["payments:second-instance"], [], services)
+    busy = cell("busy+second-instance")
+    assert [each for each in services if replace(busy, service=each) in skipped] == ["payments"]
 
 
 @pytest.mark.parametrize(

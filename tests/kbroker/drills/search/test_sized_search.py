@@ -104,6 +104,16 @@ async def test_a_stall_in_a_backlog_stays_a_warning_if_a_smaller_one_loses_recor
     assert [(e.level, e.rule) for e in verdicts[name].findings] == [("warning", "stuck")]
 
 
+async def test_a_stall_without_a_backlog_is_not_replaced_by_a_loss_with_smaller_sizes(
+    autojump_clock, world
+):
+    name = "write+down:lasts=47s"
+    world.findings = lambda each: [checked("stuck")] * (each == name)
+    world.loses = lambda each: each != name
+    verdicts = await world.run([name], budget_s=900)
+    assert [each.rule for each in verdicts[name].errors] == ["stuck"]
+
+
 async def test_a_failure_that_needs_the_whole_backlog_is_confirmed_with_it(autojump_clock, world):
     world.loses = lambda name: name == "idle+backlog"
     assert failed(await world.run(["idle+backlog"])) == {"idle+backlog": (3, None)}
