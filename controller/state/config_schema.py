@@ -37,6 +37,10 @@ class ConfigSchema(Protocol):
         """Return True if a stored value is ignored: it cannot be dynamic, or is unknown."""
         ...
 
+    def is_valid_broker_value(self, key: str, text: str) -> bool:
+        """Return True if a broker key's value is valid by itself. Brokers ignore any other."""
+        ...
+
     def default_text(self, resource_type: int, key: str) -> str | None:
         """Return the key's default value, from which APPEND starts if the key is unset."""
         ...

@@ -22,7 +22,10 @@ def topic_min_isr(
     values = _topic_values(image, topic)
     if MIN_INSYNC_REPLICAS not in values:
         # `schema` reads the broker's configuration, which lacks uncommitted changes.
-        values = image.configs.get((ResourceType.BROKER, CLUSTER_DEFAULT), {})
+        defaults = image.configs.get((ResourceType.BROKER, CLUSTER_DEFAULT), {})
+        text = defaults.get(MIN_INSYNC_REPLICAS)
+        if text is not None and schema.is_valid_broker_value(MIN_INSYNC_REPLICAS, text):
+            values = defaults
     value = schema.topic_value(values, MIN_INSYNC_REPLICAS)
     return min(int(value), replication_factor)
 

@@ -87,6 +87,14 @@ class ConfigSchema:
             return self._broker.is_fixed(key)
         return key not in self._keys.get(resource_type, {})
 
+    def is_valid_broker_value(self, key: str, text: str) -> bool:
+        """Return True if a broker key's value is valid by itself. Brokers ignore any other."""
+        try:
+            check_value(self._broker, key, text)
+        except ConfigError:
+            return False
+        return True
+
     def default_text(self, resource_type: int, key: str) -> str | None:
         """Return the key's default as text, from which APPEND and SUBTRACT start."""
         found = self._keys.get(resource_type, {}).get(key)

@@ -10,6 +10,8 @@ import trio
 
 from kbroker.common.releases.release import DEFAULT
 from kbroker.compat.kit import request_for
+from kbroker.config import BrokerConfig, ConfigSchema
+from kbroker.controller.state.topic_settings import topic_min_isr
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.errors import ErrorCode
@@ -96,5 +98,23 @@ def test_cordoning_is_in_force_with_its_response_and_a_controller_can_only_lift_
         await trio.sleep(0.2)
         await check(is_cordoned=False)
         assert trio.current_time() - began_s < 1, "it has waited for a regular heartbeat"
+
+    simulate(story, nodes=2, settings=brokers_of(CONTROLLER))
+
+
+@pytest.mark.parametrize("invalid", ["many", "0"])
+def test_an_invalid_default_that_a_controller_has_stored_harms_nothing(invalid: str) -> None:
+    async def story(cluster: SimCluster) -> None:
+        async def set_default(node_id: int, key: str, value: str) -> None:
+            request = request_for.set_configs(ResourceType.BROKER, "", {key: value})
+            assert not (await call(cluster, node_id, request)).responses[0].error_code
+
+        await cluster.ready()
+        await call(cluster, BROKER, request_for.create_topic("t"))
+        await set_default(CONTROLLER, "min.insync.replicas", invalid)
+        await trio.sleep(0.2)
+        await set_default(BROKER, "log.retention.ms", "5000")
+        schema = ConfigSchema(BrokerConfig({"min.insync.replicas": "2"}))
+        assert topic_min_isr(cluster.node(CONTROLLER).image, schema, "t", 3) == 2
 
     simulate(story, nodes=2, settings=brokers_of(CONTROLLER))
