@@ -136,7 +136,7 @@ class BrokerValues(
         """Apply dynamic values and return the changed keys, including per-listener ones.
 
         Values of fixed keys are left out. Raises ConfigError, changing nothing, if a value is
-        invalid. No controller stores such a value.
+        invalid.
         """
         defaults, own = (
             {name: text for name, text in layer.items() if not self.is_fixed(name)}

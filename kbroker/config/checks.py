@@ -12,8 +12,6 @@ from .errors import ConfigError, invalid_value
 from .roles import check_roles
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
-
     from .broker_values import BrokerValues
 
 _MEGABYTE = 1 << 20
@@ -26,9 +24,6 @@ _NOT_LESS, _NOT_MORE, _LESS = (
     "less than or equal to",
     "less than",
 )
-
-# At zero, no client could connect to change them back.
-_NEVER_ZERO = ("max.connections", "max.connection.creation.rate")
 
 _TAGS = "group.streams.rack.aware.assignment.tags"
 
@@ -63,16 +58,11 @@ def check_broker(config: BrokerValues) -> None:
     _check_connections(config)
 
 
-def check_update(config: BrokerValues, names: Iterable[str]) -> None:
-    """Raise ConfigError if a dynamic update sets a value that is allowed only at startup.
+def check_update(config: BrokerValues) -> None:
+    """Raise ConfigError if a dynamic update leaves values that are allowed only at startup.
 
-    `names` are the keys being set. Source: Kafka's BrokerReconfigurables SocketServer and
-    DynamicLogConfig.
+    Source: Kafka's DynamicLogConfig.
     """
-    for name in names:
-        key = config.find_key(name)  # also finds per-listener keys
-        if key is not None and key.name in _NEVER_ZERO and not key.parse(config.text(name) or ""):
-            raise ConfigError(f"Invalid {key.name} 0")
     for kind in ("ms", "bytes"):
         name, whole = f"log.local.retention.{kind}", f"log.retention.{kind}"
         local, limit = config.value(name), _retention(config, kind)

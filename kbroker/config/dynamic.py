@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING
 from kbroker.wire.codes import CLUSTER_DEFAULT, ResourceType
 
 from .broker import BrokerConfig
-from .checks import check_update
 from .client_metrics import CLIENT_METRICS_KEYS
 from .errors import ConfigError
 from .keys.quotas import QUOTA_KEYS
@@ -26,9 +25,14 @@ if TYPE_CHECKING:
     from .key import Key
     from .values import Value
 
+    _ByResource = dict[str, dict[str, str]]  # the cluster's defaults, and one broker's own values
+
 logger = logging.getLogger(__name__)
 
 _NOTHING: Mapping[str, str] = {}
+
+# At zero, no client could connect to change them back (Kafka's SocketServer).
+_NEVER_ZERO = ("max.connections", "max.connection.creation.rate")
 
 _KINDS: Mapping[int, str] = {kind: kind.name.lower().replace("_", " ") for kind in ResourceType}
 
@@ -130,29 +134,58 @@ class DynamicConfigs:
     def _update_broker(self) -> frozenset[str]:
         """Apply the stored values, which no broker has checked if they were sent to a controller.
 
-        As in Kafka, a resource whose values conflict keeps those that it had.
+        A value that is left out takes no other with it: losing a retention would delete records.
         """
-        broker = self.broker
         for resource_name in (CLUSTER_DEFAULT, self._node):
             for name, text in self.overrides(ResourceType.BROKER, resource_name).items():
-                # A fixed key has a warning of its own.
-                if not broker.is_fixed(name) and (why := self._why_not(resource_name, name, text)):
-                    logger.error("Dynamic broker configuration is not applied: %s", why)
-        defaults, own = self.valid(CLUSTER_DEFAULT), self.valid(self._node)
-        for layers in (defaults, own), (defaults, broker.dynamic), (broker.dynamic_defaults, own):
-            try:
-                if any(layers):
-                    check_together(broker, *layers)
-            except ConfigError as error:
-                logger.error("Dynamic broker configuration is not applied: %s", error)
-            else:
-                return broker.update_dynamic(*layers)
-        return frozenset()
+                if self.broker.is_fixed(name):
+                    continue  # it has a warning of its own
+                if why := self._why_not(resource_name, name, text):
+                    _log_not_applied(resource_name, name, why)
+        wanted = {name: self.valid(name) for name in (CLUSTER_DEFAULT, self._node)}
+        if any(wanted.values()) and self._conflict(wanted):
+            wanted = self._without_conflicts(wanted)
+        return self.broker.update_dynamic(wanted[CLUSTER_DEFAULT], wanted[self._node])
+
+    def _conflict(self, values: _ByResource) -> str | None:
+        """Return why this broker cannot run with these dynamic values, or None if it can."""
+        try:
+            checked_copy(self.broker, values[CLUSTER_DEFAULT], values[self._node])
+        except ConfigError as error:
+            return str(error)
+        return None
+
+    def _without_conflicts(self, wanted: _ByResource) -> _ByResource:
+        """Return the values in effect, with each of the wanted changes that causes no conflict."""
+        broker = self.broker
+        kept = {CLUSTER_DEFAULT: dict(broker.dynamic_defaults), self._node: dict(broker.dynamic)}
+        pending = [
+            (resource_name, name)
+            for resource_name, values in wanted.items()
+            for name in kept[resource_name] | values
+            if kept[resource_name].get(name) != values.get(name)
+        ]
+        while True:  # one change can make another valid
+            refused: dict[tuple[str, str], str] = {}
+            for resource_name, name in pending:
+                values = kept[resource_name]
+                before = values.get(name)
+                _put(values, name, wanted[resource_name].get(name))
+                # There are no rules between other keys, of which there can be any number.
+                if name in broker.keys and (why := self._conflict(kept)):
+                    _put(values, name, before)
+                    refused[resource_name, name] = why
+            if len(refused) == len(pending):
+                break
+            pending = list(refused)
+        for (resource_name, name), why in refused.items():
+            _log_not_applied(resource_name, name, why)
+        return kept
 
     def _why_not(self, resource_name: str, name: str, text: str) -> str | None:
         """Return why a stored value of a broker resource is invalid, or None if it is valid."""
         if resource_name == CLUSTER_DEFAULT and self.broker.is_per_broker(name):
-            return f"{name} can be set for one broker, but not as a default of the cluster"
+            return "it cannot be a default of the cluster; set it for each broker, and unset this"
         try:
             check_value(self.broker, name, text)
         except ConfigError as error:
@@ -208,17 +241,34 @@ def check_value(broker: BrokerConfig, name: str, text: str) -> None:
     if name in QUOTA_KEYS:
         at_least(0)(name, parse(name, ConfigType.LONG, text))
     elif (key := broker.find_key(name)) is not None:
-        key.parse(text)
+        value = key.parse(text)
+        if key.name in _NEVER_ZERO and not value:
+            raise ConfigError(f"Invalid {key.name} 0")
 
 
-def check_together(
+def checked_copy(
     broker: BrokerConfig, defaults: Mapping[str, str], own: Mapping[str, str]
-) -> None:
-    """Raise ConfigError if dynamic values conflict with each other or with the properties file."""
+) -> BrokerConfig:
+    """Return a copy of the config with these dynamic values.
+
+    Raises ConfigError if they conflict with each other or with the properties file.
+    """
     trial = BrokerConfig(broker.static)
     trial.update_dynamic(defaults, own)
     trial.check()
-    check_update(trial, [*defaults, *own])
+    return trial
+
+
+def _put(values: dict[str, str], name: str, text: str | None) -> None:
+    if text is None:
+        del values[name]
+    else:
+        values[name] = text
+
+
+def _log_not_applied(resource_name: str, name: str, why: str) -> None:
+    where = _resource_text(ResourceType.BROKER, resource_name)
+    logger.error("the dynamic value of %s on %s is not applied: %s", name, where, why)
 
 
 def _problem(key: Key[Value] | None, text: str) -> str | None:

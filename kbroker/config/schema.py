@@ -12,7 +12,7 @@ from kbroker.controller.state.config_schema import EffectiveConfig
 from kbroker.wire.codes import CLUSTER_DEFAULT, ConfigSource, ResourceType
 from kbroker.wire.errors import ErrorCode
 
-from .checks import has_repeated
+from .checks import check_update, has_repeated
 from .client_metrics import (
     INTERVAL_MS_MAX,
     INTERVAL_MS_MIN,
@@ -20,7 +20,7 @@ from .client_metrics import (
     client_metrics_keys,
     match_patterns,
 )
-from .dynamic import check_together, check_value
+from .dynamic import check_value, checked_copy
 from .errors import ConfigError
 from .fixed import STORE_KEYS
 from .key import READ_ONLY, Key
@@ -202,9 +202,9 @@ class ConfigSchema:
             if problem := self._check_fixed(values):
                 return problem
             if name == CLUSTER_DEFAULT:
-                check_together(broker, values, broker.dynamic)
+                check_update(checked_copy(broker, values, broker.dynamic))
             elif int(name) == broker.node_id:
-                check_together(broker, broker.dynamic_defaults, values)
+                check_update(checked_copy(broker, broker.dynamic_defaults, values))
         except ConfigError as error:
             return _invalid_request(str(error))
         return None

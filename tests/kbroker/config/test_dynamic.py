@@ -2,12 +2,9 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+import pytest
 
 from kbroker.config import BrokerConfig, DynamicConfigs
-
-if TYPE_CHECKING:
-    import pytest
 
 TOPIC, BROKER, GROUP = 2, 4, 32
 Values = dict[tuple[int, str], dict[str, str]]
@@ -131,6 +128,7 @@ def test_a_config_change_for_a_deleted_topic_logs_nothing(caplog: pytest.LogCapt
 def test_values_that_only_a_controller_has_accepted_are_ignored() -> None:
     invalid = {
         "log.segment.bytes": "many",
+        "listener.name.ssl.max.connections": "0",
         "leader.replication.throttled.rate": "fast",
         "listener.name.ssl.ssl.keystore.location": "/of/one/broker",
     }
@@ -140,13 +138,36 @@ def test_values_that_only_a_controller_has_accepted_are_ignored() -> None:
     assert configs.throttle("leader.replication.throttled.rate") is None
 
 
-def test_a_resource_whose_values_conflict_keeps_its_earlier_values(
+def test_a_key_whose_value_conflicts_keeps_its_earlier_one_and_other_keys_change(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
-    values: Values = {(BROKER, "1"): {"log.retention.ms": "9"}}
+    values: Values = {(BROKER, "1"): {"log.retention.ms": "9", "log.roll.ms": "9"}}
     configs = DynamicConfigs(BrokerConfig({"node.id": "1"}), values)
-    values[BROKER, "1"] = {"log.retention.ms": "10", "max.connections.per.ip": "0"}
+    values[BROKER, "1"] = {"log.retention.ms": "0", "log.roll.jitter.ms": "10"}
     values[BROKER, ""] = {"log.retention.bytes": "5"}
     configs.apply(values)
-    assert (configs.broker.log_retention_ms, configs.broker.log_retention_bytes) == (9, 5)
-    assert "not applied: max.connections.per.ip can be set to zero only if" in caplog.text
+    assert configs.broker.dynamic == {"log.retention.ms": "9", "log.roll.jitter.ms": "10"}
+    assert configs.broker.log_retention_bytes == 5
+    assert "log.retention.ms on broker 1 is not applied: log.retention.ms must be" in caplog.text
+
+
+@pytest.mark.parametrize(
+    ("static", "conflicting"),
+    [
+        ({"log.dirs": "/new"}, {"cordoned.log.dirs": "/removed"}),
+        ({"log.local.retention.bytes": "6"}, {}),  # a start allows this, but no update does
+    ],
+)
+def test_a_start_with_a_changed_properties_file_keeps_the_other_stored_values(
+    static: dict[str, str], conflicting: dict[str, str]
+) -> None:
+    defaults = {"min.insync.replicas": "2", "log.retention.bytes": "5"}
+    own = {
+        "log.retention.ms": "-1",
+        "listener.name.ssl.ssl.keystore.location": "/renewed",
+        "max.connections.per.ip": "0",  # valid only with the next key
+        "max.connections.per.ip.overrides": "127.0.0.1:9",
+    }
+    values: Values = {(BROKER, ""): defaults, (BROKER, "1"): conflicting | own}
+    broker = DynamicConfigs(BrokerConfig({"node.id": "1", **static}), values).broker
+    assert (broker.dynamic_defaults, broker.dynamic) == (defaults, own)
