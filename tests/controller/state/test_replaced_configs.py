@@ -138,11 +138,6 @@ REFUSED = [
         "Cluster-level min.insync.replicas cannot be removed while ELR is enabled.",
     ),
     (
-        resource(BROKER, "", ("log.retention.ms", "q")),
-        ErrorCode.INVALID_REQUEST,
-        "Invalid value q for configuration log.retention.ms: Not a number of type LONG",
-    ),
-    (
         resource(BROKER, "", ("node.id", "1")),
         ErrorCode.INVALID_REQUEST,
         "Cannot update these configs dynamically: [node.id]",

@@ -45,6 +45,7 @@ async def test_results_are_in_the_order_of_the_requests_resources() -> None:
             resource(GROUP, "g", "consumer.session.timeout.ms", "50000"),
             resource(BROKER, "x", "log.cleaner.threads", "2"),
             resource(LOGGER, "1", "root", "DEBUG"),
+            resource(BROKER, "", "log.roll.ms", "q"),
             resource(BROKER, "1", "log.cleaner.threads", "2"),
         )
         assert answers == [
@@ -52,6 +53,7 @@ async def test_results_are_in_the_order_of_the_requests_resources() -> None:
             (0, None),
             (INVALID, "Node id must be an integer, but it is: x"),
             (INVALID, "Unknown resource type 8"),
+            (INVALID, "Invalid value q for configuration log.roll.ms: Not a number of type LONG"),
             (0, None),
         ]
         assert broker.image.configs[BROKER, "1"] == {"log.cleaner.threads": "2"}
