@@ -33,7 +33,8 @@ func billInTransactions(ctx context.Context) {
 		must(session.Begin())
 		var invoices []*kgo.Record
 		for _, record := range records {
-			if work(record.Value) {
+			// A larger one could never be written, and would abort every transaction that has it.
+			if work(record.Value) && len(record.Value) < 999_000 {
 				invoices = append(invoices, invoiceFor(record))
 			}
 		}
