@@ -21,7 +21,6 @@ INVARIANT: Final = "--invariant"  # the source of a failed invariant
 OWN_HARMS: Final = ("lost", "wrong", "repeated", "reordered", "stuck", "uncommitted")
 OWN_RULES: Final = (COMMAND_FAILED, *OWN_HARMS, "set-aside")
 CALM_IS_NEEDED: Final = "The calm run cannot be skipped: the drills are compared with it."
-NOTHING_TO_COMPARE: Final = "the check had nothing to compare"  # ends a reason
 NO_ACTION: Final = "No action is needed."  # ends an item of "Not tested"
 TROUBLES_MAX: Final = 50  # that the result of a drill lists
 SENTENCE_CHARACTERS_MAX: Final = 600

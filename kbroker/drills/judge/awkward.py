@@ -128,8 +128,9 @@ def _harms_of(sent: _Sent) -> Iterator[_Harm]:
         elif _is_letter(characters) and made in _misread(characters):
             yield _Harm(GARBLED, what, output, is_stored)
         elif _is_letter(characters) and set(made) == {"?"}:
-            # Transliterations have a question mark for scripts that they do not know.
-            yield _Harm(GARBLED, what, output, is_stored and characters <= "\xff")
+            # A service may replace a letter on purpose, but not each of its bytes.
+            is_per_byte = len(made) == len(characters.encode())
+            yield _Harm(GARBLED, what, output, is_stored and is_per_byte)
         elif (
             made == characters in _ESCAPED and output.source in has_json and _is_broken_json(output)
         ):

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Final
 from kbroker.common.text import printable
 from kbroker.drills import wording
 from kbroker.drills.judge.account import EXPLANATIONS
+from kbroker.drills.troubles.remedies import REMEDIES
 from kbroker.drills.wording import NO_ACTION, names_text, one_line
 
 from .coverage import SCENARIO, essential_text, is_unplanned, scenarios_tried, services_without_own
@@ -35,6 +36,7 @@ def untested(report: DrillReport, names_max: int = NAMES_MAX) -> list[str]:
         *_left_out(report, names_max),
         *_not_hit(report, names_max),
         *_not_reached(report, names_max),
+        *_with_remedy(report, names_max),
         *_not_promised(report),
         *map(one_line, wording.unchecked_in(report.drills)),
         *_not_compared(report),
@@ -90,14 +92,22 @@ def _not_reached(report: DrillReport, names_max: int) -> Iterator[str]:
         return
     told = {cell for each in report.missing_essentials for cell in each.cells}
     tried = [each for each in missed if not told.issuperset(cell.name for cell in each.cells)]
-    if textless := [each for each in tried if each.reason.endswith(wording.NOTHING_TO_COMPARE)]:
-        names = _names([each.name for each in textless], "drill", names_max)
-        advice = "Give the seed a key and a free text that reach the results."
-        yield f"{names}: {wording.NOTHING_TO_COMPARE}. {advice}"
-    if tried := [each for each in tried if each not in textless]:
+    if tried := [each for each in tried if not _has_remedy(each)]:
         names = _names([each.name for each in tried], "drill", names_max)
         why = "kbroker could not carry them out" if tried[1:] else tried[0].reason
         yield f"{names}: {_ended(why)} Try again with --only {tried[0].name}."
+
+
+def _with_remedy(report: DrillReport, names_max: int) -> Iterator[str]:
+    """Yield the drills that need another seed or option, so that a rerun would not help."""
+    missed = [each for each in report.drills if each.outcome == "not reached"]
+    for reason, advice in REMEDIES.items():
+        if names := [each.name for each in missed if each.reason.endswith(reason)]:
+            yield f"{_names(names, 'drill', names_max)}: {reason}. {advice}"
+
+
+def _has_remedy(drill: DrillResult) -> bool:
+    return drill.reason.endswith((*REMEDIES,))
 
 
 def _not_promised(report: DrillReport) -> Iterator[str]:
@@ -127,7 +137,7 @@ def _impossible(report: DrillReport, names_max: int) -> Iterator[str]:
     drills = [each for each in report.drills if report.is_service and is_unplanned(each)]
     with_advice = [each for each in drills if _ADD_OPTION in each.reason]
     yield from _by_reason(with_advice, names_max)
-    others = [each for each in drills if each not in with_advice]
+    others = [each for each in drills if not (each in with_advice or _has_remedy(each))]
     advice = NO_ACTION if scenarios_tried(report) else "Choose other scenarios."
     if len(reasons := [*_by_reason(others, names_max)]) < names_max:
         yield from (f"{each} {advice}" for each in reasons)

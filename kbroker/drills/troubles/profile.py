@@ -118,6 +118,8 @@ class Profile:
     has_slow_timer: bool = False  # only one calm round lasted until a commit
     is_parallel: bool = False  # two calm rounds had the results of a key in different orders
     promises_exactly_once: bool = False  # by the options, for any of its results
+    has_lasting_results: bool = False  # --results reads data that no setup removes
+    has_lasting_invariant: bool = False  # and so does --invariant
 
     def of(self, service: str) -> Profile:
         """Return the profile of the named service, or this profile if the name is empty."""

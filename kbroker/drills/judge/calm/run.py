@@ -108,10 +108,13 @@ def _reference_of(
         name: replace(each, is_parallel=name in parallel, promises_exactly_once=name in once)
         for name, each in run.profile.services.items()
     }
+    uncleared = [each for each in options.services if not (options.setup or each.setup)]
     profile = replace(
         run.profile,
         is_parallel=bool(late),
         promises_exactly_once=UNNAMED in once,
+        has_lasting_results=any(each.results for each in uncleared),
+        has_lasting_invariant=bool(options.invariant) and uncleared == options.services,
         services=services,
     )
     return Reference(baseline=baseline, profile=profile, topology=run.topology)

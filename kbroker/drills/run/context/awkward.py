@@ -17,7 +17,7 @@ from kbroker.drills.seed.inputs import NO_POSITION, Input, visible
 from kbroker.drills.seed.texts import CONTROL, Insertion, texts_of, with_insertion
 from kbroker.drills.troubles.context import Unreached
 from kbroker.drills.troubles.profile import TIMER_S
-from kbroker.drills.wording import NOTHING_TO_COMPARE
+from kbroker.drills.troubles.remedies import NOTHING_TO_COMPARE
 from kbroker.harness.control.batches import Batch, encode
 from kbroker.harness.control.errors import InvalidArgument
 
@@ -43,6 +43,7 @@ class AwkwardInput:
     def __init__(self, live: LiveSystem, page: Page) -> None:
         self._pages: list[Page] = []  # of the controls and the awkward records
         self._has_failed_control = False
+        self._is_unanswered = False  # no control has reached the results
         self._live, self._page = live, page
         self._position = self._partition = 0
         self.topic = ""  # of the chosen record
@@ -75,6 +76,7 @@ class AwkwardInput:
         self._has_failed_control = not await live.progress.allow(is_over, limit_s, lines=True)
         free = [e.insertion.place for e in controls if e.insertion and self._has_passed(e)]
         if not free:
+            self._is_unanswered = True
             raise Unreached(f"a change of {texts[0]} reached no result, so {NOTHING_TO_COMPARE}")
         return free
 
@@ -107,6 +109,17 @@ class AwkwardInput:
             spare = limit - len(encode(Batch([record]), 0))
             fitting, length = tried if spare >= 0 else fitting, max(length + spare, 0)
         return self.inputs_with(fitting) if fitting else []
+
+    def has_shifted_batches(self) -> bool:
+        """Return True if the service has put the records into results with those of other copies.
+
+        A batch need not show all its records. If it has swallowed a control, it is only wrong.
+        """
+        live, ids = self._live, self._live.system.template.ids
+        outputs = (output for each in self._pages for output in each.outputs)
+        if any(len({n for e in each.contents for n in ids.copies_in(e)}) > 1 for each in outputs):
+            return True
+        return self._is_unanswered and bool(live.differences_in(self._page).wrong)
 
     def added_to(self, observed: Observations) -> Observations:
         copies = [each.copy.number for each in self._pages]

@@ -134,6 +134,8 @@ async def _run_copy(live: LiveSystem, observed: Observations) -> Observations:
         except ControlError as error:  # such as a transaction of the input that has timed out
             return _void(observed, f"a step of the drill failed: {error}")
     end = await (wait_drained(live, page) if cell.backlog_copies else _settle(live, cell, page))
+    if feed.awkward.has_shifted_batches():  # then no later batch equals one of the calm run
+        return _void(observed, "the service puts the records into one result with others")
     if end == "finished" and cell.begins_with_backlog and not cell.has_action:
         rate = records_per_second(live, page, cell.backlog_copies)
     # If the seed has no ids, further input ends the collection of results, so it has to wait until

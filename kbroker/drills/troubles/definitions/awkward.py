@@ -6,6 +6,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from kbroker.drills.troubles.context import Unreached
+from kbroker.drills.troubles.remedies import NO_IDS, NO_SETUP
 from kbroker.drills.troubles.trouble import AFTER_FATAL, Exemption, Need, Start
 
 from .inputs import FROM_A_TOPIC, OF_BAD_RECORD, unusual_input
@@ -19,16 +20,19 @@ CHARACTERS: Final = ("é", "ü", "東", "京", "\U00020bb7", "\U0002000b", '"', 
 BYTES: Final = ("\udcfe", "\udcff")  # 0xFE and 0xFF, which UTF-8 never has
 RECORD_BYTES_MAX: Final = 8 << 20  # the drill keeps the record, and each of its results
 
+# A stored record outlives its round, and a command that fails at it would fail all later drills.
+# An invariant may miss a record that a service has rejected.
+_NEEDS: Final = (
+    FROM_A_TOPIC,
+    Need(NO_IDS, lambda _, profile: profile.separates_copies),
+    Need(NO_SETUP, lambda _, profile: not profile.has_lasting_invariant),
+)
+# Any --results can print a name, but not every one can print a megabyte or binary data.
+_UNPRINTABLE: Final = (*_NEEDS, Need(NO_SETUP, lambda _, profile: not profile.has_lasting_results))
+
 _awkward: Final = partial(
     unusual_input,
     is_alone=True,  # it waits for the results of its controls, and padding would not fit
-    needs=(
-        FROM_A_TOPIC,
-        Need(
-            "the results have no ids that tell the copies of the seed file apart",
-            lambda _, profile: profile.separates_copies,
-        ),
-    ),
     start=Start.LAST,  # a later trouble may deliver the records again
     promise=40,  # no other trouble reaches the code that handles their content
 )
@@ -61,6 +65,7 @@ AWKWARD_TEXT: Final = _awkward(
     manual="Valid records have letters beyond ASCII, quotes and a backslash in a text.",
     in_production="a customer is called O'Brien or Müller",
     bad_record="a text with unusual characters",
+    needs=_NEEDS,
     prepare=_insert_texts,
     exemptions=Exemption.REPEATS,
 )
@@ -71,6 +76,7 @@ BINARY_KEY: Final = _awkward(
     manual="Records have keys that are not UTF-8.",
     in_production="a producer uses binary keys, such as numbers or UUIDs",
     bad_record="a key that is not UTF-8",
+    needs=_UNPRINTABLE,
     prepare=_insert_keys,
     exemptions=OF_BAD_RECORD,  # a correct service may assume that its keys are text
 )
@@ -81,6 +87,7 @@ LARGEST_RECORD: Final = _awkward(
     manual="A text is so long that its record just fits the topic's `max.message.bytes`.",
     in_production="a producer sends a record that is just within the limit of the topic",
     bad_record="a record of the largest size",
+    needs=_UNPRINTABLE,
     prepare=_insert_largest,
     # Stock frameworks are documented to exit at a result that is too large.
     exemptions=AFTER_FATAL | Exemption.EXITS,

@@ -14,6 +14,7 @@ from kbroker.drills.reports.summary import summary_lines
 from kbroker.drills.reports.untested import untested
 from kbroker.drills.results import AcceptedResult, EssentialResult, PromiseResult
 from kbroker.drills.suite.outcome import NO_LAST_ACCOUNT, NOTHING_SEEN
+from kbroker.drills.troubles.remedies import NO_IDS, NO_SETUP
 
 from .outcomes import cells, drill, finding, missed, page_of, report, styled, words
 from .summaries import check_summary, states_in
@@ -244,6 +245,13 @@ def test_a_drill_that_had_nothing_to_compare_asks_for_another_seed_and_not_for_a
         "a and b: the check had nothing to compare. Give the seed a key and a free text that reach "
         "the results."
     ]
+
+
+@pytest.mark.parametrize(("reason", "advice"), [(NO_IDS, "{{id}}"), (NO_SETUP, "Add a --setup")])
+def test_an_impossible_drill_with_a_remedy_is_not_hidden_among_the_others(reason, advice):
+    others = [drill(f"d{at}", result="not reached", reason=f"reason {at}") for at in range(9)]
+    first, _ = untested(run(*others, drill("a", result="not reached", reason=reason)))
+    assert (first.startswith(f"a: {reason}. "), advice in first) == (True, True)
 
 
 def test_the_page_has_all_that_the_summary_has_no_room_for():

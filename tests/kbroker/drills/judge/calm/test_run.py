@@ -3,8 +3,10 @@ from dataclasses import replace
 import pytest
 
 from kbroker.drills.judge.calm.run import judge_calm
+from kbroker.drills.judge.compare.outputs import lines_of
 from kbroker.drills.judge.inputs import CalmRun
 from kbroker.drills.judge.topology import Topology
+from kbroker.drills.plan.planning import plan
 from kbroker.drills.seed.ids import Ids
 from tests.kbroker.drills.judge.calm.calm_rounds import CALM, outcome
 from tests.kbroker.drills.samples import (
@@ -15,6 +17,8 @@ from tests.kbroker.drills.samples import (
     profile,
     record,
     records,
+    service,
+    system_options,
 )
 
 
@@ -74,3 +78,31 @@ def test_a_replacement_character_that_the_input_lacks_is_a_warning(sent, stored,
     verdict, _ = judge_calm(options(), run)
     found = [(each.level, each.id) for each in verdict.findings]
     assert found == [("warning", "text-garbled")] * is_warned
+
+
+AWKWARD = ["awkward-text", "binary-key", "largest-record"]
+
+
+@pytest.mark.parametrize(
+    ("asked", "planned"),
+    [
+        (options(), AWKWARD),
+        (options(results="print"), ["awkward-text"]),
+        (options(invariant="check"), []),
+        (options(results="print", invariant="check", setup="clear"), AWKWARD),
+        (system_options([service("a", setup="c"), service("b", results="p")]), ["awkward-text"]),
+        (system_options([service("a", setup="c", results="p")], invariant="check"), AWKWARD),
+    ],
+)
+def test_no_awkward_record_is_left_where_a_command_of_later_drills_would_meet_it(asked, planned):
+    run = CalmRun(
+        rounds=[outcome(CALM + lines("a") + [record("a", topic=lines_of(e)) for e in "ab"])] * 2,
+        is_on_one_start=False,
+        profile=profile(),
+        topology=Topology(),
+        ids=Ids(FIRST_ID, 3),
+        input_topics=["in"],
+    )
+    _, reference = judge_calm(asked, run)
+    drills = plan(reference.profile, AWKWARD, [], has_cluster=False)
+    assert [each.drill.name for each in drills if each.reason is None] == planned

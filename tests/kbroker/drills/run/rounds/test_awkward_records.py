@@ -48,7 +48,8 @@ def serving(monkeypatch, handle, place="out", key_of=lambda key: key):
     world = World(monkeypatch)
     live, add = world.live, world.live.ledger.add
     copy = live.baseline.copy
-    calm = Page(copy, records=[result_of(record(each.value.decode())) for each in copy.records])
+    made = (result_of(record(each.value.decode())) for each in copy.records)
+    calm = Page(copy, records=[*filter(None, made)])
     live.system = replace(live.system, baseline=Baseline(calm, live.system.template.ids, (), ()))
     live.ledger.add = lambda output: (made := result_of(output)) and add(made)
     return world
@@ -61,6 +62,7 @@ def levels(verdict):
 AS_ASCII = serializing(lambda name: name.encode("ascii", "replace").decode())
 AS_LATIN_1 = serializing(lambda name: name.encode().decode("latin-1"))
 FROM_ASCII = serializing(lambda name: name.encode().decode("ascii", "replace"))
+THROUGH_ASCII = serializing(lambda name: re.sub(rb"[^ -~]", b"?", name.encode()).decode())
 ESCAPES_QUOTES = joining(lambda name: name.replace('"', '\\"'))
 TRANSLITERATION = str.maketrans({"é": "e", "ü": "ue", "東": "?", "京": "?"})
 
@@ -80,7 +82,8 @@ TRANSLITERATION = str.maketrans({"é": "e", "ü": "ue", "東": "?", "京": "?"})
         (validating, None, None),
         (lambda name, order: f"{order}|{name}", None, None),
         (FROM_ASCII, "error text-garbled", "error text-garbled"),
-        (AS_ASCII, "error text-garbled", "warning text-garbled"),
+        (AS_ASCII, *["warning text-garbled"] * 2),
+        (THROUGH_ASCII, "error text-garbled", "warning text-garbled"),
         (AS_LATIN_1, "error text-garbled", "warning text-garbled"),
         (joining(str), "error text-unescaped", "error text-unescaped"),
         (ESCAPES_QUOTES, "error text-unescaped", "warning text-unescaped"),
@@ -116,6 +119,21 @@ async def test_a_round_says_so_if_no_text_is_passed_on(
     )
 
 
+async def test_a_text_is_left_alone_if_its_control_is_only_logged(autojump_clock, monkeypatch):
+    def add(output):
+        real(output._replace(source="log"))
+        if b"qz" not in output.key + output.value:
+            real(output)
+
+    world = World(monkeypatch)
+    live, copy = world.live, world.live.baseline.copy
+    calm = [record(e.value.decode(), topic=t) for e in copy.records for t in ("log", "out")]
+    baseline = Baseline(Page(copy, records=calm), live.system.template.ids, (), ())
+    live.system = replace(live.system, baseline=baseline)
+    real, live.ledger.add = live.ledger.add, add
+    assert (await world.verdict_on(TEXT)).observed.unreached.startswith("a change of")
+
+
 async def test_rejected_records_pass_and_are_listed_as_not_checked(autojump_clock, monkeypatch):
     def handle(name, order):
         return json.dumps([name, order]) if name.isascii() else None
@@ -123,6 +141,20 @@ async def test_rejected_records_pass_and_are_listed_as_not_checked(autojump_cloc
     verdict = await serving(monkeypatch, handle).verdict_on(TEXT)
     (sentence,) = verdict.observed.transcript.unchecked
     assert (levels(verdict), sentence.endswith("rejected 6 of 18 records.")) == ([], True)
+
+
+@pytest.mark.parametrize("tried", [TEXT, KEY, SIZE], ids=str)
+@pytest.mark.parametrize("size", [2, 5])
+async def test_a_service_whose_batches_are_shifted_by_the_records_is_not_blamed(
+    autojump_clock, monkeypatch, tried, size
+):
+    def handle(*order):
+        orders.append(order)
+        return None if len(orders) % size else json.dumps([orders[-size], order])
+
+    orders = []
+    verdict = await serving(monkeypatch, handle).verdict_on(tried)
+    assert (levels(verdict), verdict.is_reached) == ([], False)
 
 
 async def test_keys_that_become_equal_are_only_a_warning(autojump_clock, monkeypatch):
