@@ -35,4 +35,5 @@ def _harms_in(verdict: Verdict) -> Iterator[str]:
         yield "duplicates at a clean restart"
     if "stuck" in rules and cell.bad_record is not None:
         is_valid = not cell.has_unreadable_record
-        yield f"getting stuck at an {'unusual but valid' if is_valid else 'unreadable'} record"
+        record = "an unusual but valid record" if is_valid else "an unreadable record"
+        yield f"getting stuck at {record}"
