@@ -55,7 +55,7 @@ from kbroker.storage.record.batch import (
 from kbroker.storage.record.builder import BatchBuilder, encode_batch
 from kbroker.storage.record.compression import Codec, codec_of
 from kbroker.storage.record.crc import crc32c
-from kbroker.storage.record.fast_scan import rising_deltas, timestamp_delta_range
+from kbroker.storage.record.fast_scan import is_largest_delta, rising_deltas, timestamp_delta_range
 from kbroker.storage.record.legacy_batch import LENGTH_MIN
 from kbroker.storage.record.record import RECORD_BYTES_MAX, RECORD_BYTES_MIN, read_headers, spans
 from kbroker.storage.record.varint import read_varint
@@ -74,7 +74,7 @@ _CODECS = {
 }
 _RECORD_ERRORS_MAX = 10_000
 # Up to these sizes, reading the timestamps of a batch adds little to the cost of its request.
-_CHEAP_RECORDS_MAX = 32
+_CHEAP_RECORDS_MAX = 8
 _CHEAP_COMPRESSED_BYTES_MAX = 2048
 
 
@@ -136,7 +136,8 @@ def prepare(
     count = header.record_count
     if header.last_offset_delta != count - 1 or count <= 0:
         raise _wrong_count(header)
-    is_max_checked = not is_client
+    max_timestamp = header.max_timestamp
+    is_max_right = not is_client
     if is_client:
         if attributes & (CONTROL_MASK | TRANSACTIONAL_MASK) or header.producer_id >= 0:
             _check_producer(header)
@@ -144,21 +145,22 @@ def prepare(
             codec_of(codec_id)
             if count * RECORD_BYTES_MIN > config.max_decompressed_batch_bytes:
                 raise DecompressedBatchTooLarge(config.max_decompressed_batch_bytes)
+        elif count <= _CHEAP_RECORDS_MAX and is_largest_delta(
+            view, HEADER, count, max_timestamp - header.base_timestamp
+        ):
+            is_max_right = True
         else:
-            delta_at = _check_first_record(view, size, count)
-            if count == 1 and not view[delta_at]:
-                is_max_checked = header.max_timestamp == header.base_timestamp
+            _check_first_record(view, size, count)
     if view.readonly:
         view = memoryview(bytearray(view))
 
-    max_timestamp = header.max_timestamp
     if (
         config.keeps_batches
         and not attributes & TIMESTAMP_TYPE_MASK
         and 0 <= header.base_timestamp <= max_timestamp
         and max_timestamp - now_ms <= config.message_timestamp_after_max_ms
     ):
-        if is_max_checked:
+        if is_max_right:
             return Prepared(view, header, NO_TIMESTAMP, False)
         if _stays_unread(header, now_ms):
             return Prepared(view, header, NO_TIMESTAMP, False, True)
@@ -324,11 +326,8 @@ def _check_producer(header: BatchHeader) -> None:
         raise InvalidRecord("a transactional batch needs a producer id")
 
 
-def _check_first_record(view: memoryview, size: int, count: int) -> int:
-    """Check that `count` records fit in the uncompressed batch, given the first's length.
-
-    Returns the position of that record's timestamp delta.
-    """
+def _check_first_record(view: memoryview, size: int, count: int) -> None:
+    """Check that `count` records fit in the uncompressed batch, given the first's length."""
     room = size - HEADER
     if count * RECORD_BYTES_MIN > room:
         raise InvalidRecord(f"{count} records do not fit in {room} bytes")
@@ -340,7 +339,6 @@ def _check_first_record(view: memoryview, size: int, count: int) -> int:
             raise InvalidRecord(f"the length of the first record: {error}") from error
         taken = start - HEADER + first
     else:
-        start = HEADER + 1
         taken = 1 + (first >> 1)
         first = (first >> 1) ^ -(first & 1)
     left = room - taken
@@ -348,7 +346,6 @@ def _check_first_record(view: memoryview, size: int, count: int) -> int:
         raise InvalidRecord(f"a first record of {first} bytes, with {room} bytes for {count}")
     if left and count == 1:
         raise InvalidRecord(f"{left} bytes after the only record of a batch")
-    return start + 1
 
 
 # Records.

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 from kbroker.storage.errors import InvalidRecord
 
-from .record import NULL
+from .record import NULL, RECORD_BYTES_MIN
 from .varint import VARLONG_BYTES_MAX, read_varint
 
 if TYPE_CHECKING:
@@ -109,6 +109,31 @@ def timestamp_delta_range(
         return None
     deltas = [zigzag >> 1 ^ -(zigzag & 1) for zigzag in zigzags]
     return min(deltas), max(deltas)
+
+
+def is_largest_delta(data: bytes | memoryview, start: int, record_count: int, delta: int) -> bool:
+    """Return True if the records from `start` fill `data`, and `delta` is their largest.
+
+    It also returns False for a timestamp delta beyond 63 ms or a record of 8 KiB. In return, it
+    takes much less time than `rising_deltas` for a few records.
+    """
+    largest = -1
+    try:
+        while record_count:
+            if size := _STEPS[data[start]]:
+                zigzag = data[start + 2]
+            else:
+                size = _FIRST_STEPS[data[start]] + _SECOND_STEPS[data[start + 1]]
+                zigzag = data[start + 3]
+            if size < RECORD_BYTES_MIN:
+                return False
+            if zigzag > largest:
+                largest = zigzag
+            start += size
+            record_count -= 1
+    except IndexError:
+        return False
+    return largest == 2 * delta < 0x80 and start == len(data)
 
 
 def rising_deltas(

@@ -58,7 +58,7 @@ def test_a_search_by_time_finds_the_newest_record_between_older_ones(count, code
 @pytest.mark.parametrize("codec", Codec)
 def test_a_record_of_tomorrow_between_new_ones_is_refused(codec):
     with pytest.raises(InvalidTimestamp):
-        log_with(batch_with([0, -DAY_MS, 0], 32, codec))
+        log_with(batch_with([0, -DAY_MS, 0], 8, codec))
 
 
 @pytest.mark.parametrize("count", [3, 500])

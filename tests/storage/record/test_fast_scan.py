@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from kbroker.storage.errors import InvalidRecord
 from kbroker.storage.record.builder import append_record
-from kbroker.storage.record.fast_scan import rising_deltas, timestamp_delta_range
+from kbroker.storage.record.fast_scan import is_largest_delta, rising_deltas, timestamp_delta_range
 from kbroker.storage.record.record import keyed, spans
 from tests.storage.record.damage import PIECES, edited
 
@@ -71,6 +71,16 @@ def compare(data, count, floor, *, is_usual=False):
         expected = expected_range(found, needs_key) if is_valid else None
         actual = timestamp_delta_range(data, count, needs_key=needs_key)
         assert actual == expected or (actual is None and not is_usual)
+
+    if is_valid and found:
+        deltas = [span[1] for span in found]
+        is_near = is_usual and all(0 <= delta < 64 for delta in deltas)
+        for delta in {0, floor, max(deltas) - 1, max(deltas), max(deltas) + 1}:
+            is_largest = is_largest_delta(b"?" + data, 1, count, delta)
+            assert is_largest == (delta == max(deltas)) or not (is_largest or is_near)
+        assert not is_largest_delta(data + b"?", 0, count, max(deltas))
+    else:
+        is_largest_delta(data, 0, max(count, 1), 0)  # it raises nothing
 
     # The other loops read only some fields, so they may go on behind a malformed record.
     def results(loop, valid_count):
