@@ -38,7 +38,7 @@ NOT_COMPARED: Final = "those records only kept the service at work, or their rou
 IN_TABLE: Final = "only the last record of each key counts there"
 NO_NEIGHBOUR: Final = "no result of the same key and partition can be told apart from theirs"
 EXCUSED: Final = "the harm is only a warning after that trouble"
-NOT_ITS_REPEAT: Final = "the duplicate is due to an earlier service, or to one without that promise"
+NOT_ITS_REPEAT: Final = "the repeat is due to an earlier service, or to one without that promise"
 BAD_RECORD: Final = "a further result may be that of the bad record"
 OTHER_VALUES: Final = "they have a further result whose values the calm run did not have"
 HIDDEN: Final = "another harm in the same round hides what became of them"
@@ -50,7 +50,7 @@ EXPLANATIONS: Final[dict[str, str]] = {
     "do not make it compacted in the seed.",
     NO_NEIGHBOUR: "their key has no other result that differs. Give each key of the seed several "
     "records, with {{id}}.",
-    EXCUSED: "their harm is only a warning. Read the warnings above.",
+    EXCUSED: "they belong to the warnings above. Read those.",
     NOT_ITS_REPEAT: f"a service without that promise has duplicated them. {NO_ACTION}",
     BAD_RECORD: f"an extra result may belong to a bad record that kbroker sent. {NO_ACTION}",
     OTHER_VALUES: "a duplicate had other values than the original. To forbid that, add --expect "

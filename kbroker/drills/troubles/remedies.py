@@ -8,7 +8,7 @@ NO_SETUP: Final = "the records would stay, and could break --results or --invari
 
 # The advice, by the words with which a reason ends.
 REMEDIES: Final = {
-    NOTHING_TO_COMPARE: "Give the seed a key and a free text that reach the results.",
+    NOTHING_TO_COMPARE: "In the --seed file, add a key and a text that the results contain.",
     NO_IDS: "Put {{id}} into the seed where it reaches every result.",
     NO_SETUP: "Add a --setup that removes old results.",
 }

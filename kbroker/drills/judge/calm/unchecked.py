@@ -22,8 +22,8 @@ if TYPE_CHECKING:
 
 MASKED_NAMES_MAX: Final = 6
 TIMED: Final = (
-    "A crash during work that takes only milliseconds, since kbroker sees no call that it can "
-    "hold. If the service uses a database or another server, name that with --link."
+    "A crash in the middle of work that takes only milliseconds. If the service uses a database "
+    "or another server, add --link NAME=HOST:PORT, so that kbroker can time a crash by its calls."
 )
 SHARE_START: Final = (
     "Where the share group begins in production. Unless the service or --setup sets "

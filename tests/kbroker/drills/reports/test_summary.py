@@ -242,8 +242,8 @@ def test_a_drill_that_had_nothing_to_compare_asks_for_another_seed_and_not_for_a
     reason = "no such text of the seed is in a result, so the check had nothing to compare"
     drills = [replace(missed(each, cells=cells(not_reached=each)), reason=reason) for each in "ab"]
     assert untested(run(*drills)) == [
-        "a and b: the check had nothing to compare. Give the seed a key and a free text that reach "
-        "the results."
+        "a and b: the check had nothing to compare. In the --seed file, add a key and a text "
+        "that the results contain."
     ]
 
 
