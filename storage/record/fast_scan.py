@@ -121,12 +121,14 @@ def is_largest_delta(data: bytes | memoryview, start: int, record_count: int, de
     try:
         while record_count:
             if size := _STEPS[data[start]]:
+                if size < RECORD_BYTES_MIN:
+                    return False
                 zigzag = data[start + 2]
             else:
                 size = _FIRST_STEPS[data[start]] + _SECOND_STEPS[data[start + 1]]
+                if size <= RECORD_BYTES_MIN:  # the length's second byte is no part of the minimum
+                    return False
                 zigzag = data[start + 3]
-            if size < RECORD_BYTES_MIN:
-                return False
             if zigzag > largest:
                 largest = zigzag
             start += size

@@ -210,6 +210,13 @@ def test_a_single_record_whose_length_does_not_match_its_batch_is_refused(length
         accept(patch(SINGLE, 61, length, 1))
 
 
+def test_a_record_that_reaches_the_least_size_only_by_a_padded_length_is_refused() -> None:
+    record = b"\x8a\x00" + b"\x00\x00\x00\x01\x01"  # 5 bytes, without a number of headers
+    batch = patch(SINGLE[:HEADER] + record, LENGTH_AT, HEADER - LOG_OVERHEAD + len(record), 4)
+    with pytest.raises(InvalidRecord, match="a first record of 5 bytes"):
+        accept(batch)
+
+
 @pytest.mark.parametrize("count", [1, 2, 100])
 @pytest.mark.parametrize("content", [b"", b"\x00", b"\x0c", b"\x0c" + bytes(5)])
 def test_a_batch_too_short_for_its_record_count_is_refused(count: int, content: bytes) -> None:
