@@ -59,7 +59,7 @@ class LogConfig:
     # True if no setting makes an append read or rewrite a batch with ordinary timestamps.
     keeps_batches: bool = field(init=False, repr=False, compare=False)
     # If a recent batch is stored unread, a valid record in it is at most this much newer than its
-    # header says. It is 0 if a setting has the timestamps of every batch checked or replaced.
+    # header says. Settings that check every batch do not lower it: older batches stay unread.
     unread_margin_ms: int = field(init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:
@@ -73,8 +73,6 @@ class LogConfig:
         )
         object.__setattr__(self, "keeps_batches", keeps_batches)
         margin_ms = RECENT_MS + self.message_timestamp_after_max_ms
-        if self.message_timestamp_type != "CreateTime" or self.strict_records or self.compacts:
-            margin_ms = 0
         object.__setattr__(self, "unread_margin_ms", margin_ms)
 
     @property

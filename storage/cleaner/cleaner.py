@@ -268,6 +268,11 @@ class Cleaning:
         self, group: list[Source], cleaner: BatchCleaner, cleaned: LogSegment
     ) -> Iterator[None]:
         cleaned.create()
+        # A batch that loses no record keeps its header, whose largest timestamp may be wrong.
+        cleaned.has_unread_batches = any(
+            each.segment.has_unread_batches or each.segment.read_max_timestamp >= 0
+            for each in group
+        )
         writer = _Writer(cleaned, self.log.config.index_interval_bytes)
         idle_steps = 0
         looked_into = cleaner.looked_into

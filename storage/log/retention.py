@@ -125,6 +125,8 @@ def _read_unread_batches(
         with segment.briefly_open():
             if log.age_ms(segment, now_ms) > config.retention_ms + config.unread_margin_ms:
                 continue
+        if segment is log.segments.active:
+            log.roll(now_ms)  # or steady appends would outdate every scan
         scan = log.with_descriptors(
             partial(TimestampScan, segment, config.max_decompressed_batch_bytes)
         )
@@ -133,7 +135,7 @@ def _read_unread_batches(
         for _ in range(0, scan.size, STEP_BYTES):
             if not (yield from _unchanged_by(log, scan.step)):
                 return False
-        if scan.position != segment.size:
+        if scan.position != segment.size:  # a move between log directories skips the steps
             return False
         segment.read_max_timestamp = min(scan.largest, valid_max)
         segment.has_unread_batches = False

@@ -9,8 +9,8 @@ from __future__ import annotations
 import logging
 from typing import TYPE_CHECKING
 
-from kbroker.storage.errors import CorruptBatch, InvalidRecord
-from kbroker.storage.record.any_format import header_of, timestamps
+from kbroker.storage.errors import CorruptBatch, InvalidRecord, UnknownFormat
+from kbroker.storage.record.any_format import header_of, timestamps, verify_crc
 from kbroker.storage.segment import batch_scan
 
 if TYPE_CHECKING:
@@ -46,12 +46,13 @@ class TimestampScan:
                 self.position = at + len(batch)
                 if self.position >= goal:
                     break
-        except CorruptBatch as error:
+        except (CorruptBatch, UnknownFormat) as error:
             self._warn(error)
             self.position = self.size
 
     def _read(self, batch: memoryview) -> None:
         try:
+            verify_crc(batch)  # a damaged timestamp must not keep the segment
             for _, timestamp in timestamps(
                 batch,
                 header_of(batch),
@@ -59,7 +60,7 @@ class TimestampScan:
                 since=self.largest + 1,
             ):
                 self.largest = max(self.largest, timestamp)
-        except InvalidRecord as error:
+        except (CorruptBatch, InvalidRecord) as error:
             self._warn(error)
 
     def _warn(self, error: Exception) -> None:

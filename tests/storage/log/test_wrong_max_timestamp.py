@@ -15,9 +15,16 @@ from kbroker.storage.log.lifecycle import close
 from kbroker.storage.log.retention import delete_old_segments, retention
 from kbroker.storage.log.timestamp_search import offset_for_timestamp, offset_of_max_timestamp
 from kbroker.storage.log_config import RECENT_MS, LogConfig
-from kbroker.storage.record.batch import TimestampType, set_max_timestamp
+from kbroker.storage.record.batch import (
+    BASE_TIMESTAMP_AT,
+    LENGTH_AT,
+    MAGIC_AT,
+    TimestampType,
+    set_max_timestamp,
+)
 from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.storage.record.compression import Codec
+from tests.storage.compacting import clean
 from tests.storage.logs import NOW_MS, new_disk, open_at
 
 MINUTE_MS = 60_000
@@ -27,10 +34,11 @@ DEFAULT = LogConfig(segment_index_bytes=4096)
 SHAPES = [(count, codec) for count in (3, 500) for codec in (Codec.NONE, Codec.LZ4)]
 
 
-def batch_with(ages_ms, count=3, codec=Codec.NONE):
+def batch_with(ages_ms, count=3, codec=Codec.NONE, *, has_keys=False):
     """Build a batch with a first, a second and a last age. All further records have the last."""
     stamps = [NOW_MS - ages_ms[min(index, 2)] for index in range(count)]
-    new = [NewRecord(stamp, None, b"v") for stamp in stamps]
+    keys = [b"%d" % index if has_keys else None for index in range(count)]
+    new = [NewRecord(stamp, key, b"v") for stamp, key in zip(stamps, keys, strict=True)]
     batch = memoryview(bytearray(build_batch(new, codec=codec, leader_epoch=0)))
     set_max_timestamp(batch, TimestampType.CREATE_TIME, stamps[-1])
     return batch
@@ -113,12 +121,62 @@ def test_a_shortened_retention_counts_from_the_newest_record_of_any_unread_batch
     assert delete_old_segments(log, NOW_MS + HOUR_MS + 5001) == 1
 
 
-def test_a_batch_that_is_appended_while_its_segment_is_read_is_read_later():
+def test_appends_while_a_segment_is_read_are_kept_and_do_not_prevent_its_deletion():
     log = log_with(batch_with([0, 0, 0], 500), replace(DEFAULT, retention_ms=5000))
     for step in retention(log, NOW_MS + 5001):
         step()
         log.append(batch_with([0, -HOUR_MS, 0], 500), leader_epoch=0, now_ms=NOW_MS)
+    assert log.log_start_offset == 500
     assert delete_old_segments(log, NOW_MS + HOUR_MS) == 0
+
+
+def test_a_segment_stays_if_the_margin_grows_while_another_is_read():
+    config = replace(DEFAULT, retention_ms=5000, message_timestamp_after_max_ms=0)
+    log = log_with(batch_with([0, -MINUTE_MS, 0], 500))
+    log.roll(NOW_MS)
+    log.append(batch_with([-RECENT_MS] * 3, 500), leader_epoch=0, now_ms=NOW_MS)
+    log.update_config(config)
+    for step in retention(log, NOW_MS + RECENT_MS + 5001):
+        step()
+        log.update_config(replace(config, message_timestamp_after_max_ms=HOUR_MS))
+    assert log.log_start_offset == 0
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        {"cleanup_policy": frozenset(("compact", "delete"))},
+        {"message_timestamp_type": "LogAppendTime"},
+        {"strict_records": True},
+    ],
+)
+def test_an_unread_batch_does_not_expire_early_once_its_topic_checks_every_batch(change):
+    log = log_with(batch_with([0, -HOUR_MS, 0], 500))
+    log.update_config(replace(DEFAULT, retention_ms=5000, **change))
+    assert delete_old_segments(log, NOW_MS + HOUR_MS + 5000) == 0
+    assert delete_old_segments(log, NOW_MS + HOUR_MS + 5001) == 1
+
+
+@pytest.mark.parametrize("was_read", [False, True])
+def test_an_unread_batch_that_compaction_copies_does_not_expire_early(was_read):
+    disk, config = new_disk(), replace(DEFAULT, retention_ms=5000)
+    log = log_with(batch_with([0, -HOUR_MS, 0], 500, has_keys=True), config, disk)
+    log.roll(NOW_MS)
+    if was_read:
+        assert delete_old_segments(log, NOW_MS + 5001) == 0
+    log.update_config(replace(config, cleanup_policy=frozenset(("compact", "delete"))))
+    assert clean(disk, log, NOW_MS + 5001)
+    assert delete_old_segments(log, NOW_MS + HOUR_MS + 5000) == 0
+    assert delete_old_segments(log, NOW_MS + HOUR_MS + 5001) == 1
+
+
+@pytest.mark.parametrize("position", [LENGTH_AT, MAGIC_AT, BASE_TIMESTAMP_AT + 1])
+def test_a_batch_with_a_flipped_bit_expires_by_its_header(position, caplog):
+    log = log_with(batch_with([0, 0, 0], 500), replace(DEFAULT, retention_ms=5000))
+    file = log.segments.active.file
+    file.write_at(position, bytes([file.read_at(position, 1)[0] ^ 1]))
+    assert delete_old_segments(log, NOW_MS + 5001) == 1
+    assert "unreadable records expire by their header" in caplog.text
 
 
 def test_a_record_that_kafka_would_refuse_does_not_keep_its_segment_beyond_the_margin():
