@@ -25,7 +25,7 @@ from kbroker.local.settings import broker_settings, with_test_defaults
 from kbroker.local.stop_signals import receiving_stop_signals
 from kbroker.local.variables.environment import configures_broker
 from kbroker.system import commands
-from kbroker.system.processes import STOP_SIGNALS, hang_up_signals, restoring_descriptor_limit
+from kbroker.system.processes import STOP_SIGNALS, hang_up_signals
 
 from .shared.arguments import at_least, parse_settings
 from .shared.companions import Companions, add_companion_options
@@ -170,10 +170,7 @@ async def _run_command(command: _Command, bootstrap: str, signals: AsyncIterator
     if (url := command.companions.console_url) is not None:
         print(f"kbroker console: {url}", file=sys.stderr, flush=True)
     try:
-        line = commands.command_line(command.words, environment)
-        process = await trio.lowlevel.open_process(
-            line, env=environment, preexec_fn=restoring_descriptor_limit()
-        )
+        process = await commands.start(command.words, environment)
     except OSError as error:
         print(f"kbroker: Cannot run {command.words[0]}: {error.strerror}.", file=sys.stderr)
         not_found = isinstance(error, FileNotFoundError)

@@ -18,3 +18,4 @@ pass_on = _system.pass_on
 quote = _system.quote
 quote_unprintable = _system.quote_unprintable
 split = _system.split
+start = _system.start

@@ -8,6 +8,8 @@ import signal
 import sys
 from typing import TYPE_CHECKING, Final
 
+from kbroker.system.processes import restoring_descriptor_limit
+
 assert sys.platform != "win32"
 
 if TYPE_CHECKING:
@@ -65,6 +67,14 @@ def export_line(name: str, value: str) -> str:
 def command_line(words: Sequence[str], environment: Mapping[str, str]) -> Sequence[str]:
     """Return what `subprocess` needs to run these words unchanged. Raises OSError."""
     return words
+
+
+async def start(words: Sequence[str], environment: Mapping[str, str]) -> trio.Process:
+    """Start a user's command with this process's streams. Raises OSError."""
+    import trio
+
+    line, restore_limit = command_line(words, environment), restoring_descriptor_limit()
+    return await trio.lowlevel.open_process(line, env=environment, preexec_fn=restore_limit)
 
 
 def exit_status(returncode: int) -> int:

@@ -66,6 +66,13 @@ def _find(name: str, environment: Mapping[str, str]) -> str:
     raise FileNotFoundError(errno.ENOENT, os.strerror(errno.ENOENT))
 
 
+async def start(words: Sequence[str], environment: Mapping[str, str]) -> trio.Process:
+    """Start a user's command with this process's streams. Raises OSError."""
+    import trio
+
+    return await trio.lowlevel.open_process(command_line(words, environment), env=environment)
+
+
 def exit_status(returncode: int) -> int:
     # Python can exit only with a signed number, and a crash gives one such as 0xC0000005.
     return returncode - (1 << 32) if returncode >= 1 << 31 else returncode
