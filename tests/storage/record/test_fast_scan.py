@@ -134,6 +134,10 @@ def test_lengths_that_do_not_end_with_the_payload_are_malformed(count, tail):
         list(rising_deltas(data, count + 1, 1000))
 
 
+def test_a_delta_of_several_bytes_is_not_taken_for_one_with_the_same_first_byte():
+    assert not is_largest_delta(payload_of([(64 + 8192, None, b"v")]), 0, 1, 64)
+
+
 def test_a_record_with_a_length_of_three_bytes_is_read_like_the_plain_decoder():
     compare(payload_of([(1, b"k" * 9000, b"v"), (2, b"k", b"v" * 9000), (3, b"k", b"v")]), 3, 0)
 
