@@ -114,8 +114,8 @@ def timestamp_delta_range(
 def is_largest_delta(data: bytes | memoryview, start: int, record_count: int, delta: int) -> bool:
     """Return True if the records from `start` fill `data`, and `delta` is their largest.
 
-    It also returns False for a timestamp delta beyond 63 ms or a record of 8 KiB. In return, it
-    takes much less time than `rising_deltas` for a few records.
+    `delta` is a timestamp delta. False proves nothing, since it gives up at a delta beyond 63 ms or
+    a record of 8 KiB. For a few records, it takes much less time than `rising_deltas`.
     """
     largest = -1
     try:

@@ -56,7 +56,7 @@ def handle(producer, message):
         if HABIT != "retries-for-ever":
             write(producer, "greetings-dlq", json.dumps({"order": order["id"]}), key)
             return
-        time.sleep(0.2)
+        time.sleep(0.2)  # the backoff of a service that retries, and so never goes on
 
 
 def main():
