@@ -359,7 +359,9 @@ class FetchReader:
                 session.answered()
             for want, answer in self.answers:
                 # A follower that must truncate ignores the offsets, so it needs them again.
-                is_ignored = answer.error_code or answer.diverging_epoch.epoch >= 0
+                is_ignored = answer.error_code or (
+                    session.is_follower and answer.diverging_epoch.epoch >= 0
+                )
                 want.answered_high_watermark = -1 if is_ignored else answer.high_watermark
                 want.answered_log_start_offset = answer.log_start_offset
                 if answer.records:

@@ -382,17 +382,27 @@ def test_an_incremental_fetch_reports_a_new_log_start_offset(path: DataPath) -> 
     assert send(path, request(session=(session, 3))).responses == []
 
 
-def test_a_fetch_session_repeats_the_high_watermark_after_a_diverging_epoch(path: DataPath) -> None:
+@pytest.mark.parametrize(("replica_id", "repeated"), [(2, [(4, -1)]), (-1, [])])
+def test_after_a_diverging_epoch_a_session_repeats_the_high_watermark_only_to_a_follower(
+    path: DataPath, replica_id: int, repeated: list[tuple[int, int]]
+) -> None:
     """A follower ignores the offsets in a response that makes it truncate."""
     partition = path.add("t", leader_epoch=3)
     fill(partition, 4)
-    partition.apply(partition_state(1, leader_epoch=6))
-    first = send(path, request(wanted(5, last_fetched_epoch=3), session=(0, 0)))
-    assert only(first).diverging_epoch.end_offset == 4
-    truncated = wanted(4, last_fetched_epoch=3)
-    answer = only(send(path, request(truncated, session=(first.session_id, 1))))
-    assert (answer.high_watermark, answer.diverging_epoch.epoch) == (4, -1)
-    assert send(path, request(session=(first.session_id, 2))).responses == []
+    partition.apply(partition_state(1, (1, 2), leader_epoch=6))
+
+    def fetch(*partitions, session):
+        asked = request(*partitions, session=session)
+        asked.replica_state.replica_id = replica_id
+        return send(path, asked)
+
+    first = fetch(wanted(5, last_fetched_epoch=3), session=(0, 0))
+    for response in (first, fetch(session=(first.session_id, 1))):
+        assert only(response).diverging_epoch.end_offset == 4
+    truncated = fetch(wanted(4, last_fetched_epoch=3), session=(first.session_id, 2))
+    answers = [each for topic in truncated.responses for each in topic.partitions]
+    assert [(each.high_watermark, each.diverging_epoch.epoch) for each in answers] == repeated
+    assert fetch(session=(first.session_id, 3)).responses == []
 
 
 def test_a_fetch_session_reports_an_error_for_a_removed_partition_until_it_is_back(
