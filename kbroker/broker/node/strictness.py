@@ -1,8 +1,8 @@
 """With `kbroker.strict`, returns the transient errors that Apache Kafka gives on first use.
 
 An automatically created topic is unknown at first, and coordinators are first missing and then
-loading. Each of these errors is returned once, so that they cost a retry and no waiting. kbroker's
-own clients are spared.
+loading. A transaction is still ending when its producer begins the next one. Each of these errors
+is returned once, so that they cost a retry and no waiting. kbroker's own clients are spared.
 
 A topic is reported as unknown only while the metadata image lacks it, so one that the node has
 shown never vanishes.
@@ -15,9 +15,11 @@ from dataclasses import replace
 from types import CoroutineType
 from typing import TYPE_CHECKING, Any, Final, NoReturn
 
+from kbroker.broker.handlers.end_txn import BUMPING_VERSION
 from kbroker.broker.handlers.find_coordinator import GROUP, TRANSACTION
 from kbroker.broker.requests.api import Handler
-from kbroker.broker.requests.results import completed
+from kbroker.broker.requests.results import amended, completed
+from kbroker.broker.requests.transactional import ADD_PARTITIONS_BROKERS_VERSION
 from kbroker.client.connection import LAUNCHER_CLIENT_ID, NODE_CLIENT_ID
 from kbroker.controller.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
 from kbroker.wire.api_keys import ApiKey
@@ -32,6 +34,9 @@ if TYPE_CHECKING:
     from kbroker.broker.requests.api import Api
     from kbroker.broker.requests.results import Result
     from kbroker.broker.requests.services import RequestContext
+    from kbroker.wire.messages.add_offsets_to_txn import AddOffsetsToTxnRequest
+    from kbroker.wire.messages.add_partitions_to_txn import AddPartitionsToTxnRequest
+    from kbroker.wire.messages.end_txn import EndTxnRequest, EndTxnResponse
     from kbroker.wire.messages.find_coordinator import (
         FindCoordinatorRequest,
         FindCoordinatorResponse,
@@ -42,6 +47,7 @@ if TYPE_CHECKING:
     Hook = Callable[[Api, Any, RequestContext], Result]
 
 CREATING_MAX: Final = 1000  # with more topics under way, a request waits for its own
+ENDING_MAX: Final = 1000  # with more ended transactions, the oldest counts as complete
 _OF_INVALID_BATCHES: Final = (ErrorCode.INVALID_RECORD, ErrorCode.INVALID_TIMESTAMP)
 _TOPIC_OF_KEYS: Final = {GROUP: CONSUMER_OFFSETS, TRANSACTION: TRANSACTION_STATE}
 # Not Heartbeat, which a loading coordinator accepts, nor LeaveGroup, which clients do not retry.
@@ -66,6 +72,7 @@ class Strictness:
         self._creating: set[str] = set()  # topics whose automatic creation is under way
         self._loaded: dict[tuple[str, int], int] = {}  # leader epochs, by internal partition
         self._has_producer_ids = False
+        self._ending: dict[tuple[str, int, int], None] = {}  # transactional id, producer id, epoch
 
     def wrap(self, apis: tuple[Api, ...]) -> tuple[Api, ...]:
         """Return the API table with handlers that first return the transient errors."""
@@ -74,6 +81,9 @@ class Strictness:
             ApiKey.PRODUCE: self._produce,
             ApiKey.FIND_COORDINATOR: self._find_coordinator,
             ApiKey.INIT_PRODUCER_ID: self._init_producer_id,
+            ApiKey.END_TXN: self._end_txn,
+            ApiKey.ADD_PARTITIONS_TO_TXN: self._add_partitions,
+            ApiKey.ADD_OFFSETS_TO_TXN: self._add_offsets,
             **dict.fromkeys(_TO_GROUP_COORDINATORS, self._group_request),
         }
         return tuple(_hooked(api, hooks[api.key]) if api.key in hooks else api for api in apis)
@@ -149,6 +159,43 @@ class Strictness:
             self._has_producer_ids = True  # Kafka asks the controller for a block of them now
             return self._refuse(api, ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
         return api.handle(request, ctx)
+
+    def _end_txn(self, api: Api, request: EndTxnRequest, ctx: RequestContext) -> Result:
+        def note(response: EndTxnResponse) -> None:
+            # A producer that gets a new epoch leaves the adding, and its retries, to the brokers.
+            if response.error_code or ctx.api_version >= BUMPING_VERSION:
+                return
+            key = request.transactional_id, request.producer_id, request.producer_epoch
+            self._ending[key] = None
+            if len(self._ending) > ENDING_MAX:
+                del self._ending[next(iter(self._ending))]
+
+        return amended(api.handle(request, ctx), note)
+
+    def _add_partitions(
+        self, api: Api, request: AddPartitionsToTxnRequest, ctx: RequestContext
+    ) -> Result:
+        if ctx.api_version < ADD_PARTITIONS_BROKERS_VERSION and self._is_ending(
+            request.v3_and_below_transactional_id,
+            request.v3_and_below_producer_id,
+            request.v3_and_below_producer_epoch,
+        ):
+            return self._refuse(api, ErrorCode.CONCURRENT_TRANSACTIONS)
+        return api.handle(request, ctx)
+
+    def _add_offsets(
+        self, api: Api, request: AddOffsetsToTxnRequest, ctx: RequestContext
+    ) -> Result:
+        if self._is_ending(request.transactional_id, request.producer_id, request.producer_epoch):
+            return self._refuse(api, ErrorCode.CONCURRENT_TRANSACTIONS)
+        return api.handle(request, ctx)
+
+    def _is_ending(self, transactional_id: str, producer_id: int, epoch: int) -> bool:
+        """Return True for the first request since the producer's EndTxn."""
+        key = transactional_id, producer_id, epoch
+        is_ending = key in self._ending
+        self._ending.pop(key, None)
+        return is_ending
 
     def _group_request(self, api: Api, request: Any, ctx: RequestContext) -> Result:
         is_leaving = getattr(request, "member_epoch", 0) < 0

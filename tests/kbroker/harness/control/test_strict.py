@@ -10,6 +10,7 @@ from confluent_kafka.admin import AdminClient, NewTopic
 from kbroker.broker.handlers import metadata
 from kbroker.client.connection import LAUNCHER_CLIENT_ID
 from kbroker.compat.kit import request_for
+from kbroker.compat.kit.producers import TransactionalState
 from kbroker.storage.record.batch import ATTRIBUTES_AT, CRC_AT, batch_crc
 from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.testing import broker, cluster
@@ -142,6 +143,21 @@ def test_coordinators_are_missing_once_and_load_once_after_each_start(kafka):
     kafka.start()
     assert kafka.groups()["g"].offsets == {("t", 0): 0}  # an operation does not use the error up
     assert twice(kafka, request_for.committed_offsets("g")) == loading
+
+
+@pytest.mark.parametrize(
+    ("settings", "first"), [(STRICT, ["CONCURRENT_TRANSACTIONS"]), (LENIENT, [])]
+)
+def test_the_first_request_after_end_txn_is_refused_once_only_in_strict_mode(settings, first):
+    producer = TransactionalState("k")
+    with broker(topics=["t"], settings=settings) as kafka:
+        ask(kafka, producer.find_request())
+        producer.adopt(ask(kafka, producer.init_request(), 1, client_id=LAUNCHER_CLIENT_ID))
+        partitions, offsets = producer.add_request(0, {"t": [0]}), producer.add_group_request("g")
+        assert errors(kafka, partitions, 0) == []
+        for committed, request in ((True, partitions), (False, partitions), (True, offsets)):
+            assert errors(kafka, producer.end_request(committed=committed), 1) == []
+            assert twice(kafka, request, 0) == (first, [])
 
 
 def test_a_coordinator_loads_again_when_it_gets_a_group_back():
