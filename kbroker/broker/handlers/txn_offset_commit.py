@@ -90,6 +90,8 @@ async def _verified(
     """Verify that the group's partition is in the transaction. Raises RequestError if not."""
     services = ctx.services
     adds = ctx.api_version >= ADDING_COMMIT_VERSION
+    if not adds and not services.config.transaction_partition_verification_enable:
+        return None
     key = (CONSUMER_OFFSETS, services.groups.partition_for(request.group_id))
     try:
         verification = services.partitions.leader(*key).begin_verification(
@@ -99,8 +101,6 @@ async def _verified(
         raise _refusal(error.code) from error
     if verification is HAS_BEGUN:
         return verification
-    if not adds and not services.config.transaction_partition_verification_enable:
-        return None
     found = services.transaction_gate.enter(Entry(request.transactional_id, producer, [key], adds))
     codes = found if isinstance(found, dict) else await found  # type: ignore[misc]
     code = codes.get(key, ErrorCode.NONE)

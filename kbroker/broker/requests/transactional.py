@@ -76,6 +76,7 @@ def admit(request: ProduceRequest, ctx: RequestContext) -> Admitted | Coroutine[
     assert request.transactional_id is not None
     version = ctx.api_version
     adds = version >= ADDING_PRODUCE_VERSION
+    verifies = adds or ctx.services.config.transaction_partition_verification_enable
     now_ms = ctx.services.clock.wall_ms()
     admitted = Admitted()
     asked: dict[TopicPartition, Partition] = {}
@@ -92,6 +93,10 @@ def admit(request: ProduceRequest, ctx: RequestContext) -> Admitted | Coroutine[
                 continue
             producer = ProducerAndEpoch(header.producer_id, header.producer_epoch)
             producers[producer] = None
+            if not verifies:
+                # A verification that no append ends would refuse the producer's later sequences.
+                admitted.verifications[partition] = None
+                continue
             try:
                 verification = partition.begin_verification(
                     *producer, header.base_sequence, bumps_epoch=adds, now_ms=now_ms
@@ -106,9 +111,6 @@ def admit(request: ProduceRequest, ctx: RequestContext) -> Admitted | Coroutine[
     if len(producers) > 1:
         raise RequestError(ErrorCode.INVALID_PRODUCER_ID_MAPPING)
     if not asked:
-        return admitted
-    if not adds and not ctx.services.config.transaction_partition_verification_enable:
-        admitted.verifications.update(dict.fromkeys(asked.values()))
         return admitted
     (producer,) = producers
     entry = Entry(request.transactional_id, producer, list(asked), adds)

@@ -53,6 +53,20 @@ async def test_a_transaction_that_takes_too_long_is_aborted_and_its_producer_fen
         assert await stable_end(client) == 4
 
 
+async def test_without_verification_a_retry_after_its_marker_does_not_block_later_batches() -> None:
+    settings = {"transaction.partition.verification.enable": "false"}
+    async with Machine().broker(TOPIC, settings=settings) as client:
+        producer = Producer(client, "late")
+        await producer.init()
+        await producer.add("t", 0)
+        await producer.send("t", b"1", version=11)
+        assert await producer.end(version=EXPLICIT) is ErrorCode.NONE
+        assert (await producer.send("t", b"1", version=11)).base_offset == 0
+        await producer.add("t", 0)
+        following = await producer.send("t", b"2", sequence=1, version=11)
+        assert (following.error_code, following.base_offset) == (0, 2)
+
+
 async def test_an_open_transaction_can_be_continued_and_committed_after_a_restart() -> None:
     machine = Machine()
     async with machine.broker(TOPIC) as client:
