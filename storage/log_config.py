@@ -6,7 +6,7 @@ Defaults are those of Kafka's LogConfig and ServerConfigs.
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 
 from .record.compression import DECOMPRESSED_BYTES_MAX
 from .record.record import RECORD_BYTES_MAX
@@ -16,9 +16,6 @@ COMPACT = "compact"
 
 _HOUR_MS = 3_600_000
 _INT64_MAX = (1 << 63) - 1
-
-# A batch whose first timestamp is older than this always has its largest timestamp checked.
-RECENT_MS = 10_000
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -54,26 +51,7 @@ class LogConfig:
     segment_index_bytes: int = 10 * 1024 * 1024
     segment_jitter_ms: int = 0
     segment_ms: int = 7 * 24 * _HOUR_MS
-    strict_records: bool = False  # kbroker.records.strict
     unclean_leader_election_enable: bool = False
-    # True if no setting makes an append read or rewrite a batch with ordinary timestamps.
-    keeps_batches: bool = field(init=False, repr=False, compare=False)
-    # If a recent batch is stored unread, a valid record in it is at most this much newer than its
-    # header says. Settings that check every batch do not lower it: older batches stay unread.
-    unread_margin_ms: int = field(init=False, repr=False, compare=False)
-
-    def __post_init__(self) -> None:
-        keeps_batches = (
-            self.compression_type == "producer"
-            and self.message_timestamp_type == "CreateTime"
-            and self.message_timestamp_before_max_ms == _INT64_MAX
-            and self.max_decompressed_message_bytes >= RECORD_BYTES_MAX
-            and not self.strict_records
-            and not self.compacts
-        )
-        object.__setattr__(self, "keeps_batches", keeps_batches)
-        margin_ms = RECENT_MS + self.message_timestamp_after_max_ms
-        object.__setattr__(self, "unread_margin_ms", margin_ms)
 
     @property
     def deletes(self) -> bool:

@@ -2,6 +2,8 @@ name: release
 on:
   push:
     tags: ["v*"]
+env:
+  KBROKER_COMPILE: always
 jobs:
   archive:
     strategy:
@@ -97,7 +99,7 @@ jobs:
       - name: the wheel serves
         run: |
           python -m venv /tmp/wheel
-          /tmp/wheel/bin/pip install dist/python/*.whl
+          /tmp/wheel/bin/pip install dist/python/*-any.whl
           /tmp/wheel/bin/kbroker run --topic hello:1 -- sh -c 'echo hello | /tmp/wheel/bin/kbroker produce hello && /tmp/wheel/bin/kbroker consume hello --from-beginning --max 1'
       - name: the sdist passes its own tests
         run: |
@@ -106,7 +108,31 @@ jobs:
       - uses: actions/upload-artifact@v7
         with:
           name: dist
-          path: dist/python/
+          path: |
+            dist/python/*.tar.gz*
+            dist/python/*-any.whl*
+  compiled-wheels:
+    strategy:
+      matrix:
+        os: [ubuntu-24.04, ubuntu-24.04-arm, macos-15-intel, macos-15, windows-latest]
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v6
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.14"
+      - run: pip install "cibuildwheel>=3,<4"
+      - run: cibuildwheel --archs native --output-dir dist
+        env:
+          CIBW_BUILD: cp31[1-4]-*
+          CIBW_ENVIRONMENT_PASS_LINUX: KBROKER_COMPILE
+          CIBW_TEST_COMMAND: python -c "from kbroker.storage.record.scanning import WHY_NOT_COMPILED as why; assert not why, why"
+          CIBW_TEST_SKIP: "*-musllinux_*"    # where two of the libraries have no wheels
+      - uses: actions/upload-artifact@v7
+        with:
+          name: wheels-${{ matrix.os }}
+          path: dist/
   image:
     strategy:
       fail-fast: false

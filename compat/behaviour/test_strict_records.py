@@ -1,4 +1,4 @@
-"""With kbroker.records.strict, broken records have the same fate as in Apache Kafka."""
+"""Broken records have the same fate as in Apache Kafka."""
 
 from __future__ import annotations
 
@@ -20,10 +20,9 @@ from kbroker.wire.messages.produce import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Callable
 
     from kbroker.compat.brokers import Broker
-    from kbroker.compat.fixtures import NewBroker
 
 
 def record(offset_delta: int, value: bytes = b"\2v", headers: bytes = b"\0") -> bytes:
@@ -41,13 +40,6 @@ BROKEN = {
     "negative header count": record(1, headers=b"\1"),
     "header without a key": record(1, headers=b"\2\1\1"),
 }
-
-
-@pytest.fixture(scope="module")
-def strict(start_broker: NewBroker) -> Iterator[Broker]:
-    broker = start_broker({"kbroker.records.strict": "true"})
-    yield broker
-    broker.wipe()
 
 
 def produce(broker: Broker, topic: str, second: bytes, codec: Codec) -> str:
@@ -75,25 +67,25 @@ def produce(broker: Broker, topic: str, second: bytes, codec: Codec) -> str:
 
 
 @pytest.fixture
-def topic(strict: Broker, unique: Callable[[str], str]) -> str:
+def topic(broker: Broker, unique: Callable[[str], str]) -> str:
     name = unique("strict")
-    producer = Producer({"bootstrap.servers": strict.bootstrap})
+    producer = Producer({"bootstrap.servers": broker.bootstrap})
     producer.produce(name, b"from a stock client", key=b"k", partition=0)
     assert producer.flush(60) == 0
     return name
 
 
 @pytest.mark.parametrize("codec", [Codec.NONE, Codec.GZIP])
-def test_a_batch_with_a_broken_record_is_refused(strict: Broker, topic: str, codec: Codec) -> None:
-    assert produce(strict, topic, record(1), codec) == "NONE"
-    errors = {name: produce(strict, topic, second, codec) for name, second in BROKEN.items()}
+def test_a_batch_with_a_broken_record_is_refused(broker: Broker, topic: str, codec: Codec) -> None:
+    assert produce(broker, topic, record(1), codec) == "NONE"
+    errors = {name: produce(broker, topic, second, codec) for name, second in BROKEN.items()}
     assert errors == dict.fromkeys(BROKEN, "INVALID_RECORD")
 
 
-def test_a_compressed_batch_with_wrong_offset_deltas_is_refused(strict: Broker, topic: str) -> None:
+def test_a_compressed_batch_with_wrong_offset_deltas_is_refused(broker: Broker, topic: str) -> None:
     # Apache Kafka fails on it; see docs/differences.md.
-    assert produce(strict, topic, record(7), Codec.GZIP) in (
+    assert produce(broker, topic, record(7), Codec.GZIP) in (
         "INVALID_RECORD",
         "UNKNOWN_SERVER_ERROR",
     )
-    assert produce(strict, topic, record(7), Codec.NONE) == "NONE"
+    assert produce(broker, topic, record(7), Codec.NONE) == "NONE"

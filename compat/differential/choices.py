@@ -224,14 +224,6 @@ CHOICES: tuple[Choice, ...] = (
     ),
     # The controller of a node alone is reached within the process.
     Choice("a node alone", "admin.quorum: v2 *", "nodes<*>.listeners", right="<>"),
-    # kbroker does not parse the records of a batch that it stores unchanged.
-    Choice(
-        "checked by the batch", "produce.not_compressed: *", "responses.*.error_code", right="NONE"
-    ),
-    Choice(
-        "checked by the batch", "produce.not_compressed: *", "responses.*.base_offset", "-1", "0"
-    ),
-    Choice("checked by the batch", "produce.not_compressed: *", "responses.*.log_start_offset"),
     # There are no thread pools whose size could change too fast.
     *(
         Choice(
@@ -290,7 +282,6 @@ REASONS = {
     "created topics": "A Metadata request that creates a topic gets the topic, and not an error.",
     "a clear error": "Where Kafka fails internally or is silent, kbroker gives a clear response.",
     "no guessing": "Malformed requests, such as a length below -1, close the connection.",
-    "checked by the batch": "Without kbroker.records.strict, most batches are stored unparsed.",
     "no thread pools": "kbroker has no thread pools, so it accepts any valid size for them.",
     "own words": "The messages about refused records have other words, with the same error codes.",
     "named requests": "More responses name the request that came in place of a SaslAuthenticate.",

@@ -15,8 +15,8 @@ import trio
 
 from kbroker.storage.record.batch import MAGIC, TimestampType, payload, time_base
 from kbroker.storage.record.compression import Codec
-from kbroker.storage.record.record import RECORD_BYTES_MAX, keyed
-from kbroker.storage.record.varint import VARLONG_BYTES_MAX, read_varint
+from kbroker.storage.record.record import RECORD_BYTES_MAX
+from kbroker.storage.record.scanning import MALFORMED, invalid_record, scanner
 from kbroker.wire.errors import ErrorCode
 
 from .errors import BrokerError, ClientError
@@ -276,15 +276,14 @@ class _Spreading:
         base_timestamp, append_time = time_base(header)
         with told_of(batch.where):
             data = payload(batch.content, header, RECORD_BYTES_MAX)
-            for start, end, offset_delta, timestamp_delta, key, _ in keyed(
-                data, header.record_count
-            ):
+            try:
+                found = scanner.keyed(data, header.record_count)
+            except MALFORMED as error:
+                raise invalid_record(error) from error
+            for offset_delta, timestamp_delta, key, key_at, end in found:
                 if offset_delta < first_delta:
                     continue
                 timestamp = base_timestamp + timestamp_delta if append_time is None else append_time
-                _, attributes_at = read_varint(data, start)
-                _, offset_at = read_varint(data, attributes_at + 1, VARLONG_BYTES_MAX)
-                _, key_at = read_varint(data, offset_at)
                 self._producer.send_copied(timestamp, data[key_at:end], self._partition_of(key))
                 self._records += 1
 

@@ -169,6 +169,5 @@ def log_config(topic: TopicConfig) -> LogConfig:
         segment_index_bytes=topic.segment_index_bytes,
         segment_jitter_ms=topic.segment_jitter_ms,
         segment_ms=_segment_ms(topic),
-        strict_records=topic.broker.kbroker_records_strict or topic.broker.is_strict,
         unclean_leader_election_enable=topic.unclean_leader_election_enable,
     )

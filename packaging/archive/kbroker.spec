@@ -32,6 +32,7 @@ for each in distributions():  # their metadata has their licences
 by_name = [*modules_of("kbroker"), *modules_of("google.type"), *modules_of("kafka")]
 by_name += collect_submodules("aiokafka")  # its compiled modules import each other
 by_name += [each for each in modules_of("google.protobuf") if each.endswith("_pb2")]
+by_name += filter(find_spec, ["kbroker.storage.record.compiled_scanner"])
 analysis = Analysis(
     [f"{SPECPATH}/main.py"],
     datas=data,

@@ -11,16 +11,23 @@ RUN python3 -c 'import tomllib; \
 project = tomllib.load(open("/pyproject.toml", "rb"))["project"]; \
 extras = [project["optional-dependencies"][x] for x in ("compat", "completion", "registry", "security", "web")]; \
 print(*(x for x in sum(extras, project["dependencies"]) if not x.startswith("kbroker")), sep="\n")' \
-    > /requirements.txt
+    > /requirements.txt \
+    && python3 -c 'import tomllib; \
+print(*tomllib.load(open("/pyproject.toml", "rb"))["build-system"]["requires"], sep="\n")' \
+    > /build-requirements.txt
 
 # The optional secrets are for a private package index. No layer keeps them.
 FROM ${BASE} AS libraries
-COPY --from=requirements /requirements.txt /
+# The compiler is for the record scanner, and stays out of the image. Debian packages Python's headers apart.
+RUN headers=$(python3 -c 'import sysconfig; print(sysconfig.get_path("include"))') \
+    && apt-get update -q \
+    && apt-get install -q -y --no-install-recommends gcc libc6-dev $([ -e "$headers/Python.h" ] || echo libpython3-dev)
+COPY --from=requirements /requirements.txt /build-requirements.txt /
 RUN --mount=type=secret,id=pip,target=/etc/pip.conf --mount=type=secret,id=ca,target=/etc/pip-ca.pem \
     python3 -m venv /build \
     && python3 -m venv --without-pip /opt/kbroker \
     && pip="/build/bin/pip --quiet --no-cache-dir --disable-pip-version-check" \
-    && $pip install --no-compile 'setuptools>=77' \
+    && $pip install --no-compile -r /build-requirements.txt \
     && $pip --python /opt/kbroker/bin/python install --no-compile -r /requirements.txt \
     && cd /opt/kbroker/lib/*/site-packages \
     # The libraries' own tests, and the 12 MB of zstandard's backend for PyPy.
@@ -34,9 +41,10 @@ COPY controller /source/controller
 COPY storage /source/storage
 COPY wire /source/wire
 COPY kbroker /source/kbroker
+COPY packaging/python /source/packaging/python
 COPY packaging/image /source/image
 RUN pip="/build/bin/pip --quiet --no-cache-dir --disable-pip-version-check" \
-    && $pip wheel --no-index --no-deps --no-build-isolation --wheel-dir /wheel /source \
+    && KBROKER_COMPILE=always $pip wheel --no-index --no-deps --no-build-isolation --wheel-dir /wheel /source \
     && $pip --python /opt/kbroker/bin/python install --no-index --no-deps --no-compile \
         --no-warn-script-location --root /out /wheel/*.whl \
     && python3 -m compileall -q -j 0 -s /out -p / /out/opt/kbroker/lib \

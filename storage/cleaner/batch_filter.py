@@ -26,8 +26,7 @@ from kbroker.storage.record.batch import (
 )
 from kbroker.storage.record.builder import append_record, encode_batch
 from kbroker.storage.record.compression import Codec
-from kbroker.storage.record.record import keyed
-from kbroker.storage.record.varint import VARLONG_BYTES_MAX, append_varint, read_varint
+from kbroker.storage.record.scanning import MALFORMED, invalid_record, scanner
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -35,7 +34,7 @@ if TYPE_CHECKING:
 
     from kbroker.storage.record.batch import BatchHeader
     from kbroker.storage.record.compression import Buffer
-    from kbroker.storage.record.record import Keyed
+    from kbroker.storage.record.scanner import Retained
     from kbroker.storage.segment.transaction_index import AbortedTransaction
 
     from .cleaned_transactions import CleanedTransactions
@@ -63,7 +62,7 @@ class BatchCleaner:
 
     def __init__(
         self,
-        latest: Mapping[bytes, int],
+        latest: dict[bytes, int],
         survivors: AbstractSet[int],
         start_offset: int,
         end_offset: int,
@@ -134,7 +133,7 @@ class BatchCleaner:
         if not is_needless or horizon_ms is not None:
             return Kept(batch, header.max_timestamp)
         data = payload(batch, header)
-        marker = list(keyed(data, header.record_count))
+        marker, _ = self._retain(header, data, header.base_offset)
         return _with_records(header, data, marker, self._horizon_ms)
 
     def _clean_records(self, header: BatchHeader, batch: memoryview) -> Kept | None:
@@ -146,29 +145,28 @@ class BatchCleaner:
             return None
         self.looked_into += 1
         data = payload(batch, header, self._decompressed_bytes_max)
-        latest = self._latest
-        base_offset = header.base_offset
-        known_to = self._end_offset - base_offset
-        horizon_ms = header.delete_horizon_ms
-        is_over = horizon_ms is not None and horizon_ms <= self._now_ms
-        kept = [
-            record
-            for record in keyed(data, header.record_count)
-            for _, _, offset_delta, _, key, is_tombstone in (record,)
-            if offset_delta >= known_to
-            or (
-                key is not None
-                and latest.get(key, -1) <= base_offset + offset_delta
-                and not (is_over and is_tombstone)
-            )
-        ]
+        kept, has_tombstone = self._retain(header, data, self._end_offset)
         if not kept:
             return None
-        if horizon_ms is None and any(is_tombstone for *_, is_tombstone in kept):
+        if has_tombstone and header.delete_horizon_ms is None:
             return _with_records(header, data, kept, self._horizon_ms)
         if len(kept) == header.record_count:
             return Kept(batch, header.max_timestamp)
         return _with_records(header, data, kept, None)
+
+    def _retain(
+        self, header: BatchHeader, data: bytes, end_offset: int
+    ) -> tuple[list[Retained], bool]:
+        """Call `scanner.retain`, which keeps all records from `end_offset` on."""
+        horizon_ms = header.delete_horizon_ms
+        keeps_tombstones = horizon_ms is None or horizon_ms > self._now_ms
+        count, base_offset = header.record_count, header.base_offset
+        try:
+            return scanner.retain(
+                data, count, base_offset, end_offset, self._latest, keeps_tombstones
+            )
+        except MALFORMED as error:
+            raise invalid_record(error) from error
 
     def _clean_legacy(self, header: BatchHeader, batch: memoryview) -> Kept | None:
         """Clean a batch of format 0 or 1, and rewrite it in format 2 as Kafka does."""
@@ -214,7 +212,7 @@ class BatchCleaner:
 
 
 def _with_records(
-    header: BatchHeader, data: bytes, kept: list[Keyed], horizon_ms: int | None
+    header: BatchHeader, data: bytes, kept: list[Retained], horizon_ms: int | None
 ) -> Kept:
     """Rebuild the batch with the `kept` records, and give it `horizon_ms` unless it has a horizon.
 
@@ -224,12 +222,12 @@ def _with_records(
     if header.delete_horizon_ms is not None:
         horizon_ms = header.delete_horizon_ms
     if header.timestamp_type is TimestampType.CREATE_TIME:
-        timestamps = [header.base_timestamp + record[3] for record in kept]
+        timestamps = [header.base_timestamp + delta for _, _, delta in kept]
     else:
         timestamps = [header.max_timestamp] * len(kept)
     base_timestamp = timestamps[0] if horizon_ms is None else horizon_ms
     max_timestamp = max(timestamps)
-    content = _with_timestamps(data, kept, timestamps, base_timestamp)
+    content = scanner.join(data, kept, [each - base_timestamp for each in timestamps])
     flags = 0 if horizon_ms is None else DELETE_HORIZON_MASK
     batch = encode_batch(
         content,
@@ -247,25 +245,6 @@ def _with_records(
         record_count=len(kept),
     )
     return Kept(batch, max_timestamp)
-
-
-def _with_timestamps(
-    data: bytes, kept: list[Keyed], timestamps: list[int], base_timestamp: int
-) -> bytearray:
-    """Join the records, with timestamp deltas that count from `base_timestamp`."""
-    content = bytearray()
-    for (start, end, _, old_delta, _, _), timestamp in zip(kept, timestamps, strict=True):
-        if timestamp - base_timestamp == old_delta:
-            content += data[start:end]
-            continue
-        _, attributes_at = read_varint(data, start)
-        _, rest_at = read_varint(data, attributes_at + 1, VARLONG_BYTES_MAX)
-        body = bytearray(data[attributes_at : attributes_at + 1])
-        append_varint(body, timestamp - base_timestamp)
-        body += data[rest_at:end]
-        append_varint(content, len(body))
-        content += body
-    return content
 
 
 def _without_records(header: BatchHeader) -> Kept:

@@ -20,7 +20,7 @@ from kbroker.storage.disk.flush_plan import FlushPlan
 from kbroker.storage.errors import CleaningAborted, CorruptBatch, InvalidRecord
 from kbroker.storage.record.any_format import first_offset, header_of, records, verify_crc
 from kbroker.storage.record.batch import INT64_MAX, MAGIC, payload
-from kbroker.storage.record.record import keyed
+from kbroker.storage.record.scanning import MALFORMED, invalid_record, scanner
 from kbroker.storage.segment import batch_scan
 from kbroker.storage.segment.log_segment import LogSegment
 from kbroker.storage.segment.offset_index import MAX_RELATIVE_OFFSET
@@ -185,15 +185,23 @@ class Cleaning:
             yield
 
     def _take_keys(self, header: BatchHeader, batch: memoryview) -> None:
-        found = _keys(header, batch, self.log.config.max_decompressed_batch_bytes)
-        if header.base_offset < self._start_offset:
-            found = {key: offset for key, offset in found.items() if offset >= self._start_offset}
-        latest = self._latest
+        latest, start_offset = self._latest, self._start_offset
         known = len(latest)
-        latest.update(found)
-        new = len(latest) - known
-        if new:  # assume that new keys have the average length
-            self._keys_bytes_left -= new * (KEY_BYTES + sum(map(len, found)) // len(found))
+        max_bytes = self.log.config.max_decompressed_batch_bytes
+        if header.magic < MAGIC:
+            for each in records(batch, header, max_bytes):
+                if each.key is not None and each.offset >= start_offset:
+                    self._keys_bytes_left -= 0 if each.key in latest else len(each.key)
+                    latest[each.key] = each.offset
+        else:
+            data = payload(batch, header, max_bytes)
+            try:
+                self._keys_bytes_left -= scanner.map_keys(
+                    data, header.record_count, header.base_offset, start_offset, latest
+                )
+            except MALFORMED as error:
+                raise invalid_record(error) from error
+        self._keys_bytes_left -= (len(latest) - known) * KEY_BYTES
 
     def _read(self, source: Source) -> Iterator[tuple[BatchHeader | None, memoryview]]:
         """Yield a segment's batches, and a None header whenever a pause is due."""
@@ -268,11 +276,6 @@ class Cleaning:
         self, group: list[Source], cleaner: BatchCleaner, cleaned: LogSegment
     ) -> Iterator[None]:
         cleaned.create()
-        # A batch that loses no record keeps its header, whose largest timestamp may be wrong.
-        cleaned.has_unread_batches = any(
-            each.segment.has_unread_batches or each.segment.read_max_timestamp >= 0
-            for each in group
-        )
         writer = _Writer(cleaned, self.log.config.index_interval_bytes)
         idle_steps = 0
         looked_into = cleaner.looked_into
@@ -361,20 +364,6 @@ class _Writer:
         if self._batches:
             self._segment.append(b"".join(self._batches), self._last_offset, *self._largest)
             self._batches, self._size, self._largest = [], 0, (-1, 0)
-
-
-def _keys(header: BatchHeader, batch: memoryview, max_bytes: int) -> dict[bytes, int]:
-    """Return the last offset of each key in the batch."""
-    if header.magic < MAGIC:
-        found = records(batch, header, max_bytes)
-        return {each.key: each.offset for each in found if each.key is not None}
-    data = payload(batch, header, max_bytes)
-    base_offset = header.base_offset
-    return {
-        key: base_offset + offset_delta
-        for _, _, offset_delta, _, key, _ in keyed(data, header.record_count)
-        if key is not None
-    }
 
 
 def _last_batches(log: Log, high_watermark: int) -> dict[int, LastBatch]:

@@ -84,7 +84,6 @@ def append_assigned(
         elif aborted:
             log.unindex_aborted(assigned.first_offset)
         raise
-    segment.has_unread_batches = True  # the leader does not say which it has read
     # Forget an epoch in which this replica led without writing. Otherwise batches that continue the
     # epoch before it would move that epoch's start, and a later truncation would remove too much.
     log.epochs.truncate_from_end(log.log_end_offset, write=False)

@@ -5,10 +5,6 @@ Kafka's UnifiedLog.deleteOldSegments. The log start offset always counts; size a
 none at or above the high watermark. The time of a segment is its largest timestamp, even one in the
 future; without timestamps it is when the file was last written. An active segment is rolled before
 it is deleted.
-
-If a segment has batches that were stored unread, its largest timestamp may be too low by
-`LogConfig.unread_margin_ms`. Retention waits for that margin if it is short beside `retention.ms`,
-and otherwise reads the records.
 """
 
 from __future__ import annotations
@@ -31,9 +27,6 @@ if TYPE_CHECKING:
     from .unified_log import Log
 
     RetentionRule = Callable[[Log, int], Callable[[LogSegment], bool]]
-
-# The share of retention.ms by which a segment may stay longer, to save reading it.
-WAIT_SHARE_MAX = 1 / 20
 
 logger = logging.getLogger("kbroker.storage.retention")
 
@@ -71,10 +64,8 @@ def retention(
             limit = min(limit, log.log_end_offset)
         for rule in _rules(log):
             outlived = _outlived(log, rule(log, now_ms), limit)
-            if rule is _over_age and outlived:
+            if rule is _over_age and not all(segment.is_age_known for segment in outlived):
                 if not (yield from _verify_ages(log, outlived)):
-                    return
-                if not (yield from _read_unread_batches(log, outlived, now_ms)):
                     return
                 outlived = _outlived(log, rule(log, now_ms), limit)[: len(outlived)]
             if not outlived:
@@ -107,39 +98,6 @@ def _verify_ages(log: Log, segments: list[LogSegment]) -> Generator[Callable[[],
                 segment.rebuild_indexes()
         segment.is_age_known = True
     return True
-
-
-def _read_unread_batches(
-    log: Log, segments: list[LogSegment], now_ms: int
-) -> Generator[Callable[[], None], None, bool]:
-    """Read the timestamps of each segment that a wrong header could make look too old.
-
-    Returns False if the log has changed meanwhile.
-    """
-    from .unread_batches import STEP_BYTES, TimestampScan  # a start does without it
-
-    config = log.config
-    for segment in segments:
-        if not segment.has_unread_batches:
-            continue
-        with segment.briefly_open():
-            if log.age_ms(segment, now_ms) > config.retention_ms + config.unread_margin_ms:
-                continue
-        if segment is log.segments.active:
-            log.roll(now_ms)  # or steady appends would outdate every scan
-        scan = log.with_descriptors(
-            partial(TimestampScan, segment, config.max_decompressed_batch_bytes)
-        )
-        # Kafka would have refused a record from further in the future.
-        valid_max = scan.largest + config.unread_margin_ms
-        for _ in range(0, scan.size, STEP_BYTES):
-            if not (yield from _unchanged_by(log, scan.step)):
-                return False
-        if scan.position != segment.size:  # a move between log directories skips the steps
-            return False
-        segment.read_max_timestamp = min(scan.largest, valid_max)
-        segment.has_unread_batches = False
-    return log.config is config
 
 
 def _note(results: list[bool], check: Callable[[], bool]) -> None:
@@ -224,16 +182,12 @@ def _over_size(log: Log, now_ms: int) -> Callable[[LogSegment], bool]:
 
 
 def _over_age(log: Log, now_ms: int) -> Callable[[LogSegment], bool]:
-    retention_ms, wait_ms = log.config.retention_ms, log.config.unread_margin_ms
-    # A test that has advanced its clock expects records to expire at the exact time.
-    if wait_ms > retention_ms * WAIT_SHARE_MAX or log.ages.step_offsets():
-        wait_ms = 0
+    retention_ms = log.config.retention_ms
 
     def is_outlived(segment: LogSegment) -> bool:
         if retention_ms < 0:
             return False
-        limit_ms = retention_ms + (wait_ms if segment.has_unread_batches else 0)
         with segment.briefly_open():  # a retention pass must not leave every log open
-            return log.age_ms(segment, now_ms) > limit_ms
+            return log.age_ms(segment, now_ms) > retention_ms
 
     return is_outlived

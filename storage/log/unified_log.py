@@ -195,8 +195,7 @@ class Log:
 
     def age_ms(self, segment: LogSegment, now_ms: int) -> int:
         """Return the age of the newest record of a segment."""
-        newest_ms = max(segment.largest_timestamp(), segment.read_max_timestamp)
-        return now_ms + self.ages.added_ms(self.end_of(segment) - 1) - newest_ms
+        return now_ms + self.ages.added_ms(self.end_of(segment) - 1) - segment.largest_timestamp()
 
     def update_config(self, config: LogConfig) -> None:
         """Replace the configuration. An open segment keeps its index settings."""
@@ -278,8 +277,6 @@ class Log:
                     raise
                 segment = self.write(batch, last_offset, timestamp, last_offset, now_ms)
             is_written = True
-            if prepared.is_unread:
-                segment.has_unread_batches = True
             if self.epochs.latest_epoch != leader_epoch:
                 self.epochs.assign(leader_epoch, first_offset, write=False)
             self.log_end_offset = last_offset + 1

@@ -1,34 +1,22 @@
 """Checks the batch that a leader is to append, and rewrites it if the topic's config demands that.
 
-Kafka's ProduceRequest.validateRecords, UnifiedLog.analyzeAndValidateRecords and LogValidator, but
-per batch. CRC and header are always checked. Records are checked only in three cases: a rule is
-about each record (keys on a compacted topic, message.timestamp.before.max.ms,
-max.decompressed.message.bytes), the header contradicts itself or its records, or the records are
-decompressed anyway because the topic has another codec. So a batch with a right CRC and damaged
-records may be stored, which Kafka refuses. It does no harm beyond itself: its record count is
-bounded by its size, so it cannot use up offsets; recovery and producer state read only headers; and
-a reader of its records gets InvalidRecord. With `strict_records`, the records of every client's
-batch are checked.
-
-Some clients write the last record's timestamp in place of the largest, so it is compared with the
-records. The exception is a batch that is recent and dear to read: retention allows for its error.
+Kafka's ProduceRequest.validateRecords, UnifiedLog.analyzeAndValidateRecords and LogValidator. Every
+record of a client's batch is validated, and the header's largest timestamp is set from the records:
+some clients write the last one there. A coordinator's records are read only if a setting needs it.
 """
 
 from __future__ import annotations
 
-from itertools import islice
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING
 
 from kbroker.storage.append_origin import Origin
 from kbroker.storage.errors import (
     CorruptBatch,
-    DecompressedBatchTooLarge,
     InvalidRecord,
     InvalidTimestamp,
     RecordError,
     RecordTooLarge,
 )
-from kbroker.storage.log_config import RECENT_MS
 from kbroker.storage.record.batch import (
     ATTRIBUTES_AT,
     CODEC_MASK,
@@ -47,7 +35,6 @@ from kbroker.storage.record.batch import (
     BatchHeader,
     TimestampType,
     oversized,
-    payload,
     payload_up_to_oversized,
     set_max_timestamp,
     verify_crc,
@@ -55,10 +42,9 @@ from kbroker.storage.record.batch import (
 from kbroker.storage.record.builder import BatchBuilder, encode_batch
 from kbroker.storage.record.compression import Codec, codec_of
 from kbroker.storage.record.crc import crc32c
-from kbroker.storage.record.fast_scan import is_largest_delta, rising_deltas, timestamp_delta_range
 from kbroker.storage.record.legacy_batch import LENGTH_MIN
-from kbroker.storage.record.record import RECORD_BYTES_MAX, RECORD_BYTES_MIN, read_headers, spans
-from kbroker.storage.record.varint import read_varint
+from kbroker.storage.record.record import RECORD_BYTES_MAX, read_headers, spans
+from kbroker.storage.record.scanning import MALFORMED, check, invalid_record, scanner
 
 if TYPE_CHECKING:
     from kbroker.storage.log_config import LogConfig
@@ -72,35 +58,25 @@ _CODECS = {
     "lz4": Codec.LZ4,
     "zstd": Codec.ZSTD,
 }
-_RECORD_ERRORS_MAX = 10_000
-# Up to these sizes, reading the timestamps of a batch adds little to the cost of its request.
-_CHEAP_RECORDS_MAX = 8
-_CHEAP_COMPRESSED_BYTES_MAX = 2048
+_NO_KEY = "a compacted topic cannot accept a record without a key"
 
 
 class Prepared:
     """A validated batch that needs only its base offset and leader epoch set in place.
 
     `batch` is writable and exactly one batch. It is the caller's own buffer unless its size had to
-    change. `append_time_ms` is the LogAppendTime stamp, or -1. `is_unread` says that the header's
-    largest timestamp is the client's unchecked claim.
+    change. `append_time_ms` is the LogAppendTime stamp, or -1.
     """
 
-    __slots__ = ("append_time_ms", "batch", "header", "is_rebuilt", "is_unread")
+    __slots__ = ("append_time_ms", "batch", "header", "is_rebuilt")
 
     def __init__(
-        self,
-        batch: memoryview,
-        header: BatchHeader,
-        append_time_ms: int,
-        is_rebuilt: bool,
-        is_unread: bool = False,
+        self, batch: memoryview, header: BatchHeader, append_time_ms: int, is_rebuilt: bool
     ) -> None:
         self.batch = batch
         self.header = header
         self.append_time_ms = append_time_ms
         self.is_rebuilt = is_rebuilt
-        self.is_unread = is_unread
 
 
 def prepare(
@@ -123,7 +99,6 @@ def prepare(
         view = _only_batch(view)
         size = len(view)
     attributes = header.attributes
-    codec_id = attributes & CODEC_MASK
     is_client = origin is Origin.CLIENT
     if is_client and header.base_offset:
         raise InvalidRecord(f"the base offset of a batch must be 0, not {header.base_offset}")
@@ -136,112 +111,43 @@ def prepare(
     count = header.record_count
     if header.last_offset_delta != count - 1 or count <= 0:
         raise _wrong_count(header)
-    max_timestamp = header.max_timestamp
-    is_max_right = not is_client
-    if is_client:
-        if attributes & (CONTROL_MASK | TRANSACTIONAL_MASK) or header.producer_id >= 0:
-            _check_producer(header)
-        if codec_id:
-            codec_of(codec_id)
-            if count * RECORD_BYTES_MIN > config.max_decompressed_batch_bytes:
-                raise DecompressedBatchTooLarge(config.max_decompressed_batch_bytes)
-        elif count <= _CHEAP_RECORDS_MAX and is_largest_delta(
-            view, HEADER, count, max_timestamp - header.base_timestamp
-        ):
-            is_max_right = True
-        else:
-            _check_first_record(view, size, count)
+    if is_client and (attributes & (CONTROL_MASK | TRANSACTIONAL_MASK) or header.producer_id >= 0):
+        _check_producer(header)
     if view.readonly:
         view = memoryview(bytearray(view))
-
-    if (
-        config.keeps_batches
-        and not attributes & TIMESTAMP_TYPE_MASK
-        and 0 <= header.base_timestamp <= max_timestamp
-        and max_timestamp - now_ms <= config.message_timestamp_after_max_ms
-    ):
-        if is_max_right:
-            return Prepared(view, header, NO_TIMESTAMP, False)
-        if _stays_unread(header, now_ms):
-            return Prepared(view, header, NO_TIMESTAMP, False, True)
     return _apply_config(view, header, config, now_ms, is_client)
 
 
 def _apply_config(
     view: memoryview, header: BatchHeader, config: LogConfig, now_ms: int, is_client: bool
 ) -> Prepared:
-    """Check the records of a valid batch, and rewrite it, as far as the topic demands."""
+    """Check the records of a batch with a valid header, and rewrite it as the topic demands."""
     attributes = header.attributes
     codec_wanted = codec_id = attributes & CODEC_MASK
     if config.compression_type != PRODUCER and not attributes & CONTROL_MASK:
         codec_wanted = _CODECS[config.compression_type]
-    is_append_time = config.message_timestamp_type == LOG_APPEND_TIME
-    max_timestamp = header.max_timestamp
-    reads_records = codec_wanted != codec_id or (
-        codec_id and config.max_decompressed_message_bytes < RECORD_BYTES_MAX
-    )
-    is_unread = False
-    if is_client and not reads_records:
-        if config.strict_records or config.compacts or attributes & TIMESTAMP_TYPE_MASK:
-            reads_records = True
-        elif not is_append_time:
-            reads_records = (
-                max_timestamp > now_ms + config.message_timestamp_after_max_ms
-                or max_timestamp < header.base_timestamp
-                or max_timestamp < NO_TIMESTAMP
-                or config.message_timestamp_before_max_ms != INT64_MAX
+    is_rebuilt = codec_wanted != codec_id
+    max_timestamp, is_sequential = header.max_timestamp, True
+    if is_client or is_rebuilt or config.max_decompressed_message_bytes < RECORD_BYTES_MAX:
+        content = _decompressed(view, header, config) if codec_id else view[HEADER:].tobytes()
+        if is_client:
+            max_timestamp, is_sequential = _check_records(content, header, config, now_ms)
+        if is_rebuilt:
+            view = _rebuild(
+                content, header, config, Codec(codec_wanted), max_timestamp, is_sequential
             )
-            is_unread = not reads_records and _stays_unread(header, now_ms)
-            if not reads_records and not is_unread:
-                try:
-                    reads_records = not _has_right_max_timestamp(view, header, config)
-                except DecompressedBatchTooLarge:
-                    is_unread = True  # Kafka has no such limit, and stores the batch
-    if reads_records:
-        record_bytes_max = config.max_decompressed_message_bytes
-        max_bytes = config.max_decompressed_batch_bytes
-        content, count = payload_up_to_oversized(view, header, record_bytes_max, max_bytes)
-        if count < header.record_count:
-            raise oversized(count, record_bytes_max)
-        found = _check_records(content, header, config, now_ms, is_client)
-        max_timestamp = found.max_timestamp
-        if config.strict_records and 0 != codec_id == codec_wanted and not found.is_sequential:
-            raise InvalidRecord("the offset deltas of compressed records must be 0, 1, 2, ...")
-        if codec_wanted != codec_id:
-            view = _rebuild(content, header, config, Codec(codec_wanted), found)
             header = BatchHeader(view)
             if len(view) > config.max_message_bytes:
                 raise too_large(len(view), config)
-    if is_append_time:
+        elif codec_id and not is_sequential:
+            raise InvalidRecord("the offset deltas of compressed records must be 0, 1, 2, ...")
+    if config.message_timestamp_type == LOG_APPEND_TIME:
         set_max_timestamp(view, TimestampType.LOG_APPEND_TIME, now_ms)
-        return Prepared(view, BatchHeader(view), now_ms, codec_wanted != codec_id)
+        return Prepared(view, BatchHeader(view), now_ms, is_rebuilt)
     if header.attributes & TIMESTAMP_TYPE_MASK or header.max_timestamp != max_timestamp:
         set_max_timestamp(view, TimestampType.CREATE_TIME, max_timestamp)
         header = BatchHeader(view)
-    return Prepared(view, header, NO_TIMESTAMP, codec_wanted != codec_id, is_unread)
-
-
-def _stays_unread(header: BatchHeader, now_ms: int) -> bool:
-    """Return True if a batch is stored without comparing its largest timestamp with its records."""
-    if now_ms - header.base_timestamp > RECENT_MS:
-        return False
-    if header.record_count > _CHEAP_RECORDS_MAX:
-        return True
-    if not header.attributes & CODEC_MASK:
-        return False
-    if header.record_count == 1:
-        return header.max_timestamp == header.base_timestamp
-    return header.length > _CHEAP_COMPRESSED_BYTES_MAX
-
-
-def _has_right_max_timestamp(view: memoryview, header: BatchHeader, config: LogConfig) -> bool:
-    """Compare the header's largest timestamp with the records. Raises InvalidRecord."""
-    content: bytes | memoryview = view[HEADER:]
-    if header.attributes & CODEC_MASK:
-        content = payload(view, header, config.max_decompressed_batch_bytes)
-    claimed = header.max_timestamp - header.base_timestamp
-    rising = rising_deltas(content, header.record_count, claimed - 1)
-    return [delta for _, _, delta in islice(rising, 2)] == [claimed]
+    return Prepared(view, header, NO_TIMESTAMP, is_rebuilt)
 
 
 def stored_codec(config: LogConfig, sent: Codec) -> Codec:
@@ -326,93 +232,96 @@ def _check_producer(header: BatchHeader) -> None:
         raise InvalidRecord("a transactional batch needs a producer id")
 
 
-def _check_first_record(view: memoryview, size: int, count: int) -> None:
-    """Check that `count` records fit in the uncompressed batch, given the first's length."""
-    room = size - HEADER
-    if count * RECORD_BYTES_MIN > room:
-        raise InvalidRecord(f"{count} records do not fit in {room} bytes")
-    first = view[HEADER]
-    if first >= 0x80:
-        try:
-            first, start = read_varint(view, HEADER)
-        except ValueError as error:
-            raise InvalidRecord(f"the length of the first record: {error}") from error
-        taken = start - HEADER + first
-    else:
-        taken = 1 + (first >> 1)
-        first = (first >> 1) ^ -(first & 1)
-    left = room - taken
-    if first < RECORD_BYTES_MIN - 1 or left < (count - 1) * RECORD_BYTES_MIN:
-        raise InvalidRecord(f"a first record of {first} bytes, with {room} bytes for {count}")
-    if left and count == 1:
-        raise InvalidRecord(f"{left} bytes after the only record of a batch")
-
-
 # Records.
 
 
-class _Found(NamedTuple):
-    max_timestamp: int
-    is_sequential: bool  # the offset deltas are 0, 1, 2, ...
+def _decompressed(view: memoryview, header: BatchHeader, config: LogConfig) -> bytes:
+    """Return the payload of a compressed batch, if it and its records are within their limits."""
+    codec_of(header.attributes & CODEC_MASK)  # an unknown codec has an error of its own
+    record_bytes_max = config.max_decompressed_message_bytes
+    max_bytes = config.max_decompressed_batch_bytes
+    content, count = payload_up_to_oversized(view, header, record_bytes_max, max_bytes)
+    if count < header.record_count:
+        raise oversized(count, record_bytes_max)
+    return content
 
 
 def _check_records(
-    content: bytes, header: BatchHeader, config: LogConfig, now_ms: int, is_client: bool
-) -> _Found:
-    """Validate each record. Raises InvalidRecord or InvalidTimestamp listing the bad ones."""
-    base_timestamp = header.base_timestamp
-    append_time = header.max_timestamp if header.attributes & TIMESTAMP_TYPE_MASK else None
-    is_append_time = config.message_timestamp_type == LOG_APPEND_TIME
-    before_max_ms = config.message_timestamp_before_max_ms
-    earliest = INT64_MIN if before_max_ms == INT64_MAX else now_ms - before_max_ms
-    latest = now_ms + config.message_timestamp_after_max_ms
-    needs_key = is_client and config.compacts
-    deltas = timestamp_delta_range(content, header.record_count, needs_key=needs_key)
-    if deltas is not None and append_time is None:
-        oldest, newest = base_timestamp + deltas[0], base_timestamp + deltas[1]
-        if newest <= INT64_MAX and (is_append_time or earliest <= oldest <= newest <= latest):
-            return _Found(max(newest, NO_TIMESTAMP), True)
-    max_timestamp = NO_TIMESTAMP
-    is_sequential = True
-    errors: list[RecordError] = []
-    has_timestamp_error = False
-    for index, span in enumerate(spans(content, header.record_count)):
-        offset_delta, timestamp_delta, _, key_size, *_ = span
-        timestamp = base_timestamp + timestamp_delta if append_time is None else append_time
-        if timestamp > max_timestamp:
-            max_timestamp = timestamp
-        if offset_delta != index:
-            is_sequential = False
-        error = None
-        if needs_key and key_size < 0:
-            error = "a compacted topic cannot accept a record without a key"
-        elif not is_client:
-            pass
-        elif is_append_time or timestamp == NO_TIMESTAMP:
-            if append_time is not None:
-                error = "a producer must not set the timestamp type to LogAppendTime"
-                has_timestamp_error = True
-        elif not earliest <= timestamp <= latest:
-            error = f"timestamp {timestamp} is not within [{earliest}, {latest}]"
-            has_timestamp_error = True
-        if error is not None and len(errors) < _RECORD_ERRORS_MAX:
-            errors.append(RecordError(index, error))
-    if errors:
-        kind = InvalidTimestamp if has_timestamp_error else InvalidRecord
-        shown = "; ".join(f"{error.batch_index}: {error.message}" for error in errors[:3])
-        raise kind(f"records of a batch were rejected, the first being {shown}", errors)
-    if max_timestamp > INT64_MAX:
-        raise InvalidRecord(f"timestamp {max_timestamp} is out of range")
-    return _Found(max_timestamp, is_sequential)
+    content: bytes, header: BatchHeader, config: LogConfig, now_ms: int
+) -> tuple[int, bool]:
+    """Return the records' largest timestamp, and whether their offset deltas are 0, 1, 2, ...
+
+    Raises InvalidRecord or InvalidTimestamp, which list the rejected records unless one is
+    malformed.
+    """
+    earliest, latest = INT64_MIN, INT64_MAX
+    if config.message_timestamp_type != LOG_APPEND_TIME:
+        latest = now_ms + config.message_timestamp_after_max_ms
+        if config.message_timestamp_before_max_ms != INT64_MAX:
+            earliest = now_ms - config.message_timestamp_before_max_ms
+    try:
+        if header.attributes & TIMESTAMP_TYPE_MASK:
+            return _check_stamped_records(content, header, config, earliest, latest)
+        largest, is_sequential, rejected, has_invalid_timestamp = check(
+            content, header.record_count, header.base_timestamp, earliest, latest, config.compacts
+        )
+    except MALFORMED as error:
+        raise invalid_record(error) from error
+    if rejected:
+        errors = [
+            RecordError(index, _NO_KEY if at is None else _out_of_range(at, earliest, latest))
+            for index, at in rejected
+        ]
+        raise _rejection(errors, has_invalid_timestamp)
+    if largest > INT64_MAX:
+        raise InvalidRecord(f"timestamp {largest} is out of range")
+    return largest, is_sequential
+
+
+def _check_stamped_records(
+    content: bytes, header: BatchHeader, config: LogConfig, earliest: int, latest: int
+) -> tuple[int, bool]:
+    """Check a batch that claims LogAppendTime, in which every record has the header's timestamp."""
+    timestamp, count = header.max_timestamp, header.record_count
+    # No timestamp delta lies outside of these limits, so only missing keys are rejected.
+    _, is_sequential, keyless, _ = check(content, count, 0, INT64_MIN, INT64_MAX, config.compacts)
+    messages = {index: _NO_KEY for index, _ in keyless}
+    problem = None
+    if config.message_timestamp_type == LOG_APPEND_TIME or timestamp == NO_TIMESTAMP:
+        problem = "a producer must not set the timestamp type to LogAppendTime"
+    elif not earliest <= timestamp <= latest:
+        problem = _out_of_range(timestamp, earliest, latest)
+    if problem is not None:
+        listed = range(min(count, scanner.REJECTED_MAX))
+        messages = {index: messages.get(index, problem) for index in listed}
+    if messages:
+        errors = [RecordError(*each) for each in messages.items()]
+        raise _rejection(errors, problem in messages.values())
+    return max(timestamp, NO_TIMESTAMP), is_sequential
+
+
+def _out_of_range(timestamp: int, earliest: int, latest: int) -> str:
+    return f"timestamp {timestamp} is not within [{earliest}, {latest}]"
+
+
+def _rejection(errors: list[RecordError], has_invalid_timestamp: bool) -> InvalidRecord:
+    kind = InvalidTimestamp if has_invalid_timestamp else InvalidRecord
+    shown = "; ".join(f"{error.batch_index}: {error.message}" for error in errors[:3])
+    return kind(f"records of a batch were rejected, the first being {shown}", errors)
 
 
 def _rebuild(
-    content: bytes, header: BatchHeader, config: LogConfig, codec: Codec, found: _Found
+    content: bytes,
+    header: BatchHeader,
+    config: LogConfig,
+    codec: Codec,
+    max_timestamp: int,
+    is_sequential: bool,
 ) -> memoryview:
     """Recompress the batch with `codec`, re-encoding records only if their deltas are off."""
     attributes = header.attributes & TRANSACTIONAL_MASK
     base_timestamp = header.base_timestamp
-    if not found.is_sequential or header.attributes & TIMESTAMP_TYPE_MASK:
+    if not is_sequential or header.attributes & TIMESTAMP_TYPE_MASK:
         builder = BatchBuilder()
         append_time = header.max_timestamp if header.attributes & TIMESTAMP_TYPE_MASK else None
         for span in spans(content, header.record_count):
@@ -439,7 +348,7 @@ def _rebuild(
             level=compression_level(config, codec),
             last_offset_delta=header.last_offset_delta,
             base_timestamp=base_timestamp,
-            max_timestamp=found.max_timestamp,
+            max_timestamp=max_timestamp,
             producer_id=header.producer_id,
             producer_epoch=header.producer_epoch,
             base_sequence=header.base_sequence,

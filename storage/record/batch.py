@@ -24,9 +24,9 @@ from kbroker.storage.errors import (
 
 from .compression import DECOMPRESSED_BYTES_MAX, Codec, codec_of, decompress, pieces
 from .crc import crc32c
-from .fast_scan import rising_deltas
-from .record import RECORD_BYTES_MAX, read_headers, spans, up_to_oversized
+from .record import RECORD_BYTES_MAX, Span, read_headers, spans, up_to_oversized
 from .record import Record as Record
+from .scanning import MALFORMED, invalid_record, scanner
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -434,8 +434,7 @@ def timestamps(
     data, count = payload_up_to_oversized(batch, header, record_bytes_max, max_bytes)
     found = spans(data, count)
     if since is not None and append_time is None:
-        rising = rising_deltas(data, count, since - base_timestamp - 1)
-        found = (span for start, end, _ in rising for span in spans(data[start:end], 1))
+        found = _rising_spans(data, count, since - base_timestamp - 1)
     for span in found:
         timestamp = base_timestamp + span[1] if append_time is None else append_time
         if not INT64_MIN <= timestamp <= INT64_MAX:
@@ -443,6 +442,19 @@ def timestamps(
         yield base_offset + span[0], timestamp
     if count < header.record_count:
         raise oversized(count, record_bytes_max)
+
+
+def _rising_spans(data: bytes, count: int, floor: int) -> Iterator[Span]:
+    """Yield each record whose timestamp delta exceeds `floor` and all earlier deltas."""
+    end = 0
+    try:
+        while (newer := scanner.find_newer(data, end, count, floor)) is not None:
+            start, end, count = newer
+            (span,) = spans(data[start:end], 1)
+            floor = span[1]
+            yield span
+    except MALFORMED as error:
+        raise invalid_record(error) from error
 
 
 def oversized(index: int, record_bytes_max: int) -> InvalidRecord:

@@ -146,68 +146,6 @@ def spans(data: bytes, record_count: int, *, with_headers: bool = True) -> Itera
         raise InvalidRecord(f"{size - position} bytes after the last record of a batch")
 
 
-# A record from `keyed`: start and end in the payload, offset delta, timestamp delta, key, and
-# whether the value is null. A plain tuple is the fastest to create.
-Keyed = tuple[int, int, int, int, "bytes | None", bool]
-
-
-def keyed(data: bytes, record_count: int) -> Iterator[Keyed]:
-    """Walk the records like `spans`, without validating anything after the key.
-
-    Raises InvalidRecord if a record is malformed.
-    """
-    end = 0
-    size = len(data)
-    try:
-        for _ in range(record_count):
-            start = end
-            body_size = data[start]
-            if body_size < 0x80:
-                position = start + 1
-                body_size = (body_size >> 1) ^ -(body_size & 1)
-            elif data[start + 1] < 0x80:  # most records have 64 to 8191 bytes
-                position = start + 2
-                body_size = body_size & 0x7F | data[start + 1] << 7
-                body_size = (body_size >> 1) ^ -(body_size & 1)
-            else:
-                body_size, position = read_varint(data, start)
-            end = position + body_size
-            if body_size < 0 or end > size:
-                raise InvalidRecord(f"a record declares {body_size} bytes, which are not there")
-            position += 1  # the attributes
-            timestamp_delta = data[position]
-            if timestamp_delta < 0x80:
-                position += 1
-                timestamp_delta = (timestamp_delta >> 1) ^ -(timestamp_delta & 1)
-            else:
-                timestamp_delta, position = read_varint(data, position, VARLONG_BYTES_MAX)
-            offset_delta = data[position]
-            if offset_delta < 0x80:
-                position += 1
-                offset_delta = (offset_delta >> 1) ^ -(offset_delta & 1)
-            elif data[position + 1] < 0x80:  # the records after the first 64 of a batch
-                offset_delta = offset_delta & 0x7F | data[position + 1] << 7
-                offset_delta = (offset_delta >> 1) ^ -(offset_delta & 1)
-                position += 2
-            else:
-                offset_delta, position = read_varint(data, position)
-            key_size = data[position]
-            if key_size < 0x80:
-                position += 1
-                key_size = (key_size >> 1) ^ -(key_size & 1)
-            else:
-                key_size, position = read_varint(data, position)
-            key = None
-            if key_size >= 0:
-                key = data[position : position + key_size]
-                position += key_size
-            yield start, end, offset_delta, timestamp_delta, key, data[position] == NULL
-    except IndexError:
-        raise InvalidRecord("a record batch ends before its last record") from None
-    except ValueError as error:
-        raise InvalidRecord(f"invalid record structure: {error}") from error
-
-
 def up_to_oversized(
     pieces: Iterable[bytes], record_count: int, record_bytes_max: int
 ) -> tuple[bytes, int]:

@@ -71,11 +71,9 @@ class LogSegment:
         "created_ms",
         "directory",
         "disk",
-        "has_unread_batches",
         "is_age_known",
         "is_written",
         "offset_index",
-        "read_max_timestamp",
         "roll_jitter_ms",
         "suffix",
         "time_index",
@@ -115,8 +113,6 @@ class LogSegment:
         self.are_indexes_checked = False
         self.is_written = False  # since it was opened, so closing has work to do
         self.is_age_known = False  # whether the time index is known to have the largest timestamp
-        self.has_unread_batches = True  # whether a header's largest timestamp may be wrong
-        self.read_max_timestamp = -1  # the largest that retention has found in the records
         self.created_ms = created_ms
         self.directory = directory
         self.roll_jitter_ms = roll_jitter_ms
@@ -146,7 +142,6 @@ class LogSegment:
         self._file = self.disk.open(self.path(file_names.LOG), create=True)
         self._size = 0
         self.are_indexes_checked = self.is_age_known = True
-        self.has_unread_batches = False
         if self._config.preallocate:
             self._file.reserve(self._config.segment_bytes)
             self.is_written = True  # closing must trim the preallocated space

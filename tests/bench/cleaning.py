@@ -45,10 +45,9 @@ CONFIGS = {
 
 def clean(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -> Findings:
     """Compact one log on an idle broker, and another while a client produces and fetches."""
-    _alter(broker, BROKER, "", "log.cleaner.backoff.ms", "10")
     alone, beside = (f"{TOPIC}-{name}" for name in ("alone", "beside"))
     _fill(broker, alone, sizes)
-    took_s, used_s = _cleaned(broker, alone, lambda: time.sleep(SLICE_S))
+    took_s, used_s = compact(broker, alone, lambda: time.sleep(SLICE_S))
     found = Findings({"cleaning.time": took_s, "cleaning.cpu": used_s})
 
     _fill(broker, beside, sizes)
@@ -56,7 +55,7 @@ def clean(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -> Findi
     with Probe(broker, OTHER, records=1, record_bytes=100) as probe:
         probe.pairs(WARM_UP_S)
         slices: list[tuple[list[float], list[float]]] = []
-        took_s, _ = _cleaned(broker, beside, lambda: slices.append(probe.pairs(SLICE_S)))
+        took_s, _ = compact(broker, beside, lambda: slices.append(probe.pairs(SLICE_S)))
     busy = slices[: int(took_s / SLICE_S)]
     for number, what in enumerate(("append", "fetch")):
         during = percentile([each for times in busy for each in times[number]], 99)
@@ -64,13 +63,14 @@ def clean(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -> Findi
     return found
 
 
-def _cleaned(
+def compact(
     broker: BrokerProcess, topic: str, meanwhile: Callable[[], object]
 ) -> tuple[float, float]:
     """Enable a topic's compaction and wait until its files stop changing.
 
     Return the elapsed seconds and the CPU seconds.
     """
+    _alter(broker, BROKER, "", "log.cleaner.backoff.ms", "10")
     _alter(broker, TOPIC_RESOURCE, topic, "min.compaction.lag.ms", "0")
     began_s, before_s = time.monotonic(), cpu_s(broker.pid)
     first = files = _files(broker, topic)

@@ -1,11 +1,14 @@
-"""Small keyed records, in the kinds of work for which a broker must read each record of a batch."""
+"""Small keyed records, for which a broker's work on each record counts most."""
 
 from __future__ import annotations
 
+import shlex
+import sys
 import time
-from statistics import median
+from statistics import mean, median
 from typing import TYPE_CHECKING, NamedTuple
 
+from kbroker.compat.brokers import CommandBroker
 from kbroker.compat.raw import RawClient
 from kbroker.wire.messages.list_offsets import (
     ListOffsetsPartition,
@@ -13,10 +16,11 @@ from kbroker.wire.messages.list_offsets import (
     ListOffsetsResponse,
     ListOffsetsTopic,
 )
-from tests.bench import admin
+from tests.bench import admin, cleaning
 from tests.bench.findings import Findings
 from tests.bench.frames import batch, check_produced, produce_frame
 from tests.bench.process_stats import cpu_s
+from tests.bench.rows import OURS
 from tests.bench.stalls import longest_ping
 
 if TYPE_CHECKING:
@@ -33,6 +37,10 @@ LIST_OFFSETS = 5  # version
 TINY_RECORDS = 48_000  # with a key of ten bytes and no value, they take 1 MB
 # The cleaner's work is not to be measured.
 COMPACTED = {"cleanup.policy": "compact", "min.compaction.lag.ms": "1000000000"}
+UNCOMPILED = (
+    "import sys; sys.modules['kbroker.storage.record.compiled_scanner'] = None; "
+    "from kbroker.cli import main; sys.exit(main())"
+)
 
 
 class Work(NamedTuple):
@@ -40,6 +48,7 @@ class Work(NamedTuple):
     codec: str = "none"  # of the producer
     has_headers: bool = False
     age_ms: int | None = None  # of the first record; None leaves the timestamps to the producer
+    batch_records: int = 10_000
 
 
 OLD = Work({}, "lz4", age_ms=HOUR_MS)
@@ -49,6 +58,8 @@ WORKS = {
     "headers": Work(COMPACTED, "lz4", has_headers=True),
     "zstd": Work({"compression.type": "zstd"}),
     "old": OLD,
+    "small.zstd": Work({}, "zstd", batch_records=100),
+    "small.gzip": Work({}, "gzip", batch_records=100),
 }
 
 
@@ -63,7 +74,35 @@ def keyed(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -> Findi
     costs = _warm(broker, _search, topic, first_ms, sizes)
     found.values["keyed.search"], found.values["keyed.search.time"] = costs
     found.values["keyed.ping"] = _ping_beside_a_batch(broker)
+    found.values["keyed.cleaning"] = _compaction(broker, sizes)
+    found.values["keyed.uncompiled"] = (
+        _uncompiled(broker, sizes) if broker.name == OURS else found.values["keyed.ordinary"]
+    )
     return found
+
+
+def _compaction(broker: BrokerProcess, sizes: Sizes) -> float:
+    """Return the mean CPU seconds for compacting the records of one pass."""
+    costs_s = []
+    for number in range(WARM_UPS + MEASURED):
+        configs = cleaning.CONFIGS | {"segment.bytes": str(max(sizes.keyed_records * 6, 1 << 20))}
+        topic = _create(broker, f"cleaned-{number}", configs)
+        _produce(broker, topic, Work(configs), max(sizes.keyed_records, 2 * KEYS))
+        costs_s.append(cleaning.compact(broker, topic, lambda: time.sleep(cleaning.SLICE_S))[1])
+    return mean(costs_s[WARM_UPS:])
+
+
+def _uncompiled(beside: BrokerProcess, sizes: Sizes) -> float:
+    """Measure an ordinary topic on a second kbroker, which cannot import its compiled scanner."""
+    command = shlex.join([sys.executable, "-c", UNCOMPILED, "serve"])
+    command += " --listen 127.0.0.1:{port} --data {data}"
+    broker = CommandBroker(beside.folder / "uncompiled", name=OURS, command=command)
+    broker.start()
+    try:
+        topic = _create(broker, "uncompiled", {})
+        return _warm(broker, _produce, topic, WORKS["ordinary"], sizes.keyed_records)[0]
+    finally:
+        broker.wipe()
 
 
 def _create(broker: BrokerProcess, name: str, configs: dict[str, str]) -> str:
@@ -95,6 +134,7 @@ def _produce(broker: BrokerProcess, topic: str, work: Work, count: int) -> int:
             "bootstrap.servers": f"{broker.host}:{broker.port}",
             "compression.type": work.codec,
             "linger.ms": 100,  # so that the size of a batch does not depend on the client's speed
+            "batch.num.messages": work.batch_records,
             "queue.buffering.max.messages": count,
             "delivery.report.only.error": True,
             "on_delivery": lambda error, _: failures.append(error),

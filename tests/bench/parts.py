@@ -124,9 +124,13 @@ PARTS = {
             _row(
                 "keyed.old", "an ordinary topic, lz4, timestamps of an hour ago", "CPU-s", ratio=1
             ),
-            _row("keyed.search", "300 searches by time in those batches", "CPU-s", ratio=1),
+            _row("keyed.small.zstd", "batches of 100 records with zstd", "CPU-s", ratio=1),
+            _row("keyed.small.gzip", "the same with gzip", "CPU-s", ratio=1),
+            _row("keyed.cleaning", "compacting them to 100,000 keys", "CPU-s", ratio=1),
+            _row("keyed.search", "300 searches by time in lz4 batches", "CPU-s", ratio=1),
             _row("keyed.search.time", "the time that they take", "s"),
-            _row("keyed.ping", "longest ping during a batch of 1 MB", "ms", 1, limit=50),
+            _row("keyed.ping", "longest ping during a batch of 1 MB", "ms", 1, limit=10),
+            _row("keyed.uncompiled", "an ordinary topic, installed without a compiler", "CPU-s"),
         ),
     ),
     "requests": Part(

@@ -15,7 +15,6 @@ from kbroker.storage.log_config import LogConfig
 OF_THE_BROKER = {
     "producer_id_expiration_ms": "producer.id.expiration.ms",
     "max_decompressed_batch_bytes": "kbroker.max.decompressed.batch.bytes",
-    "strict_records": "kbroker.records.strict",
 }
 
 

@@ -28,6 +28,7 @@ from kbroker.storage.checkpoint.checkpoint_files import META_PROPERTIES, read_me
 from kbroker.storage.errors import CorruptFile, DiskError
 from kbroker.storage.log_dir.directory_contents import ForeignLogDir
 from kbroker.storage.log_dir.startup import open_log_dir
+from kbroker.storage.record.scanning import WHY_NOT_COMPILED
 from kbroker.wire.errors import ProtocolError
 from kbroker.wire.uuids import random_uuid, uuid_text
 
@@ -100,6 +101,10 @@ def open_node(
     or ValueError with a message for the user, leaving the data intact, if the node cannot be
     opened.
     """
+    if WHY_NOT_COMPILED:
+        log.info("records are validated in Python, which is slower: %s", WHY_NOT_COMPILED)
+    else:
+        log.info("records are validated by the compiled scanner")
     now_ms = clock.wall_ms()
     paths, metadata_path = log_paths
     if not is_temporary:

@@ -49,15 +49,15 @@ class OwnKeys(Keyed):
         "kbroker.records.strict",
         BOOLEAN,
         False,
-        doc="Whether every record of a produced batch is validated, as Apache Kafka does. This "
-        "finds broken clients, and costs throughput.",
+        doc="Accepted for earlier releases' configurations. Every record is validated, whatever "
+        "its value is.",
     )
     kbroker_strict = Key(
         "kbroker.strict",
         BOOLEAN,
         False,
         doc="Whether the conveniences are off that can hide a client's bugs: an automatically "
-        "created topic is unknown at first, coordinators load first, every record is validated, "
+        "created topic is unknown at first, coordinators load first, "
         "and the registry refuses the requests that Confluent's refuses. If it is not set, "
         "kbroker.chaos implies all but the last.",
     )
@@ -138,9 +138,8 @@ class OwnKeys(Keyed):
         100 * 1024 * 1024,
         at_least(1),
         doc="The largest size to which the broker decompresses a record batch in memory: to check "
-        "its records (as on a compacted topic), change its codec, compact it or search it by "
-        "timestamp. A Produce that needs more fails with INVALID_RECORD. Use the same value on "
-        "all brokers.",
+        "its records, compact it or search it by timestamp. A Produce that needs more fails with "
+        "INVALID_RECORD. Use the same value on all brokers.",
     )
     kbroker_broker_suspect_ms = Key(
         "kbroker.broker.suspect.ms",

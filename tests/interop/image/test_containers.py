@@ -66,6 +66,7 @@ def test_a_modules_start_script_is_not_run_before_it_has_its_mode(
 def test_without_variables_it_serves_as_appuser_and_keeps_data_over_a_clean_stop(engine):
     container = start(engine, "--read-only", "-e", "KAFKA_GROUP_INITIAL_REBALANCE_DELAY_MS=0")
     assert engine.check_health(container.id) == "healthy"
+    assert b"by the compiled scanner" in container.logs()
     produce(LOCAL, "orders", b"kept")
     script = "id -un; ls -d /var/lib/kafka/data/orders-0; nc -z localhost 9092 2>/dev/null && "
     script += f"./opt/kafka/bin/kafka-topics.sh --bootstrap-server {LOCAL} --list"

@@ -23,7 +23,7 @@ ROOT = Path(__file__).resolve().parents[3]
 LINKED = ("wire", "storage", "controller", "compat")
 # What a build or the tests read.
 SOURCES = (
-    *("kbroker", *LINKED, "tests"),
+    *("kbroker", *LINKED, "packaging/python", "tests"),
     *("pyproject.toml", "MANIFEST.in", "README.md", "LICENSE"),
 )
 # The first test fails if the command line has a command that these do not run.
@@ -41,12 +41,25 @@ SYSTEM_TESTS = (
     "tests/storage/disk/test_disk.py",
 )
 FIRST_RECORD = "echo hello | kbroker produce t && kbroker consume t --from-beginning --max 1"
+START_LOG = """
+import logging, sys, kbroker.testing
+logging.basicConfig(level=logging.INFO, stream=sys.stdout)
+with kbroker.testing.broker(in_process=True):
+    pass
+"""
+RECORD_TESTS = (
+    "tests/storage/log/test_validator.py",
+    "tests/storage/log/test_wrong_max_timestamp.py",
+    "tests/storage/cleaner",
+)
 CHECKS = (
     *("fetch.waiting", "behaviour.headers"),
     "clients.groups/test_a_second_holder_of_an_instance_id_fences_the_first[librdkafka]",
 )
 # The first that runs on Python 3.11, with its oldest pluggy; and those of Debian 12.
 OLD_PYTESTS = (("pytest==6.2.5", "pluggy==0.13.1"), ("pytest==7.2.1", "pluggy==1.0.0"))
+SCANNER = "compiled_scanner.*"
+NO_COMPILER = {"CC": "/no/compiler"}
 TIMEOUT_S = 900
 
 
@@ -58,6 +71,7 @@ class Install:
         self._project = project
         self.run(python, "-m", "venv", "--without-pip", folder)
         (self._packages,) = folder.glob("lib/*/site-packages")
+        self.python = folder / "bin" / "python"
         self.package = self._packages / "kbroker"
 
     def run(self, *command: str | Path, status: int = 0, **variables: str) -> str:
@@ -65,7 +79,7 @@ class Install:
         environment = {
             name: value
             for name, value in os.environ.items()
-            if not name.startswith(("PYTHON", "PYTEST", "KAFKA_"))
+            if not name.startswith(("PYTHON", "PYTEST", "KAFKA_", "KBROKER_COMPILE"))
         }
         environment["PATH"] = f"{self._folder / 'bin'}{os.pathsep}{os.environ['PATH']}"
         done = subprocess.run(
@@ -80,10 +94,10 @@ class Install:
             raise SystemExit(f"{done.stdout}{done.stderr}failed: {' '.join(map(str, command))}")
         return done.stderr + done.stdout if status else done.stdout
 
-    def pip_install(self, *words: str | Path) -> None:
+    def pip_install(self, *words: str | Path, **variables: str) -> None:
         # The checkout's pip does it, which saves installing and compiling pip twice.
-        pip = (sys.executable, "-m", "pip", "--python", self._folder / "bin" / "python")
-        self.run(*pip, "install", "--no-compile", *words)
+        pip = (sys.executable, "-m", "pip", "--python", self.python)
+        self.run(*pip, "install", "--no-compile", *words, **variables)
 
     def cached(self, name: str, key: object, *requirements: str) -> Path:
         """Return a folder with these libraries, which is kept with its bytecode for each `key`."""
@@ -138,6 +152,11 @@ class Install:
         if said != "hello\n":
             raise SystemExit(f"The record that was read back is {said!r}.")
 
+    def check_scanner(self, expected: str = "by the compiled scanner") -> None:
+        """Exit unless the log of a broker's start says `expected` of its record scanner."""
+        if expected not in (said := self.run("python", "-c", START_LOG)):
+            raise SystemExit(f"The start's log lacks {expected!r}: {said}")
+
     def check_suite_needs_its_extra(self) -> None:
         said = self.run("kbroker", "compat", "--list", status=2)
         if "needs the extra compat. Install it: " not in said:
@@ -164,7 +183,8 @@ class Install:
         """Exit unless exactly the files of the source packages are installed."""
         wanted = _files(source / "kbroker")
         wanted |= {name / each for name in LINKED for each in _files(source / name)}
-        if different := (wanted - set(map(Path, LINKED))) ^ _files(self.package):
+        installed = {each for each in _files(self.package) if not each.match(SCANNER)}
+        if different := (wanted - set(map(Path, LINKED))) ^ installed:
             raise SystemExit(f"Missing from the install, or extra: {sorted(map(str, different))}")
 
 
@@ -186,6 +206,7 @@ def main(work: Path, *, is_only_wheel: bool) -> None:
     newest.pip_install(wheel)
     newest.check_files(clone)
     newest.check_first_record()  # before the extras can hide a missing dependency
+    newest.check_scanner()
     newest.check_suite_needs_its_extra()
     if is_only_wheel:
         return
@@ -208,6 +229,7 @@ def main(work: Path, *, is_only_wheel: bool) -> None:
     oldest.add_test_libraries(wheel)
     oldest.pip_install(archive)
     oldest.check_files(clone)
+    oldest.check_scanner()
     oldest.pytest("user_tests.py", *EVERY_COMMAND)
     oldest.pytest("-m", "not slow", *PATTERN_TESTS)
 
@@ -219,7 +241,36 @@ def main(work: Path, *, is_only_wheel: bool) -> None:
     shutil.rmtree(oldest.package)  # pip would leave pytest's bytecode, which hides the new install
     oldest.pip_install("--no-deps", "-e", unzipped)
     oldest.check_first_record()
+    oldest.check_scanner()
+    with (unzipped / "storage/record/scanner.py").open("a", encoding="utf-8") as scanner:
+        scanner.write("# an edit\n")
+    oldest.check_scanner("scanner.py has changed")
+
+    _check_other_builds(newest, clone, uv)
     _begin("all installs work")
+
+
+def _check_other_builds(install: Install, clone: Path, uv: Path) -> None:
+    _begin("a git URL, with uv")
+    git = ("git", "-C", clone, "-c", "user.name=test", "-c", "user.email=test@example.com")
+    for words in (("init",), ("add", *SOURCES), ("commit", "--message=test")):
+        install.run(*git, *words)
+    with_uv = (uv, "pip", "install", "--python", install.python, "--no-deps", "--reinstall")
+    install.run(*with_uv, f"git+{clone.as_uri()}")
+    install.check_scanner()
+
+    _begin("a clone that was built before, without a compiler")
+    install.run(*with_uv, clone, status=1, KBROKER_COMPILE="always", **NO_COMPILER)
+    install.pip_install("--no-deps", "--force-reinstall", clone, **NO_COMPILER)
+    install.check_scanner("was not compiled")
+    install.check_first_record()
+    install.pytest("-m", "not slow and not full", *RECORD_TESTS)
+
+    _begin("the pure wheel, built from the sdist")
+    install.run(uv, "build", "--python", install.python, clone, KBROKER_COMPILE="never")
+    (wheel,) = clone.glob("dist/*-py3-none-any.whl")
+    install.run(*with_uv, wheel)
+    install.check_scanner("was not compiled")
 
 
 def _begin(step: str) -> None:
@@ -230,7 +281,7 @@ def _copy(names: tuple[str, ...], target: Path) -> None:
     target.mkdir()
     for name in names:
         if (ROOT / name).is_dir():
-            ignored = shutil.ignore_patterns("__pycache__")
+            ignored = shutil.ignore_patterns("__pycache__", SCANNER)
             shutil.copytree(ROOT / name, target / name, symlinks=True, ignore=ignored)
         else:
             shutil.copy(ROOT / name, target)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import subprocess
+import tomllib
 from concurrent.futures import ThreadPoolExecutor
 from typing import TYPE_CHECKING
 
@@ -28,13 +29,17 @@ TIMEOUT_S = 300
 
 def check_wheels(uv: Path, project: Path) -> None:
     """Exit unless each platform has its wheels, for the oldest and the newest Python."""
+    settings = tomllib.loads((project / "pyproject.toml").read_text(encoding="utf-8"))
+    to_build = "\n".join(settings["build-system"]["requires"])
 
     def failure(platform: str, python: str) -> str:
         extras, built = PLATFORMS[platform]
-        command = [uv, "pip", "compile", project / "pyproject.toml", "--only-binary=:all:"]
+        command = [uv, "pip", "compile", project / "pyproject.toml", "-", "--only-binary=:all:"]
         command += [f"--python-platform={platform}", f"--python-version={python}"]
         command += [*(f"--extra={e}" for e in extras), *(f"--no-binary={e}" for e in built)]
-        done = subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT_S)
+        done = subprocess.run(
+            command, input=to_build, capture_output=True, text=True, timeout=TIMEOUT_S
+        )
         return f"{platform}, Python {python}: {done.stderr}" if done.returncode else ""
 
     with ThreadPoolExecutor(4) as pool:

@@ -89,7 +89,9 @@ def test_the_command_of_the_page_writes_every_artifact_with_its_checksum(clone):
 
     assert (dist / "kbroker/kbroker").stat().st_mtime_ns == built_at
     assert (dist / "go/go.mod").is_file()
-    counts = {"*.tar.gz": 1, "npm/*.tgz": 2, "python/*.whl": 1, "python/*.tar.gz": 1}
+    counts = {"*.tar.gz": 1, "npm/*.tgz": 2, "python/*.tar.gz": 1}
+    counts |= {"python/*-py3-none-any.whl": 1, "python/*-cp3*.whl": 1}
+    assert any(dist.glob("kbroker/**/compiled_scanner.*"))
     counts |= {"maven/**/*.jar": 3, "maven/**/*.pom": 3}
     assert {pattern: len(list(dist.glob(pattern))) for pattern in counts} == counts
     for path in (each for pattern in counts for each in dist.glob(pattern)):

@@ -56,7 +56,7 @@ def imitate(*command):
 @pytest.fixture
 def build(script, tmp_path, monkeypatch):
     """Provide a function that builds on a machine without Docker, and returns the folder."""
-    script["run"] = lambda *command, is_quiet=False: imitate(*command)
+    script["run"] = lambda *command, **_: imitate(*command)
     monkeypatch.setattr("shutil.which", lambda name: name != "docker")
 
     def build(*words):

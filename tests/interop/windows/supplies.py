@@ -32,7 +32,7 @@ JAVA_LIBS = (
     ("org.junit.platform", "junit-platform-console-standalone", "1.11.4"),
     ("org.apache.kafka", "kafka-clients", "4.4.0"),
 )
-BUILD_TOOLS = ("setuptools", "pyinstaller>=6.11,<7")
+BUILD_TOOLS = ("setuptools", "mypy>=2.4,<3", "pyinstaller>=6.11,<7")
 
 
 def once(name, make, *inputs):

@@ -18,7 +18,7 @@ from kbroker.storage.errors import (
     UnsupportedCompression,
 )
 from kbroker.storage.log.validator import Prepared, prepare
-from kbroker.storage.log_config import RECENT_MS, LogConfig
+from kbroker.storage.log_config import LogConfig
 from kbroker.storage.record.batch import (
     ATTRIBUTES_AT,
     BASE_TIMESTAMP_AT,
@@ -213,7 +213,7 @@ def test_a_single_record_whose_length_does_not_match_its_batch_is_refused(length
 def test_a_record_that_reaches_the_least_size_only_by_a_padded_length_is_refused() -> None:
     record = b"\x8a\x00" + b"\x00\x00\x00\x01\x01"  # 5 bytes, without a number of headers
     batch = patch(SINGLE[:HEADER] + record, LENGTH_AT, HEADER - LOG_OVERHEAD + len(record), 4)
-    with pytest.raises(InvalidRecord, match="a first record of 5 bytes"):
+    with pytest.raises(InvalidRecord, match="length of a record is impossible"):
         accept(batch)
 
 
@@ -222,7 +222,7 @@ def test_a_record_that_reaches_the_least_size_only_by_a_padded_length_is_refused
 def test_a_batch_too_short_for_its_record_count_is_refused(count: int, content: bytes) -> None:
     batch = patch(SINGLE[:HEADER] + content, LENGTH_AT, HEADER - LOG_OVERHEAD + len(content), 4)
     batch = patch(patch(batch, RECORD_COUNT_AT, count, 4), LAST_OFFSET_DELTA_AT, count - 1, 4)
-    with pytest.raises(InvalidRecord, match=f"{count} records do not fit in {len(content)} bytes"):
+    with pytest.raises(InvalidRecord, match=r"ends before its last record|is impossible"):
         accept(batch)
 
 
@@ -471,7 +471,7 @@ def test_recompression_refuses_timestamps_that_overflow_64_bits(
     ):
         batch[:] = patch(bytes(batch), position, value, size)
     recompressing = LogConfig(compression_type="gzip", message_timestamp_type="LogAppendTime")
-    with pytest.raises(InvalidRecord, match="out of range"):
+    with pytest.raises(InvalidRecord, match=r"out of range|is not within"):
         accept(bytes(batch), recompressing)
 
 
@@ -490,6 +490,14 @@ def test_a_producer_must_not_claim_log_append_time() -> None:
     assert len(refused.value.record_errors) == len(RECORDS)
     # On a CreateTime topic, the flag is just cleared.
     assert accept(claiming).batch == BASE
+    for timestamp in (-1, 10**12):
+        with pytest.raises(InvalidTimestamp):
+            accept(patch(claiming, MAX_TIMESTAMP_AT, timestamp, 8))
+    keyless = patch(SINGLE, ATTRIBUTES_AT, 8, 2)
+    for config in (COMPACTED, replace(COMPACTED, message_timestamp_type="LogAppendTime")):
+        with pytest.raises(InvalidRecord, match="without a key") as refusal:
+            accept(keyless, config)
+        assert refusal.type is InvalidRecord
 
 
 def test_unused_attribute_bits_are_cleared_only_when_the_timestamp_is_rewritten() -> None:
@@ -498,49 +506,9 @@ def test_unused_attribute_bits_are_cleared_only_when_the_timestamp_is_rewritten(
     assert accept(odd, APPEND_TIME).header.attributes == 8
 
 
-def test_a_wrong_record_count_is_detected_only_when_the_batch_is_read() -> None:
-    """This is the cost of no per-record work: such a batch is stored, and fails its readers."""
-    large = build_batch([NewRecord(NOW_MS, None, b"value")] * 40)
-    lying = patch(patch(large, RECORD_COUNT_AT, 41, 4), LAST_OFFSET_DELTA_AT, 40, 4)
-    stored = accept(lying).batch
-    with pytest.raises(InvalidRecord):
-        contents(stored)
-    with pytest.raises(InvalidRecord):
-        accept(lying, LogConfig(compression_type="gzip"))
-    with pytest.raises(InvalidRecord):
-        accept(lying, now_ms=NOW_MS + RECENT_MS + 1)
-
-
-@pytest.mark.parametrize(
-    "changes",
-    [
-        {},
-        {"cleanup_policy": frozenset({"compact"})},
-        {"compression_type": "lz4"},
-        {"message_timestamp_type": "LogAppendTime"},
-        {"message_timestamp_before_max_ms": 10},
-        {"message_timestamp_after_max_ms": 10},
-        {"max_decompressed_message_bytes": 3},
-        {"strict_records": True},
-    ],
-)
-def test_the_validation_fast_path_gives_the_same_result_as_the_full_path(changes):
-    def outcome(batch, config):
-        try:
-            return bytes(accept(batch, config).batch)
-        except (InvalidRecord, InvalidTimestamp) as error:
-            return repr(error)
-
-    config, unskipped = LogConfig(**changes), LogConfig(**changes)
-    object.__setattr__(unskipped, "keeps_batches", False)
-    for batch in [
-        *(build_batch([NewRecord(at, None, b"v")]) for at in (-2, -1, 0, NOW_MS + 10, NOW_MS + 11)),
-        build_batch(RECORDS, codec=Codec.GZIP),
-        patch(BASE, MAX_TIMESTAMP_AT, 5, 8),
-        patch(BASE, MAX_TIMESTAMP_AT, 1003, 8),
-        patch(SINGLE, MAX_TIMESTAMP_AT, 1003, 8),
-        patch(SINGLE, HEADER + 2, 6, 1),
-        patch(BASE, ATTRIBUTES_AT, 8, 2),
-        patch(SINGLE, len(SINGLE) - 1, 100, 1),
-    ]:
-        assert outcome(batch, config) == outcome(batch, unskipped)
+@pytest.mark.parametrize("codec", Codec)
+@pytest.mark.parametrize("count", [39, 41])
+def test_a_large_batch_with_a_wrong_record_count_is_refused(codec: Codec, count: int) -> None:
+    large = build_batch([NewRecord(NOW_MS, None, b"value")] * 40, codec=codec)
+    with pytest.raises(InvalidRecord, match="last record"):
+        accept(patch(patch(large, RECORD_COUNT_AT, count, 4), LAST_OFFSET_DELTA_AT, count - 1, 4))

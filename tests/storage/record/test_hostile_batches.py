@@ -115,7 +115,7 @@ def hostile_batches(draw: st.DrawFn) -> bytes:
     return sealed(bytes(header), payload)
 
 
-def test_validating_a_malformed_batch_raises_only_storage_errors() -> None:
+def test_a_malformed_batch_is_refused_with_a_storage_error_or_is_readable() -> None:
     outcomes: set[str] = set()
 
     @settings(max_examples=800)
@@ -129,14 +129,10 @@ def test_validating_a_malformed_batch_raises_only_storage_errors() -> None:
         outcomes.add("taken")
         stored = prepared.batch
         assert batch_crc(stored) == BatchHeader(stored).crc
-        try:
-            for _ in records(stored):
-                pass
-        except StorageError:
-            outcomes.add("unreadable")
+        assert len(list(records(stored))) == prepared.header.record_count
 
     check()
-    assert outcomes >= {"taken", "unreadable", "InvalidRecord"}
+    assert outcomes >= {"taken", "InvalidRecord"}
 
 
 def test_a_log_stays_usable_after_accepting_or_refusing_any_malformed_batch() -> None:

@@ -1,17 +1,16 @@
-"""Fast loops over the records of an uncompressed payload, for work that needs few of their fields.
+"""Validates records where the scanner is not compiled.
 
-`record.spans` is the plain decoder, and defines which records are valid. These loops get their
-speed from tables that map the bytes of a size to the distance to the next field.
+As Python, `scanner.check` is too slow for every Produce. This loop accepts the usual batches, and
+leaves the others to it. Its tables map the bytes of a size to the distance to the next field.
 """
 
 from __future__ import annotations
 
-from itertools import chain, islice, product, repeat, starmap
+from itertools import chain, islice, product, starmap
 from typing import TYPE_CHECKING
 
-from kbroker.storage.errors import InvalidRecord
-
-from .record import NULL, RECORD_BYTES_MIN
+from . import scanner
+from .record import NULL
 from .varint import VARLONG_BYTES_MAX, read_varint
 
 if TYPE_CHECKING:
@@ -35,14 +34,26 @@ _COUNTING = (
 _COUNTING_END = 1 << 20
 
 
+def check(
+    data: bytes, count: int, base_timestamp: int, earliest: int, latest: int, needs_key: bool
+) -> scanner.Checked:
+    """Validate every field of every record, exactly as `scanner.check` does."""
+    deltas = timestamp_delta_range(data, count, needs_key)
+    if deltas is not None:
+        oldest, newest = base_timestamp + deltas[0], base_timestamp + deltas[1]
+        if earliest <= oldest and newest <= latest:
+            return max(newest, -1), True, [], False
+    return scanner.check(data, count, base_timestamp, earliest, latest, needs_key)
+
+
 def timestamp_delta_range(
-    data: bytes, record_count: int, *, needs_key: bool
+    data: bytes, record_count: int, needs_key: bool
 ) -> tuple[int, int] | None:
     """Check all of the records, and return their smallest and largest timestamp delta.
 
     Returns None unless the records are valid, their offset deltas are 0, 1, 2, ..., and with
     `needs_key` each has a key. It also gives up at a record of 8 KiB or with 64 headers, and at
-    2**20 records. The caller then uses the plain decoder, which can say what is wrong.
+    2**20 records.
     """
     if not 0 < record_count < _COUNTING_END:
         return None
@@ -109,86 +120,3 @@ def timestamp_delta_range(
         return None
     deltas = [zigzag >> 1 ^ -(zigzag & 1) for zigzag in zigzags]
     return min(deltas), max(deltas)
-
-
-def is_largest_delta(data: bytes | memoryview, start: int, record_count: int, delta: int) -> bool:
-    """Return True if the records from `start` fill `data`, and `delta` is their largest.
-
-    `delta` is a timestamp delta. False proves nothing, since it gives up at a delta beyond 63 ms or
-    a record of 8 KiB. For a few records, it takes much less time than `rising_deltas`.
-    """
-    largest = -1
-    try:
-        while record_count:
-            if size := _STEPS[data[start]]:
-                if size < RECORD_BYTES_MIN:
-                    return False
-                zigzag = data[start + 2]
-            else:
-                size = _FIRST_STEPS[data[start]] + _SECOND_STEPS[data[start + 1]]
-                if size <= RECORD_BYTES_MIN:  # the length's second byte is no part of the minimum
-                    return False
-                zigzag = data[start + 3]
-            if zigzag > largest:
-                largest = zigzag
-            start += size
-            record_count -= 1
-    except IndexError:
-        return False
-    return largest == 2 * delta < 0x80 and start == len(data)
-
-
-def rising_deltas(
-    data: bytes | memoryview, record_count: int, floor: int
-) -> Iterator[tuple[int, int, int]]:
-    """Yield each record whose timestamp delta exceeds `floor` and all earlier deltas.
-
-    A record is given by its start, its end and that delta. Only lengths and timestamps are read.
-    Raises InvalidRecord on reaching one that is malformed, or if the records do not end where the
-    payload does.
-    """
-    steps, firsts, seconds = _STEPS, _FIRST_STEPS, _SECOND_STEPS
-    one, two, three, four = _last_bytes_within(floor)
-    end = 0
-    try:
-        for _ in repeat(None, record_count):
-            if size := steps[data[end]]:
-                at = end + 2  # after the length and the attributes
-            elif (high := data[end + 1]) < 0x80:
-                size = firsts[data[end]] + seconds[high]
-                at = end + 3
-            else:
-                length, at = read_varint(data, end)
-                size = at - end + length if length >= 0 else _PAST_END
-                at += 1
-            end += size
-            if data[at] < one or data[at + 1] < two or data[at + 2] < three or data[at + 3] < four:
-                continue
-            delta, _ = read_varint(data, at, VARLONG_BYTES_MAX)
-            if delta > floor:
-                floor = delta
-                one, two, three, four = _last_bytes_within(floor)
-                yield end - size, end, delta
-    except IndexError:
-        raise InvalidRecord("a record batch ends before its last record") from None
-    except ValueError as error:
-        raise InvalidRecord(f"invalid record structure: {error}") from error
-    if record_count and end != len(data):
-        raise InvalidRecord("the lengths of the records do not add up to that of their batch")
-
-
-def _last_bytes_within(value: int) -> tuple[int, int, int, int]:
-    """Return four limits: a varint of n bytes is at most `value` if its last is below the nth.
-
-    A limit is 0 unless those before it admit every shorter varint. The bytes of any varint can
-    therefore be compared in order, without knowing its length.
-    """
-    zigzag_end = max(2 * value + 2, 0)
-    if zigzag_end < 0x80:
-        return zigzag_end, 0, 0, 0
-    return (
-        0x80,
-        min(zigzag_end >> 7, 0x80),
-        min(zigzag_end >> 14, 0x80),
-        min(zigzag_end >> 21, 0x80),
-    )

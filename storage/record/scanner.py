@@ -1,0 +1,241 @@
+"""The loops over all records of an uncompressed payload: validation, search and compaction.
+
+The build compiles this module with mypyc, so it imports nothing of kbroker. Call it through
+`scanning`, which chooses the compiled copy if there is one. `record.spans` is the plain decoder,
+and defines which records are valid.
+
+Compiled code still checks every index, but an `i64` wraps around. So only positions, counts and
+32-bit fields have that type, and timestamps and offsets are Python's integers.
+
+Each function raises IndexError if the payload ends early, and ValueError if a field that it reads
+is malformed.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+if TYPE_CHECKING:
+    from mypy_extensions import i64
+
+REJECTED_MAX: Final = 10_000
+_NO_TIMESTAMP: Final = -1
+
+# A record's index, and its timestamp if that is at fault, or None if its key is missing.
+Rejected = tuple[int, int | None]
+# The largest timestamp, whether the offset deltas are 0, 1, 2, ..., the first REJECTED_MAX rejected
+# records, and whether any record is rejected for its timestamp.
+Checked = tuple[int, bool, list[Rejected], bool]
+# The positions of a record's offset delta and of its end, and its timestamp delta.
+Retained = tuple[int, int, int]
+# A record's offset delta, timestamp delta and key, and the positions of the key's size and its end.
+Keyed = tuple[int, int, bytes | None, int, int]
+
+
+def check(
+    data: bytes, count: i64, base_timestamp: int, earliest: int, latest: int, needs_key: bool
+) -> Checked:
+    """Validate every field of every record.
+
+    A record is rejected if it lacks a key that it needs, or else if it has a timestamp that is not
+    from `earliest` to `latest`.
+    """
+    rejected: list[Rejected] = []
+    largest = previous = _NO_TIMESTAMP
+    is_sequential = is_in_range = True
+    has_invalid_timestamp = False
+    end: i64 = 0
+    for index in range(count):
+        at, end, delta = _begin_record(data, end)
+        offset_delta, at = _varint(data, at)
+        if offset_delta != index:
+            is_sequential = False
+        key_size, at = _varint(data, at)
+        value_size, at = _varint(data, at + key_size if key_size > 0 else at)
+        if value_size > 0:
+            at += value_size
+        if (_skip_headers(data, at) if data[at] else at + 1) != end:
+            raise ValueError("the fields of a record do not add up to its length")
+
+        timestamp = base_timestamp + delta
+        if timestamp != previous:  # a limit near 2**63 is slow to compare
+            previous = timestamp
+            is_in_range = earliest <= timestamp <= latest or timestamp == _NO_TIMESTAMP
+            if timestamp > largest:
+                largest = timestamp
+        lacks_key = needs_key and key_size < 0
+        if lacks_key or not is_in_range:
+            has_invalid_timestamp = has_invalid_timestamp or not lacks_key
+            if len(rejected) < REJECTED_MAX:
+                rejected.append((index, None if lacks_key else timestamp))
+    if end != len(data):
+        raise ValueError("there are bytes after the last record")
+    return largest, is_sequential, rejected, has_invalid_timestamp
+
+
+def find_newer(data: bytes, end: i64, count: i64, floor: int) -> tuple[int, int, int] | None:
+    """Find the first of the `count` records after position `end` with a delta above `floor`.
+
+    Returns its start, its end and the number of records after it. Only lengths and timestamp deltas
+    are read.
+    """
+    for index in range(count):
+        start = end
+        _, end, delta = _begin_record(data, start)
+        if delta > floor:
+            return start, end, count - index - 1
+    if count and end != len(data):
+        raise ValueError("there are bytes after the last record")
+    return None
+
+
+def keyed(data: bytes, count: i64) -> list[Keyed]:
+    """Return every record's key, and where the record is."""
+    found: list[Keyed] = []
+    end: i64 = 0
+    for _index in range(count):
+        at, end, delta = _begin_record(data, end)
+        offset_delta, key_at, key_end = _find_key(data, at, end)
+        key = data[key_at:key_end] if key_end >= key_at else None
+        found.append((offset_delta, delta, key, _varint(data, at)[1], end))
+    return found
+
+
+def map_keys(
+    data: bytes, count: i64, base_offset: int, start_offset: int, latest: dict[bytes, int]
+) -> int:
+    """Store the offset of each key from `start_offset` on, and return the bytes of the new keys."""
+    new_bytes: i64 = 0
+    end: i64 = 0
+    for _index in range(count):
+        at, end, _ = _begin_record(data, end)
+        offset_delta, key_at, key_end = _find_key(data, at, end)
+        offset = base_offset + offset_delta
+        if key_end >= key_at and offset >= start_offset:
+            known = len(latest)
+            latest[data[key_at:key_end]] = offset
+            if len(latest) > known:
+                new_bytes += key_end - key_at
+    return new_bytes
+
+
+def retain(
+    data: bytes,
+    count: i64,
+    base_offset: int,
+    end_offset: int,
+    latest: dict[bytes, int],
+    keeps_tombstones: bool,
+) -> tuple[list[Retained], bool]:
+    """Return the records that compaction keeps, and whether a tombstone is among them.
+
+    Below `end_offset`, a record needs a key for which `latest` has no later offset.
+    """
+    retained: list[Retained] = []
+    has_tombstone = False
+    end: i64 = 0
+    for _index in range(count):
+        at, end, delta = _begin_record(data, end)
+        offset_delta, key_at, key_end = _find_key(data, at, end)
+        offset = base_offset + offset_delta
+        is_mapped = offset < end_offset
+        if is_mapped and (key_end < key_at or latest.get(data[key_at:key_end], -1) > offset):
+            continue
+        value_size, _ = _varint(data, key_at if key_end < key_at else key_end)
+        if value_size < 0:
+            if is_mapped and not keeps_tombstones:
+                continue
+            has_tombstone = True
+        retained.append((at, end, delta))
+    return retained, has_tombstone
+
+
+def join(data: bytes, retained: list[Retained], deltas: list[int]) -> bytes:
+    """Return a payload of the `retained` records, with `deltas` as their timestamp deltas."""
+    pieces: list[bytes] = []
+    encoded: dict[int, bytes] = {}
+    for index, (at, end, _) in enumerate(retained):
+        delta = _encode(deltas[index], encoded)
+        pieces.append(_encode(1 + len(delta) + end - at, encoded))
+        pieces.append(b"\0")  # the attributes
+        pieces.append(delta)
+        pieces.append(data[at:end])
+    return b"".join(pieces)
+
+
+def _begin_record(data: bytes, start: i64) -> tuple[i64, i64, int]:
+    """Return the positions of a record's offset delta and of its end, and its timestamp delta."""
+    length, at = _varint(data, start)
+    end = at + length
+    if length < 6 or end > len(data):  # each of the six other fields takes a byte
+        raise ValueError("the length of a record is impossible")
+    byte: i64 = data[at + 1]  # after the attributes
+    if byte < 0x80:
+        return at + 2, end, byte >> 1 ^ -(byte & 1)
+    # Without its sign bit, the value fits in 63 bits.
+    sign = -(byte & 1)
+    value = (byte & 0x7F) >> 1
+    shift: i64 = 6
+    at += 2
+    while shift <= 62:
+        byte = data[at]
+        at += 1
+        value |= (byte & 0x7F if shift < 62 else byte & 1) << shift
+        if byte < 0x80:
+            return at, end, value ^ sign
+        shift += 7
+    raise ValueError("varint longer than 10 bytes")
+
+
+def _find_key(data: bytes, at: i64, end: i64) -> tuple[int, i64, i64]:
+    """Return a record's offset delta, and its key's start and end. A null key ends before that."""
+    offset_delta, at = _varint(data, at)
+    size, at = _varint(data, at)
+    if at + size >= end or at >= end:
+        raise ValueError("a key exceeds the end of its record")
+    return offset_delta, at, at + size
+
+
+def _skip_headers(data: bytes, at: i64) -> i64:
+    count, at = _varint(data, at)
+    if count < 0:
+        raise ValueError("the number of a record's headers is negative")
+    for _ in range(count):
+        size, at = _varint(data, at)
+        if size < 0:
+            raise ValueError("a record header has no key")
+        size, at = _varint(data, at + size)
+        if size > 0:
+            at += size
+    return at
+
+
+def _varint(data: bytes, at: i64) -> tuple[i64, i64]:
+    """Decode a 32-bit zigzag varint, and return it with the next position."""
+    value: i64 = data[at]
+    if value < 0x80:
+        return value >> 1 ^ -(value & 1), at + 1
+    value &= 0x7F
+    shift: i64 = 7
+    while shift <= 28:
+        at += 1
+        byte: i64 = data[at]
+        value |= (byte & 0x7F) << shift
+        if byte < 0x80:
+            return (value & 0xFFFF_FFFF) >> 1 ^ -(value & 1), at + 1
+        shift += 7
+    raise ValueError("varint longer than 5 bytes")
+
+
+def _encode(value: int, encoded: dict[int, bytes]) -> bytes:
+    """Return `value` as a zigzag varint. Lengths and deltas repeat, so `encoded` keeps them."""
+    found = encoded.get(value)
+    if found is None:
+        rest = value << 1 if value >= 0 else (-value << 1) - 1
+        groups = []
+        while rest > 0x7F:
+            groups.append(rest & 0x7F | 0x80)
+            rest >>= 7
+        groups.append(rest)
+        found = encoded[value] = bytes(groups)
+    return found

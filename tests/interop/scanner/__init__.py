@@ -1,0 +1,1 @@
+"""Fuzzes the compiled record scanner under AddressSanitizer."""
