@@ -1,4 +1,7 @@
-"""A small Kafka client on Trio, for the command line. It works with any broker since Kafka 3.0.
+"""kbroker's own Kafka client, on Trio. It works with any broker since Kafka 3.0.
+
+The commands, the image's scripts, the test operations, the drills and the HTTP services use it.
+Nodes also use its connections to reach each other. It is not a public API.
 
 A connection has one request in flight; every retry, wait and buffer is limited. Every failure is a
 ClientError with one sentence for the person at the terminal.

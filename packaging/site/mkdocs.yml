@@ -62,6 +62,7 @@ nav:
       - Overview: repository/README.md
       - Choosing a broker: choosing.md
   - How-to:
+      - Switching from Apache Kafka: switching.md
       - Give each test a broker:
           - Python: testing.md
           - Java and Spring Boot: java.md
