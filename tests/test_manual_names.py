@@ -28,7 +28,7 @@ FOREIGN |= {"SeedTopics", "Superuser", "ServiceConnection", "zookeeperPort", "se
 FOREIGN |= {"statestore.cache.max.bytes", "basic.auth.credentials.source", "basic.auth.user.info"}
 FOREIGN |= {"kafka-avro-console-consumer", "kafka-controller", "freeze_time"}
 FOREIGN |= {"kubernetes_pod_name", "strimzi_io_cluster", "allow_auto_create_topics"}
-FOREIGN |= {"AIOKAFKA_NO_EXTENSIONS"}
+FOREIGN |= {"AIOKAFKA_NO_EXTENSIONS", "pass_env", "globalPassThroughEnv"}
 FOREIGN |= {"AddConsumeTopics", "PurgeTopicsFromClient", "TransactionManager"}
 FOREIGN |= {"metadata.recovery.strategy", "abseil-cpp", "anyio", "pytest.mark.anyio"}
 # Names that the code joins from parts.
@@ -96,7 +96,6 @@ def test_every_variable_of_kbroker_or_of_a_kafka_image_is_read():
     known = set(re.findall(r"K(?:BROKER|AFKA)_\w+", source(*PRODUCT)))
     known |= {f"KBROKER_{each.upper()}" for each in (*DEFAULT_PORTS, "link_db")}
     known |= {f"KAFKA_{e}" for e in re.findall(r'"([A-Z_]+)"', source(*OF_IMAGES))}
-    known |= {name for _, name in found_in(user_pages(), r"\bvars\.(\w+)")}  # the reader's own
     keys = {name: name[6:].replace("_", ".").lower() for _, name in named if name[:6] == "KAFKA_"}
     known |= {name for name, key in keys.items() if is_key(key)}
     assert {(p, name) for p, name in named if name not in known} == set()

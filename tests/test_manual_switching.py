@@ -14,7 +14,7 @@ from kbroker.drills.links.relay import open_relay
 from tests.kbroker.drills.links.relays import HOST, Context, ids_in
 from tests.kbroker.drills.samples import DB
 from tests.kit.signals import needs_posix
-from tests.manual import DOCS
+from tests.manual import DOCS, pages, source
 from tests.tutorial import commands, shell
 
 pytestmark = [pytest.mark.slow, needs_posix("bash")]
@@ -81,3 +81,13 @@ async def test_clients_work_through_a_proxy_and_are_told_only_its_address(run, p
         assert await trio.to_thread.run_sync(advertised, ports["9092"]) == {
             1: ("localhost", ports["9092"])
         }
+
+
+def test_every_exact_version_of_a_tested_client_is_pinned_by_the_tests():
+    table = pages()["docs/switching.md"].partition("## Tested clients")[2]
+    folders = ("tests/interop/foreign/", "tests/interop/programs/")
+    pins = source(*folders, suffix=(".py", "go.mod", "package.json", "pom.xml"))
+    stated, pinned = (set(re.findall(r"\d+\.\d+\.\d+", each)) for each in (table, pins))
+
+    assert len(stated) > 10
+    assert stated - pinned == set()
