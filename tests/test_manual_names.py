@@ -16,6 +16,7 @@ from kbroker.drills.troubles.definitions import TROUBLES
 from kbroker.harness.check.rules import RULES
 from kbroker.harness.control.operations import OPERATIONS
 from kbroker.harness.control.schema import http_path
+from kbroker.local.variables.environment import _OF_BITNAMI
 from kbroker.testing.faults import Faults
 from tests.manual import PRODUCT, ROOT, blocks, found_in, source, spans, user_pages
 
@@ -97,7 +98,7 @@ def test_every_variable_of_kbroker_or_of_a_kafka_image_is_read():
     known |= {f"KBROKER_{each.upper()}" for each in (*DEFAULT_PORTS, "link_db")}
     known |= {f"KAFKA_{e}" for e in re.findall(r'"([A-Z_]+)"', source(*OF_IMAGES))}
     keys = {name: name[6:].replace("_", ".").lower() for _, name in named if name[:6] == "KAFKA_"}
-    known |= {name for name, key in keys.items() if is_key(key)}
+    known |= {name for name, key in keys.items() if is_key(key) or _OF_BITNAMI.fullmatch(name)}
     assert {(p, name) for p, name in named if name not in known} == set()
 
 
