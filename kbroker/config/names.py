@@ -12,7 +12,7 @@ from kbroker.config.keys.client import CLIENT_KEYS
 from kbroker.config.keys.former import FORMER_KEYS
 
 from .broker_values import OWN_KEYS, is_broker_key
-from .errors import ConfigError, invalid_value
+from .errors import ConfigError
 from .fixed import ALLOW_WITHOUT_ACL, SUPER_USERS
 from .keys.quotas import QUOTA_KEYS
 from .likeness import meant, nearest
@@ -38,11 +38,6 @@ _PLUGIN_CLASSES = (
     *("remote.log.storage.manager.class.name", "remote.log.metadata.manager.class.name"),
     *("ssl.engine.factory.class",),
 )
-# A JAAS entry on several lines without backslashes turns its `user_NAME` options into keys.
-_SECRETS = (
-    *("user_", "user.info", "scram", "passw", "pwd", "secret", "jaas", "token", "credential"),
-    *("key",),
-)
 
 
 def is_known(name: str) -> bool:
@@ -55,12 +50,6 @@ def is_known(name: str) -> bool:
 def is_of_plugin(name: str) -> bool:
     """Return True if the key has a known plugin prefix."""
     return name.startswith(_PLUGIN_PREFIXES)
-
-
-def _shown_value(name: str, text: str, near: tuple[str, ...]) -> str:
-    """Return an unknown key's value for a message, hidden if it may be a secret."""
-    words = " ".join((name, text, *near)).lower()
-    return "[hidden]" if any(part in words for part in _SECRETS) else text
 
 
 def _stray_names(config: BrokerConfig) -> set[str]:
@@ -87,13 +76,13 @@ def _is_stray(name: str, text: str) -> bool:
 
 
 def check_names(config: BrokerConfig) -> None:
-    """Raise ConfigError for a mistaken key, with its value and the most similar valid key."""
+    """Raise ConfigError for a mistaken key, with the most similar key and without its value."""
     has_plugins = _has_providers(config) or any(
         config.value(name) != config.keys[name].default for name in _PLUGIN_CLASSES
     )
     has_broken_pem = "-----END" in config.static
     place, stray = "the first line", _stray_names(config)
-    for name, text in config.static.items():
+    for name in config.static:
         if is_known(name):
             place = f"a line after {name}"
             continue
@@ -109,7 +98,7 @@ def check_names(config: BrokerConfig) -> None:
             why = "this key is for clients, and no broker uses it"
         else:
             why = "; ".join(filter(None, ("no Kafka has this key", meant(near))))
-        raise invalid_value(name, _shown_value(name, text, near), why)
+        raise ConfigError(f"Unknown configuration key {name}: {why}")
 
 
 def _has_providers(config: BrokerConfig) -> bool:

@@ -172,14 +172,13 @@ def test_listeners_are_not_derived_from_an_overridden_advertised_listeners_varia
         (
             ["--set=num.partitons=3"],
             {},
-            "Invalid value 3 for configuration num.partitons: no Kafka has this key; "
+            "Unknown configuration key num.partitons: no Kafka has this key; "
             "did you mean num.partitions?",
         ),
         (
             ["--set=group.id=g"],
             {},
-            "Invalid value g for configuration group.id: this key is for clients, and no broker "
-            "uses it",
+            "Unknown configuration key group.id: this key is for clients, and no broker uses it",
         ),
         (
             [],

@@ -100,37 +100,37 @@ def test_the_server_properties_of_kafka_3_and_4_are_accepted(
     [
         (
             {"num.partitons": "3"},
-            "Invalid value 3 for configuration num.partitons: no Kafka has this key; "
+            "Unknown configuration key num.partitons: no Kafka has this key; "
             "did you mean num.partitions?",
         ),
         (
             {"zookeeper.conect": "a"},
-            "Invalid value a for configuration zookeeper.conect: no Kafka has this key; "
+            "Unknown configuration key zookeeper.conect: no Kafka has this key; "
             "did you mean zookeeper.connect?",
         ),
         (
             {"ssl.key.pasword": "s3cret"},
-            "Invalid value [hidden] for configuration ssl.key.pasword: no Kafka has this key; "
+            "Unknown configuration key ssl.key.pasword: no Kafka has this key; "
             "did you mean ssl.key.password?",
         ),
         (
             {"log.retention": "168"},
-            "Invalid value 168 for configuration log.retention: no Kafka has this key; did you "
+            "Unknown configuration key log.retention: no Kafka has this key; did you "
             "mean log.retention.bytes, log.retention.hours, log.retention.minutes or "
             "log.retention.ms?",
         ),
         (
             {"bootstrap.servers": "a:1"},
-            "Invalid value a:1 for configuration bootstrap.servers: this key is for clients, and "
+            "Unknown configuration key bootstrap.servers: this key is for clients, and "
             "no broker uses it",
         ),
         (
-            {"my.setting": "x"},
-            "Invalid value x for configuration my.setting: no Kafka has this key",
+            {"no.such.key": "x"},
+            "Unknown configuration key no.such.key: no Kafka has this key",
         ),
         (
             {"metric.reporters": "com.acme.Reporter", "log.retention.mss": "5"},
-            "Invalid value 5 for configuration log.retention.mss: no Kafka has this key; "
+            "Unknown configuration key log.retention.mss: no Kafka has this key; "
             "did you mean log.retention.ms?",
         ),
     ],
