@@ -52,7 +52,10 @@ in $SPRING_KAFKA_BOOTSTRAP_SERVERS, unless that is set already. The broker reads
 `KAFKA_*` variables. It has the same defaults as the test fixtures (docs/testing.md), so groups form
 without delay. See docs/ci.md for how ports and --config apply to a cluster.
 
-The command gets the standard streams unchanged, even closed ones, and signals are passed on to it.
+As with `env`, the command inherits the standard streams, even closed ones, all other descriptors,
+the limits, and ignored or blocked signals, except an ignored SIGPIPE or SIGXFSZ. Signals are passed
+on to it.
+
 The exit status is the command's, or 128 + n if signal n ended it. It is 127 if the command is not
 found, 126 if it cannot be executed, and 65 if it succeeds but --check has found errors.
 
@@ -115,7 +118,8 @@ def run(arguments: argparse.Namespace) -> int:
     with temporary_secure_setting(arguments) as secure:
         keys |= secure
         companions = Companions(arguments)
-        status = start(arguments, keys, _Command(command, client_environment(keys), companions))
+        wrapped = _Command(command, client_environment(keys), companions, commands.Starter())
+        status = start(arguments, keys, wrapped)
     if status != 0 and companions.account:
         print(companions.account, file=sys.stderr)
     return CHECK_FAILED_STATUS if status == 0 and companions.has_errors else status
@@ -125,6 +129,7 @@ class _Command(NamedTuple):
     words: list[str]
     variables: dict[str, str]
     companions: Companions
+    starter: commands.Starter
 
 
 def _run_with_broker(arguments: argparse.Namespace, keys: dict[str, str], command: _Command) -> int:
@@ -149,7 +154,7 @@ def _run_with_cluster(
             settings,
             lambda _, bootstrap, signals: _run_command(command, bootstrap, signals),
             serve=serve_file,
-            signals=ending_signals(),
+            signals=[*ending_signals(), *commands.USER_SIGNALS],
             hidden_variables=set(filter(configures_broker, os.environ)),
             topics=[parse_topic(text) for text in arguments.topic],
         )
@@ -157,7 +162,7 @@ def _run_with_cluster(
 
 
 async def _run(settings: BrokerSettings, command: _Command) -> int:
-    with receiving_stop_signals(*ending_signals()) as signals:
+    with receiving_stop_signals(*ending_signals(), *commands.USER_SIGNALS) as signals:
         async with command.companions.broker(settings) as broker:
             end_start()
             host, port = broker.addresses[0]
@@ -166,11 +171,11 @@ async def _run(settings: BrokerSettings, command: _Command) -> int:
 
 async def _run_command(command: _Command, bootstrap: str, signals: AsyncIterator[int]) -> int:
     variables = command.variables | command.companions.environment
-    environment = command_environment(os.environ, bootstrap, variables)
+    environment = command_environment(command.starter.environment, bootstrap, variables)
     if (url := command.companions.console_url) is not None:
         print(f"kbroker console: {url}", file=sys.stderr, flush=True)
     try:
-        process = await commands.start(command.words, environment)
+        process = await command.starter.start(command.words, environment)
     except OSError as error:
         print(f"kbroker: Cannot run {command.words[0]}: {error.strerror}.", file=sys.stderr)
         not_found = isinstance(error, FileNotFoundError)

@@ -8,6 +8,8 @@ else:
     from . import posix as _system
 
 TERMINAL_SIGNALS = _system.TERMINAL_SIGNALS
+USER_SIGNALS = _system.USER_SIGNALS
+Starter = _system.Starter
 command_line = _system.command_line
 exit_status = _system.exit_status
 export_line = _system.export_line
@@ -18,4 +20,3 @@ pass_on = _system.pass_on
 quote = _system.quote
 quote_unprintable = _system.quote_unprintable
 split = _system.split
-start = _system.start

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import errno
 import os
 import shlex
 import signal
 import sys
+from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 from kbroker.system.processes import restoring_descriptor_limit
@@ -22,6 +24,9 @@ if TYPE_CHECKING:
 
 # These reach every process of the terminal's foreground group by themselves.
 TERMINAL_SIGNALS: Final = (signal.SIGINT, signal.SIGQUIT)
+USER_SIGNALS: Final = (signal.SIGUSR1, signal.SIGUSR2)  # their meaning is up to the command
+# Python ignores these from its start, and does not record what it had inherited.
+_IGNORED_BY_PYTHON: Final = (signal.SIGPIPE, signal.SIGXFSZ)
 
 
 def open_job(
@@ -69,12 +74,63 @@ def command_line(words: Sequence[str], environment: Mapping[str, str]) -> Sequen
     return words
 
 
-async def start(words: Sequence[str], environment: Mapping[str, str]) -> trio.Process:
-    """Start a user's command with this process's streams. Raises OSError."""
-    import trio
+class Starter:
+    """Starts a user's command as `env` would, with all that this process has inherited.
 
-    line, restore_limit = command_line(words, environment), restoring_descriptor_limit()
-    return await trio.lowlevel.open_process(line, env=environment, preexec_fn=restore_limit)
+    Create it before any signal is handled or blocked.
+    """
+
+    def __init__(self) -> None:
+        self.environment = _inherited_environment()
+        self._blocked = signal.pthread_sigmask(signal.SIG_BLOCK, ())
+        self._ignored = [
+            each
+            for each in signal.valid_signals()
+            if signal.getsignal(each) is signal.SIG_IGN and each not in _IGNORED_BY_PYTHON
+        ]
+        if signal.SIGCHLD in self._ignored:  # the system would discard the command's exit status
+            signal.signal(signal.SIGCHLD, signal.SIG_DFL)
+
+    async def start(self, words: Sequence[str], environment: Mapping[str, str]) -> trio.Process:
+        """Start the command. Raises OSError."""
+        import shutil
+
+        try:
+            return await self._open(words, environment)
+        except OSError as error:
+            script = shutil.which(words[0], path=environment.get("PATH"))
+            if error.errno != errno.ENOEXEC or script is None:
+                raise
+        # As in execvp, an executable file without a #! line is a script for the shell.
+        return await self._open(["/bin/sh", script, *words[1:]], environment)
+
+    async def _open(self, words: Sequence[str], environment: Mapping[str, str]) -> trio.Process:
+        import trio
+
+        restore_limit = restoring_descriptor_limit()
+
+        def restore() -> None:
+            if restore_limit is not None:
+                restore_limit()
+            for each in self._ignored:
+                signal.signal(each, signal.SIG_IGN)
+            signal.pthread_sigmask(signal.SIG_SETMASK, self._blocked)
+
+        # Only inherited descriptors stay open, since Python opens its own with O_CLOEXEC.
+        return await trio.lowlevel.open_process(
+            words, env=environment, close_fds=False, preexec_fn=restore
+        )
+
+
+def _inherited_environment() -> dict[str, str]:
+    """Return the variables, without the LC_CTYPE that Python sets in the C locale (PEP 538)."""
+    environment = dict(os.environ)
+    # Without /proc, Python's value cannot be told from the user's.
+    with suppress(OSError), open("/proc/self/environ", "rb") as file:
+        entries = os.fsdecode(file.read()).split("\0")
+        environment.pop("LC_CTYPE", None)
+        environment.update(each.split("=", 1) for each in entries if each.startswith("LC_CTYPE="))
+    return environment
 
 
 def exit_status(returncode: int) -> int:

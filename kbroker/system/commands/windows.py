@@ -29,6 +29,7 @@ if TYPE_CHECKING:
 assert sys.platform == "win32"
 
 TERMINAL_SIGNALS: Final = (signal.SIGINT, signal.SIGBREAK)
+USER_SIGNALS: Final[tuple[signal.Signals, ...]] = ()
 _PROGRAMS: Final = (".com", ".exe")
 _BATCH_FILES: Final = (".bat", ".cmd")
 _POLL_S: Final = 0.02
@@ -66,11 +67,15 @@ def _find(name: str, environment: Mapping[str, str]) -> str:
     raise FileNotFoundError(errno.ENOENT, os.strerror(errno.ENOENT))
 
 
-async def start(words: Sequence[str], environment: Mapping[str, str]) -> trio.Process:
-    """Start a user's command with this process's streams. Raises OSError."""
-    import trio
+class Starter:
+    def __init__(self) -> None:
+        self.environment = dict(os.environ)
 
-    return await trio.lowlevel.open_process(command_line(words, environment), env=environment)
+    async def start(self, words: Sequence[str], environment: Mapping[str, str]) -> trio.Process:
+        """Start a user's command with this process's streams. Raises OSError."""
+        import trio
+
+        return await trio.lowlevel.open_process(command_line(words, environment), env=environment)
 
 
 def exit_status(returncode: int) -> int:
