@@ -31,7 +31,13 @@ from .shared.arguments import at_least, parse_settings
 from .shared.companions import Companions, add_companion_options
 from .shared.configuration import add_configuration, file_keys
 from .shared.listening import add_listening, chosen_address, cluster_ports, move_listener
-from .shared.local import add_broker_options, start_logging
+from .shared.local import (
+    add_broker_options,
+    add_log_level,
+    chosen_level,
+    start_cluster_logging,
+    start_logging,
+)
 from .shared.secure import add_secure, temporary_secure_setting
 
 if TYPE_CHECKING:
@@ -69,6 +75,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.epilog = _EPILOG
     parser.usage = "kbroker run [OPTION]... -- COMMAND [ARGUMENT]..."
     add_run_options(parser)
+    add_log_level(parser, "WARN")
 
 
 def add_run_options(parser: argparse.ArgumentParser) -> None:
@@ -133,7 +140,7 @@ class _Command(NamedTuple):
 
 
 def _run_with_broker(arguments: argparse.Namespace, keys: dict[str, str], command: _Command) -> int:
-    start_logging(logging.WARNING)
+    start_logging(chosen_level(arguments.log_level, logging.WARNING))
     address = chosen_address(arguments)
     if address is not None:
         keys = move_listener(keys, *address)
@@ -148,6 +155,7 @@ def _run_with_broker(arguments: argparse.Namespace, keys: dict[str, str], comman
 def _run_with_cluster(
     arguments: argparse.Namespace, settings: dict[str, str], command: _Command
 ) -> int:
+    variables = start_cluster_logging(arguments.log_level)
     with cluster_ports(arguments, FREE_PORT) as ports:
         status = command.companions.run_cluster(
             ports,
@@ -155,6 +163,7 @@ def _run_with_cluster(
             lambda _, bootstrap, signals: _run_command(command, bootstrap, signals),
             serve=serve_file,
             signals=[*ending_signals(), *commands.USER_SIGNALS],
+            variables=variables,
             hidden_variables=set(filter(configures_broker, os.environ)),
             topics=[parse_topic(text) for text in arguments.topic],
         )

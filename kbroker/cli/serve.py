@@ -39,7 +39,7 @@ from .shared.arguments import at_least, parse_settings
 from .shared.companions import Companions, Serving, add_companion_options
 from .shared.http_options import with_service_variables
 from .shared.listening import chosen_address, move_listener
-from .shared.local import add_broker_options, start_logging
+from .shared.local import add_broker_options, add_log_level, chosen_level, start_logging
 from .shared.secure import add_secure, print_login_hint, secure_setting
 from .shared.service import add_detach, run_service
 
@@ -114,6 +114,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     add_companion_options(parser)
     add_broker_options(parser)
+    add_log_level(parser, "INFO")
 
 
 def run(arguments: argparse.Namespace) -> int:
@@ -125,7 +126,7 @@ def run(arguments: argparse.Namespace) -> int:
 
 def _run(arguments: argparse.Namespace) -> int:
     parent = _parent(arguments)
-    start_logging(logging.INFO)
+    start_logging(chosen_level(arguments.log_level, logging.INFO))
     settings, companions = _settings(arguments), Companions(arguments)
     print_login_hint(secure_setting(arguments))
     return run_service(

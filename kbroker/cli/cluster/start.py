@@ -16,7 +16,7 @@ import trio
 from kbroker.cli.serve import serve_file
 from kbroker.cli.shared.companions import Companions, add_companion_options
 from kbroker.cli.shared.configuration import add_configuration, configured_keys
-from kbroker.cli.shared.local import add_broker_options
+from kbroker.cli.shared.local import add_broker_options, add_log_level, start_cluster_logging
 from kbroker.cli.shared.secure import add_secure, print_login_hint, secure_setting
 from kbroker.cli.shared.service import add_detach, run_service
 from kbroker.cli.shared.standard_streams import OutputError
@@ -51,10 +51,12 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     add_detach(parser)
     add_companion_options(parser)
     add_broker_options(parser)
+    add_log_level(parser, "INFO")
 
 
 def run(arguments: argparse.Namespace) -> int:
     accept_stop_requests()
+    variables = start_cluster_logging(arguments.log_level)
     shape = Shape(arguments)
     companions = Companions(arguments)
     topics = [parse_topic(text) for text in arguments.topic]
@@ -81,6 +83,7 @@ def run(arguments: argparse.Namespace) -> int:
                 signals=stopping,
                 directory=arguments.data,
                 new_cluster_id=cluster_id_from(os.environ),
+                variables=variables,
                 racks=racks,
                 topics=topics,
             )

@@ -3,13 +3,52 @@
 from __future__ import annotations
 
 import logging
+import os
 import sys
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
+from kbroker.broker.requests import loggers
+from kbroker.common.inputs import UserError
 from kbroker.common.releases.release import CHOICES, DEFAULT
 
 if TYPE_CHECKING:
     import argparse
+
+LEVEL_VARIABLE: Final = "KBROKER_LOG_LEVEL"
+LEVELS: Final = {
+    **loggers.LEVELS,
+    "OFF": logging.CRITICAL + 1,
+    # Other spellings, of Log4j and of Python.
+    "ALL": loggers.LEVELS[loggers.TRACE],
+    "WARNING": logging.WARNING,
+    "CRITICAL": logging.CRITICAL,
+}
+_LEVEL_NAMES: Final = "TRACE, DEBUG, INFO, WARN, ERROR, FATAL or OFF"
+
+
+def add_log_level(parser: argparse.ArgumentParser, default: str) -> None:
+    parser.add_argument(
+        "--log-level",
+        metavar="LEVEL",
+        help=f"the level of a broker's log: {_LEVEL_NAMES} (default: ${LEVEL_VARIABLE}, else "
+        f"{default})",
+    )
+
+
+def chosen_level(option: str | None, default: int) -> int:
+    """Return the level of --log-level, else of its variable. Raises UserError if it is unknown."""
+    name = (os.environ.get(LEVEL_VARIABLE) or None) if option is None else option
+    level = default if name is None else LEVELS.get(name.strip().upper())
+    if level is None:
+        where = f"{LEVEL_VARIABLE}=" if option is None else "--log-level "
+        raise UserError(f"{where}{name}: expected {_LEVEL_NAMES}.")
+    return level
+
+
+def start_cluster_logging(option: str | None) -> dict[str, str]:
+    """Set the launcher's level, and return the variables that set its nodes'. Raises UserError."""
+    logging.getLogger().setLevel(chosen_level(option, logging.getLogger().level))
+    return {} if option is None else {LEVEL_VARIABLE: option}
 
 
 def start_logging(level: int) -> None:

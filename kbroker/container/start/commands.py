@@ -18,6 +18,7 @@ from kbroker.local.variables.single_node import OFFSETS_REPLICAS, is_only_contro
 
 from . import mounted
 from .command_variables import run_command_variables
+from .log_levels import apply_log_levels
 from .settings import settings_of
 from .surroundings import check_log_directories
 from .unused_variables import drop_variables, report_unused_variables
@@ -38,10 +39,10 @@ def main(words: Sequence[str]) -> int:
         if arguments.command == "configure":
             configure(mounted.existing(mounted.APACHE_FILE), arguments.file)
             return 0
+        os.environ.update(_pairs(arguments.variables))
         _start_output()
         if arguments.command == "serve":
             return _serve(arguments.file, settings_of(arguments.file, _pairs(arguments.override)))
-        os.environ.update(_pairs(arguments.variables))
         mounted.copy_files()
         mounted.run_init_scripts()
         return 0 if arguments.command == "setup" else _run(_pairs(arguments.override))
@@ -68,11 +69,12 @@ def configure(source: str | None, target: str) -> None:
 
 
 def _start_output() -> None:
-    from kbroker.cli.shared.local import start_logging
+    from kbroker.cli.shared.local import chosen_level, start_logging
     from kbroker.cli.shared.standard_streams import take_over
 
     take_over()
-    start_logging(logging.INFO)
+    start_logging(chosen_level(None, logging.INFO))
+    apply_log_levels()
 
 
 def _run(overrides: dict[str, str]) -> int:
@@ -134,10 +136,11 @@ def _pairs(words: Sequence[str]) -> dict[str, str]:
 
 def _parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(prog="python -m kbroker.container.start")
+    parser.set_defaults(variables=[])
     commands = parser.add_subparsers(dest="command", required=True)
     run = commands.add_parser("run", prog="run")
     run.add_argument("variables", nargs="*", metavar="NAME=VALUE")
-    commands.add_parser("setup").set_defaults(variables=[])
+    commands.add_parser("setup")
     commands.add_parser("configure").add_argument("file")
     serve = commands.add_parser("serve", prog="kafka-server-start")
     serve.add_argument("file")

@@ -14,6 +14,8 @@ from typing import Final
 from kbroker.config.image_conventions import java_option_settings
 from kbroker.local.variables.environment import is_of_bitnami, read_environment
 
+from .log_levels import levels_of
+
 _WITHOUT_EFFECT: Final = re.compile(
     r"KAFKA_((JMX|LOG4J|TOOLS_LOG4J)_\w+|(HEAP|GC_LOG|JVM_PERFORMANCE)_OPTS|DEBUG)"
     r"|KAFKA_(ZOOKEEPER_(USER|PASSWORD|PROTOCOL|TLS_\w+)|CLIENT_(LISTENER_NAME|SASL_MECHANISM))"
@@ -31,7 +33,9 @@ def report_unused_variables() -> None:
     names = [
         name
         for name, text in sorted(os.environ.items())
-        if text and (_WITHOUT_EFFECT.fullmatch(name) or _is_unread_login(name, reads_logins))
+        if text
+        and (_WITHOUT_EFFECT.fullmatch(name) or _is_unread_login(name, reads_logins))
+        and not levels_of(name)
     ]
     for option in os.environ.get("KAFKA_OPTS", "").split():
         name = re.match(r"-[\w.]+", option.strip("\"'"))

@@ -19,12 +19,12 @@ from kbroker.local.children import ProcessLog, describe_ending
 from kbroker.local.interpreter import NODE_VARIABLE, kbroker_command
 from kbroker.local.late_imports import import_ahead
 from kbroker.local.pid_file import owner_of
-from kbroker.local.variables.environment import CLUSTER_ID, read_environment
+from kbroker.local.variables.environment import read_environment
 from kbroker.system import children
 from kbroker.system.processes import HAS_FORKS_AND_SIGNALS, SIGCONT, SIGKILL, send_signal
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Sequence
+    from collections.abc import Callable, Collection, Mapping, Sequence
     from signal import Signals
 
     from .files import NodeFiles
@@ -101,7 +101,7 @@ class NodeProcess:
 
 
 def launch(
-    nodes: Sequence[NodeFiles], cluster_id: str, hidden_variables: Collection[str]
+    nodes: Sequence[NodeFiles], variables: Mapping[str, str], hidden_variables: Collection[str]
 ) -> list[NodeProcess] | NodeFiles:
     """Start a process for each node, and hold back signals. Raises UserError if that fails.
 
@@ -115,7 +115,7 @@ def launch(
     # The files already have the settings from the environment that apply.
     applied = read_environment(visible).variables.values()
     environment = {name: text for name, text in visible.items() if name not in applied}
-    environment |= {CLUSTER_ID: cluster_id, NODE_VARIABLE: "1"}
+    environment |= {**variables, NODE_VARIABLE: "1"}
     children.hold_back_signals()  # a launcher that exited now would orphan its nodes
     launched: list[NodeProcess] = []
     try:
@@ -127,7 +127,7 @@ def launch(
                     each.abandon()
                 for name in sorted(os.environ.keys() - environment.keys()):
                     del os.environ[name]
-                os.environ[CLUSTER_ID] = cluster_id
+                os.environ.update(variables)
                 children.release_signals()
                 return node
             os.close(log.fd)

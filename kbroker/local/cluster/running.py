@@ -14,6 +14,7 @@ from kbroker.broker.node.broker import leaves
 from kbroker.common.inputs import address_text
 from kbroker.local.stop_signals import receiving_stop_signals
 from kbroker.local.temporary import make_temporary_directory
+from kbroker.local.variables.environment import CLUSTER_ID
 from kbroker.system.children import release_signals
 from kbroker.system.processes import SIGKILL
 from kbroker.wire.uuids import random_uuid, uuid_text
@@ -46,6 +47,7 @@ def run_cluster(
     signals: Sequence[signal.Signals],
     directory: str | None = None,
     new_cluster_id: str | None = None,
+    variables: Mapping[str, str] | None = None,
     hidden_variables: Collection[str] = (),
     racks: Sequence[str] = (),
     topics: Sequence[TopicArgument] = (),
@@ -57,7 +59,7 @@ def run_cluster(
     fork, with that node's exit status. Without `directory`, the data is temporary and the nodes
     are killed at the end. Raises UserError if the cluster cannot start.
     The launcher enters `around` before it waits for the nodes, and leaves it after their end.
-    The nodes do not inherit `hidden_variables`.
+    The nodes get `variables`, and do not inherit `hidden_variables`.
     """
     temporary = None
     if (path := directory) is None:
@@ -66,7 +68,8 @@ def run_cluster(
     try:
         cluster_id = cluster_id_of(path, node_ids(ports)) or new_cluster_id
         cluster_id = cluster_id or uuid_text(random_uuid(random.SystemRandom()))
-        launched = launch(write_nodes(path, ports, settings, racks), cluster_id, hidden_variables)
+        nodes = write_nodes(path, ports, settings, racks)
+        launched = launch(nodes, {**(variables or {}), CLUSTER_ID: cluster_id}, hidden_variables)
     except BaseException:
         if temporary is not None:
             temporary.remove()

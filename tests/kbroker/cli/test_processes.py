@@ -282,3 +282,30 @@ def test_output_to_a_full_disk_fails_with_one_error_line(unbuffered: str, tmp_pa
                 "kbroker: Cannot write the output: No space left on device.\n",
                 1,
             ), command
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("words", "variable", "has_info"),
+    [
+        (["serve"], "warn", False),
+        (["serve", "--log-level=INFO"], "OFF", True),
+        (["cluster", "start", "--nodes=1", "--log-level=ERROR"], "INFO", False),
+    ],
+)
+def test_the_log_level_is_the_options_or_else_the_variables(
+    words, variable, has_info, tmp_path, monkeypatch
+):
+    monkeypatch.setenv("KBROKER_LOG_LEVEL", variable)
+    process = kbroker(*words, "--port=0", f"--data={tmp_path / 'd'}", temporary=tmp_path)
+    ready = process.stdout.readline()
+    log = signal_until_it_ends(process, signal.SIGTERM)
+    log += "".join(each.read_text("utf-8") for each in tmp_path.glob("d/node1/*.log"))
+    assert ready.startswith("ready: "), log
+    assert (" INFO " in log) == has_info
+
+
+@pytest.mark.parametrize("words", [["serve"], ["cluster", "start"], ["run", "true"]])
+def test_an_unknown_log_level_is_refused_with_the_known_ones(words, shell, monkeypatch):
+    monkeypatch.setenv("KBROKER_LOG_LEVEL", "loud")
+    assert "KBROKER_LOG_LEVEL=loud: expected TRACE, DEBUG" in shell.run(*words, status=1)
