@@ -3,6 +3,8 @@
     with broker(topics=("orders:3",)) as kafka:
         producer = SomeProducer(bootstrap_servers=kafka.bootstrap)
 
+Without a block, call `kafka = broker().start()`, and later `kafka.stop()`.
+
 `cluster` is the same with several nodes, which the test can kill, stop and start again.
 
 The port is a free one, so many brokers may run at once. What the test patches (clocks, sockets, the
@@ -15,7 +17,7 @@ settings can name files and variables as the test sees them.
 
 from __future__ import annotations
 
-from contextlib import contextmanager
+from functools import partial
 from typing import TYPE_CHECKING
 
 from kbroker.harness.control.errors import (
@@ -25,17 +27,17 @@ from kbroker.harness.control.errors import (
     WaitTimeout,
 )
 
+from .context import KafkaContext
 from .faults import Fault, Rule
 from .kafka import BrokerFailed, Kafka
 from .nodes import KafkaCluster, KafkaNode
 from .plans import make_plan
 from .results import Acl, Chaos, Finding, Group, Member, NodeStatus, Quota, Record, Request, Status
-from .starts import run_plan
 from .verdicts import CheckFailed
 
 if TYPE_CHECKING:
     import os
-    from collections.abc import Iterator, Sequence
+    from collections.abc import Sequence
 
     from kbroker.drills.function import drill
     from kbroker.drills.results import DrillBug, DrillReport, DrillResult
@@ -68,6 +70,7 @@ __all__ = [
     "InvalidArgument",
     "Kafka",
     "KafkaCluster",
+    "KafkaContext",
     "KafkaNode",
     "Member",
     "NodeStatus",
@@ -83,7 +86,6 @@ __all__ = [
 ]
 
 
-@contextmanager
 def broker(
     topics: Topics = (),
     settings: Settings | None = None,
@@ -97,8 +99,11 @@ def broker(
     check: bool | None = None,
     allow: Sequence[str] = (),
     chaos: int | None = None,
-) -> Iterator[Kafka]:
-    """Run a fresh broker, on a free port unless `port` is given.
+) -> KafkaContext[Kafka]:
+    """Run a fresh broker, during a `with` block or from `start()` to `stop()`.
+
+    It listens on a free port unless `port` is given. With `host`, such as "localhost", it listens
+    there, and tells clients that name.
 
     `topics` is a list of NAME[:PARTITIONS[:KEY=VALUE,...]], or the number of partitions by name.
     `settings` are keys of server.properties, and `seed` is a file of topics and records. Log
@@ -113,7 +118,8 @@ def broker(
 
     Raises BrokerFailed if it cannot start, and at the end of the block if it has failed.
     """
-    plan = make_plan(
+    plan = partial(
+        make_plan,
         None,
         topics,
         settings,
@@ -127,11 +133,9 @@ def broker(
         allow=allow,
         chaos=chaos,
     )
-    with run_plan(plan) as kafka:
-        yield kafka
+    return KafkaContext(plan)
 
 
-@contextmanager
 def cluster(
     nodes: int = 3,
     topics: Topics = (),
@@ -146,7 +150,7 @@ def cluster(
     check: bool | None = None,
     allow: Sequence[str] = (),
     chaos: int | None = None,
-) -> Iterator[KafkaCluster]:
+) -> KafkaContext[KafkaCluster]:
     """Run a fresh cluster, each node of which is broker and controller. See `broker`.
 
         with cluster(nodes=3, topics=["orders:6"]) as kafka:
@@ -155,7 +159,8 @@ def cluster(
     With `port`, node i listens for clients on port + 10*(i-1), and for nodes on the next port.
     With `in_process`, each node is a thread of the test's process.
     """
-    plan = make_plan(
+    plan = partial(
+        make_plan,
         nodes,
         topics,
         settings,
@@ -169,5 +174,4 @@ def cluster(
         allow=allow,
         chaos=chaos,
     )
-    with run_plan(plan) as kafka:
-        yield kafka
+    return KafkaContext(plan)
