@@ -323,8 +323,7 @@ def _options(item: pytest.Item, fixture: str) -> dict[str, Any]:
     options: dict[str, Any] = {"in_process": item.config.getini(IN_PROCESS)}
     allow = list(item.config.getoption("kafka_allow"))
     known = inspect.signature(getattr(testing, STARTS[fixture])).parameters
-    if "nodes" in known:
-        options["nodes"] = known["nodes"].default
+    options["is_cluster"] = "nodes" in known
     for marker in reversed(list(item.iter_markers("kafka"))):
         for unknown in (*marker.args, *(name for name in marker.kwargs if name not in known)):
             pytest.fail(

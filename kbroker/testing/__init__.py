@@ -90,6 +90,7 @@ def broker(
     topics: Topics = (),
     settings: Settings | None = None,
     *,
+    host: str | None = None,
     port: int = 0,
     seed: str | os.PathLike[str] | None = None,
     secure: bool = False,
@@ -123,6 +124,7 @@ def broker(
         None,
         topics,
         settings,
+        host=host,
         port=port,
         seed=seed,
         secure=secure,
@@ -137,10 +139,12 @@ def broker(
 
 
 def cluster(
-    nodes: int = 3,
+    nodes: int | None = None,
     topics: Topics = (),
     settings: Settings | None = None,
     *,
+    node_ids: Sequence[int] | None = None,
+    host: str | None = None,
     port: int = 0,
     seed: str | os.PathLike[str] | None = None,
     secure: bool = False,
@@ -156,7 +160,8 @@ def cluster(
         with cluster(nodes=3, topics=["orders:6"]) as kafka:
             kafka.nodes[0].kill()
 
-    With `port`, node i listens for clients on port + 10*(i-1), and for nodes on the next port.
+    It has one node for each of `node_ids`, or else `nodes` (by default 3) with ids from 1.
+    With `port`, the i-th node listens for clients on port + 10*(i-1), and for nodes on the next port.
     With `in_process`, each node is a thread of the test's process.
     """
     plan = partial(
@@ -164,6 +169,9 @@ def cluster(
         nodes,
         topics,
         settings,
+        is_cluster=True,
+        node_ids=node_ids,
+        host=host,
         port=port,
         seed=seed,
         secure=secure,

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 from collections.abc import Callable, Mapping, Sequence
 from datetime import timedelta
 from functools import wraps
@@ -10,6 +11,7 @@ from typing import Any, ParamSpec, TypeAlias, TypeVar
 
 from kbroker.common.inputs import PORT_MAX, UserError, setting_text
 from kbroker.harness.control.errors import ControlError, InvalidArgument, unknown
+from kbroker.local.cluster.layout import NODE_ID_MAX
 
 from .defaults import ALLOW_KEY, CHAOS_KEY, CHECK_KEY, RELEASE_KEY
 
@@ -65,6 +67,25 @@ def check_port(port: int) -> None:
     """Raise UserError unless `port` is a port number or 0."""
     if type(port) is not int or not 0 <= port <= PORT_MAX:
         raise UserError(f"port={port!r} is not a whole number from 0 to {PORT_MAX}.")
+
+
+def check_host(host: object) -> None:
+    """Raise UserError unless `host` is None, a name or an IP address."""
+    name_or_ipv6 = r"(?ai)[\w.-]+|([\da-f]*:){2,}[\da-f.]*"
+    if host is not None and not (isinstance(host, str) and re.fullmatch(name_or_ipv6, host)):
+        raise UserError(f"host={host!r} is not a host without a port, such as 'localhost'.")
+
+
+def check_node_ids(ids: object, nodes: int | None) -> None:
+    """Raise UserError unless the ids are valid and distinct, and as many as any `nodes`."""
+    if not (isinstance(ids, list | tuple | range) and ids):
+        raise UserError(f"node_ids={ids!r} is not a list such as [0, 1].")
+    if not all(type(each) is int and 0 <= each <= NODE_ID_MAX for each in ids):
+        raise UserError(f"node_ids={ids!r}: expected whole numbers from 0 to {NODE_ID_MAX}.")
+    if len(set(ids)) < len(ids):
+        raise UserError(f"node_ids={ids!r}: an id is given twice.")
+    if nodes not in (None, len(ids)):
+        raise UserError(f"node_ids={ids!r} does not match nodes={nodes!r}.")
 
 
 def given(variables: Mapping[str, Any]) -> dict[str, Any]:

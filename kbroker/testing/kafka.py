@@ -5,7 +5,7 @@ from __future__ import annotations
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, NamedTuple
 
-from kbroker.common.inputs import UserError
+from kbroker.common.inputs import UserError, address_text
 from kbroker.local.secure import ADMIN
 
 from .clients import client_settings
@@ -34,7 +34,7 @@ class Kafka(Operations):
         self.host = host
         self.port = port
         self.secure_dir = secure_dir  # holds the CA and the client settings of a secure broker
-        self.bootstrap = f"{host}:{port}"  # what clients call bootstrap.servers
+        self.bootstrap = address_text(host, port)  # what clients call bootstrap.servers
 
     def client_settings(self, client: str = "librdkafka", user: str = ADMIN) -> dict[str, str]:
         """Return the address and any login for "librdkafka", "kafka-python" or "java"."""

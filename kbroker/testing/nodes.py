@@ -191,6 +191,7 @@ class KafkaCluster(Operations):
         port: int = 0,
         secure: bool = False,
         processes: Processes | None = None,
+        node_ids: Sequence[int] = (),
         host: str | None = None,
         make_directory: Callable[[], _Directory] | None = None,
     ) -> None:
@@ -198,6 +199,7 @@ class KafkaCluster(Operations):
 
         `make_directory` is for a caller that runs the hub itself.
         """
+        ids = node_ids or range(1, nodes + 1)
         self._processes = processes or Processes()
         try:
             self._free = FreePorts(0 if port else nodes)
@@ -205,8 +207,10 @@ class KafkaCluster(Operations):
             raise BrokerFailed(cannot_start(error)) from error
         try:
             ports = fixed_ports(port, nodes, f"port={port}") if port else self._free.ports
-            self._ports = [each._replace(host=host) for each in ports]
-            if (sentence := refusal(settings, node_keys(1, self._ports, ""))) is not None:
+            self._ports = [
+                each._replace(host=host, id=i) for i, each in zip(ids, ports, strict=True)
+            ]
+            if (sentence := refusal(settings, node_keys(ids[0], self._ports, ""))) is not None:
                 raise BrokerFailed(cannot_start(sentence))
             make = make_directory or partial(new_directory, in_process, self._processes)
             self._directory = make()
@@ -229,7 +233,7 @@ class KafkaCluster(Operations):
                 self.secure_dir,
                 dialled_host(host),
             )
-            for node_id, each in enumerate(self._ports, 1)
+            for node_id, each in zip(ids, self._ports, strict=True)
         ]
         self.bootstrap = ",".join(node.bootstrap for node in self.nodes)
 
@@ -292,10 +296,11 @@ class KafkaCluster(Operations):
     def _select(self, node: object) -> list[KafkaNode]:
         if node is None:
             return self.nodes
-        if type(node) is not int or not 1 <= node <= len(self.nodes):
+        found = [each for each in self.nodes if type(node) is int and each.id == node]
+        if not found:
             known = ", ".join(str(each.id) for each in self.nodes)
             raise InvalidArgument(f"There is no node {node!r}. The nodes are: {known}.")
-        return [self.nodes[node - 1]]
+        return found
 
     def _running(self, node: int | None) -> list[KafkaNode]:
         return [each for each in self._select(node) if each.is_running]

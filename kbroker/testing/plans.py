@@ -7,10 +7,10 @@ import re
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.common.inputs import UserError
-from kbroker.local.cluster.layout import with_default_listener
+from kbroker.local.cluster.layout import NODES_DEFAULT, listener, with_default_listener
 from kbroker.services.registry import require_registry
 
-from .arguments import check_port, mode_keys, setting_texts, topic_texts
+from .arguments import check_host, check_node_ids, check_port, mode_keys, setting_texts, topic_texts
 from .defaults import CHECK_KEY, DRILL_DIR_KEY, DRILL_KEY, default_settings, defaults_from_variables
 from .kafka import starting
 from .verdicts import is_checked
@@ -38,6 +38,8 @@ class Plan(NamedTuple):
     secure: bool
     registry: bool
     in_process: bool
+    node_ids: tuple[int, ...] = ()  # by default from 1
+    host: str | None = None
 
     @property
     def is_self_contained(self) -> bool:
@@ -61,6 +63,9 @@ def make_plan(
     topics: Topics = (),
     settings: Settings | None = None,
     *,
+    is_cluster: bool = False,
+    node_ids: Sequence[int] | None = None,
+    host: str | None = None,
     port: int = 0,
     seed: str | os.PathLike[str] | None = None,
     secure: bool = False,
@@ -72,7 +77,9 @@ def make_plan(
     chaos: int | None = None,
     defaults: Mapping[str, Default] | None = None,
 ) -> Plan:
-    """Check the arguments of `cluster`, or without `nodes` of `broker`. Raises BrokerFailed.
+    """Check the arguments of `cluster`, or of `broker`. Raises BrokerFailed.
+
+    Each of `nodes`, `node_ids` and `is_cluster` asks for a cluster.
 
     An argument overrides the same key in `settings`, which overrides `defaults`. Unless those are
     given, they come from the KBROKER_TEST_* variables.
@@ -89,11 +96,21 @@ def make_plan(
             replaced += [DRILL_KEY, DRILL_DIR_KEY]
         keys |= default_settings(defaults, replaced)
         check_port(port)
+        check_host(host)
+        if node_ids is not None:
+            check_node_ids(node_ids, nodes)
+            nodes = len(node_ids)
+        elif is_cluster and nodes is None:
+            nodes = NODES_DEFAULT
         if registry:
             require_registry("registry=True")
-        if port and nodes is None:
+        if (port or host) and nodes is None:
             if "listeners" in keys:
-                raise UserError("give either port or the setting listeners, not both.")
+                name = "port" if port else "host"
+                raise UserError(f"give either {name} or the setting listeners, not both.")
+            if host is not None:
+                keys["listeners"] = listener(host, port)
             keys = with_default_listener(keys, port)
     path = None if seed is None else os.path.abspath(seed)
-    return Plan(nodes, topics, keys, port, path, secure, registry, in_process)
+    ids = tuple(node_ids or ())
+    return Plan(nodes, topics, keys, port, path, secure, registry, in_process, ids, host)

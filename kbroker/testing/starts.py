@@ -9,6 +9,7 @@ from __future__ import annotations
 from contextlib import ExitStack, closing, contextmanager
 from typing import TYPE_CHECKING, Any
 
+from kbroker.local.cluster.layout import dialled_host
 from kbroker.local.secure import SECURE_DIR
 
 from .kafka import Kafka, starting
@@ -63,6 +64,8 @@ class BrokerStart:
     @contextmanager
     def use(self, plan: Plan) -> Iterator[Kafka]:
         host, port, hub = self._started
+        if plan.host is not None:
+            host = dialled_host(plan.host)
         with self._stack as stack:
             stack.callback(self._running.stop)
             remote = stack.enter_context(closing(Remote(hub)))
@@ -88,6 +91,8 @@ class ClusterStart:
             self._cluster = KafkaCluster(
                 plan.nodes,
                 plan.settings,
+                node_ids=plan.node_ids,
+                host=plan.host,
                 port=plan.port,
                 secure=plan.secure,
                 in_process=plan.in_process,

@@ -261,6 +261,10 @@ def _parameter(field: Field) -> str:
     return f"{java.replace('Double>', '? extends Number>')} {_name(field.name)}"
 
 
+def _item_type(field: Field) -> str:
+    return _type(_innermost(field.type))
+
+
 def _varargs(field: Field) -> str:
     return re.sub(r"List<(?:\? extends )?(.*)>", r"\1...", _parameter(field))
 
@@ -275,7 +279,10 @@ def _setters(owner: str, fields: Iterable[Field]) -> list[str]:
     for field in fields:
         name = _name(field.name)
         forms = {_parameter(field): name}
-        if field.type.kind == "list":
+        if field.type.kind == "list" and (item := _item_type(field)) in ("int", "long"):
+            # A literal such as 0 would not be converted to a Long.
+            forms[f"{item}... {name}"] = f"Arrays.stream({name}).boxed().toList()"
+        elif field.type.kind == "list":
             forms[_varargs(field)] = f"Arrays.asList({name})"
         elif field.type.kind == "bytes":
             forms[f"String {name}"] = name
@@ -298,7 +305,7 @@ def _attribute(field: Field) -> tuple[str, str, str]:
     """Return an option's type in an annotation, its default, and the test that it is set."""
     match field.type.kind:
         case "list" | "map":
-            return "String[]", "{}", "{}.length > 0"
+            return f"{_item_type(field)}[]", "{}", "{}.length > 0"
         case "string":
             return "String", '""', "!{}.isEmpty()"
         case "boolean":

@@ -64,6 +64,18 @@ func Chaos(value int) Option {
 	return option{"chaos", value}
 }
 
+// NodeIDs is an option of [Start] and [New]: start a cluster whose nodes have these ids, not 1 to
+// N.
+func NodeIDs(values ...int) Option {
+	return option{"node_ids", values}
+}
+
+// Host is an option of [Start] and [New]: listen on this host, such as localhost, and tell clients
+// its name.
+func Host(value string) Option {
+	return option{"host", value}
+}
+
 // WithAPI sets the field api of an operation.
 func WithAPI(value string) interface {
 	RequestsOption

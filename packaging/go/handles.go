@@ -36,7 +36,7 @@ type Node struct {
 	broker    *Broker
 }
 
-// Nodes returns the nodes, ordered by id. Those of a cluster count from 1.
+// Nodes returns the nodes, in the order of [NodeIDs]. Without that option, their ids count from 1.
 func (b *Broker) Nodes() []Node {
 	nodes := make([]Node, len(b.started.Nodes))
 	for i, each := range b.started.Nodes {

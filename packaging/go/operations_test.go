@@ -170,8 +170,10 @@ func TestASecureBrokerGivesACertificateAndTheLoginOfEachUser(t *testing.T) {
 
 func TestTheHandleOfANodeActsOnThatNodeAlone(t *testing.T) {
 	t.Parallel()
-	kafka := kbroker.Start(t, kbroker.Nodes(3))
+	kafka := kbroker.Start(t, kbroker.Nodes(3), kbroker.NodeIDs(0, 1, 2), kbroker.Host("localhost"))
 	node := kafka.Nodes()[1]
+	equal(t, node.ID, 1)
+	contains(t, node.Bootstrap, "localhost:")
 	equal(t, node.Bootstrap, kafka.Addresses()[1])
 	check(node.Kill(ctx))
 	nodes := must(kafka.Status(ctx)).Nodes

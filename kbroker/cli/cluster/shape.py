@@ -10,16 +10,23 @@ from kbroker.cli.shared.arguments import at_least
 from kbroker.cli.shared.listening import add_listening, cluster_ports
 from kbroker.common.inputs import PORT_MAX, UserError, address_text, parse_address, whole_number
 from kbroker.common.text import count_text
-from kbroker.local.cluster.layout import HOST, LISTENER, STEP, FreePorts, Ports, dialled_host
+from kbroker.local.cluster.layout import (
+    HOST,
+    LISTENER,
+    NODE_ID_MAX,
+    NODES_DEFAULT,
+    STEP,
+    FreePorts,
+    Ports,
+    dialled_host,
+)
 from kbroker.local.secure import SECURE_DIR
 
 if TYPE_CHECKING:
     import argparse
     from collections.abc import Iterator, Mapping, Sequence
 
-NODES_DEFAULT: Final = 3
 PORT_DEFAULT: Final = 9092
-_ID_MAX: Final = 2**31 - 1
 _MAP: Final = "listener.security.protocol.map"
 _PROTOCOLS: Final = ("PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL")
 _FORM: Final = "NAME://HOST:PORTS"
@@ -176,7 +183,7 @@ def _node_ids(arguments: argparse.Namespace) -> list[int]:
     if text is None:
         listed = next((each.count(",") + 1 for each in arguments.listener if "," in each), None)
         return list(range(1, (arguments.nodes or listed or NODES_DEFAULT) + 1))
-    ids = _numbers(text, _ID_MAX, f"--node-ids {text}")
+    ids = _numbers(text, NODE_ID_MAX, f"--node-ids {text}")
     if len(set(ids)) < len(ids):
         raise UserError(f"--node-ids {text}: an id is given twice.")
     if arguments.nodes not in (None, len(ids)):

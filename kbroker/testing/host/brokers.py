@@ -12,6 +12,7 @@ from typing import Annotated, Final, NamedTuple, TypeAlias
 from kbroker.harness.control.errors import ControlError, InvalidArgument
 from kbroker.harness.control.messages import Fields
 from kbroker.harness.control.schema import About, Operation
+from kbroker.local.cluster.layout import NODE_ID_MAX
 from kbroker.local.secure import USERS
 from kbroker.local.secure.clients import CA_FILE, MECHANISM
 from kbroker.testing import Kafka, KafkaCluster
@@ -94,6 +95,13 @@ class Brokers:
         chaos: Annotated[
             int | None, About("from this seed, provoke what Apache Kafka does only rarely")
         ] = None,
+        node_ids: Annotated[
+            list[int] | None,
+            About("start a cluster whose nodes have these ids, not 1 to N", maximum=NODE_ID_MAX),
+        ] = None,
+        host: Annotated[
+            str | None, About("listen on this host, such as localhost, and tell clients its name")
+        ] = None,
         environment: Annotated[  # not of str, which Kafka's protocol limits to 32 KiB
             dict[str, object] | None, About("all the variables of the test; by default the host's")
         ] = None,
@@ -107,6 +115,8 @@ class Brokers:
             nodes,
             topics or (),
             settings,
+            node_ids=node_ids,
+            host=host,
             port=port or 0,
             seed=None if seed is None else os.path.join(where.directory or "", seed),
             secure=secure,

@@ -180,7 +180,9 @@ test("a secure broker gives a certificate, and the login of each user", async (t
 });
 
 test("the handle of a node acts on that node alone", async (t) => {
-  const kafka = await startBroker(t, { nodes: 3 });
+  const kafka = await startBroker(t, { nodes: 3, nodeIds: [0, 1, 2], host: "localhost" });
+  assert.equal(kafka.nodes[0].id, 0);
+  assert.match(kafka.nodes[0].bootstrap, /^localhost:/);
   const states = async () => (await kafka.status()).nodes.map((each) => each.state);
   assert.deepEqual(
     kafka.nodes.map((each) => each.bootstrap),

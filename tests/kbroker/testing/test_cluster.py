@@ -14,7 +14,7 @@ from confluent_kafka import Producer
 from kbroker.client import cluster_state
 from kbroker.client.cluster import connect
 from kbroker.compat.kit.waiting import TIMEOUT_S
-from kbroker.testing import BrokerFailed, KafkaCluster, cluster, process
+from kbroker.testing import BrokerFailed, KafkaCluster, broker, cluster, process
 from tests.kit.signals import needs_posix
 
 from .inner import Session, answers, brokers_of, wait_for, wait_until_gone
@@ -183,3 +183,17 @@ def test_a_killed_pytest_session_leaves_no_cluster_processes_or_data(tmp_path: P
     session.run()
     wait_until_gone(tmp_path)
     assert session.data_directories() == []
+
+
+def advertised(kafka) -> dict[int, str]:
+    producer = Producer({**kafka.client_settings(), "log_level": 0})
+    return {each.id: each.host for each in producer.list_topics(timeout=TIMEOUT_S).brokers.values()}
+
+
+def test_clients_and_operations_see_the_given_ids_and_host() -> None:
+    with cluster(node_ids=[0, 1, 7], host="localhost") as kafka:
+        assert advertised(kafka) == dict.fromkeys([0, 1, 7], "localhost")
+        kafka.kill(0)
+        assert [each.id for each in kafka.nodes if each.is_running] == [1, 7]
+    with broker(settings={"node.id": 0}, host="localhost") as single:
+        assert (single.host, advertised(single)) == ("localhost", {0: "localhost"})

@@ -49,6 +49,12 @@ def test_the_port_of_a_single_broker_becomes_its_listener():
         ({"allow": [1]}, "is not a list"),
         ({"chaos": True}, "chaos=True is not a seed"),
         ({"port": 65536}, "port=65536 is not"),
+        ({"host": "localhost:9092"}, "is not a host without a port"),
+        ({"host": "localhost", "settings": {"listeners": "A://:1"}}, "either host or"),
+        ({"node_ids": []}, "is not a list"),
+        ({"node_ids": [-1]}, "whole numbers from 0"),
+        ({"node_ids": [0, 0]}, "given twice"),
+        ({"node_ids": [0, 1], "nodes": 3}, "does not match nodes=3"),
         ({"port": -1}, "port=-1 is not"),
         ({"port": 1, "settings": {"listeners": "A://:1"}}, "not both"),
     ],
@@ -122,6 +128,7 @@ def test_a_marker_does_not_change_the_options_of_the_next_test():
 
 def test_the_fixture_decides_between_one_broker_and_three_nodes():
     assert (Item().plan().nodes, Item().plan("kafka_cluster").nodes) == (None, 3)
+    assert Item(kafka(node_ids=[0, 1])).plan("kafka_cluster").nodes == 2
     assert Item(kafka(nodes=2, release="3.9")).plan("kafka_cluster").nodes == 2
 
 

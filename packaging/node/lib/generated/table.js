@@ -3,7 +3,7 @@
 
 exports.VERSION = "0.19.0";
 exports.PROTOCOL = 1;
-exports.START_OPTIONS = {"nodes": "int64", "topics": "string[]", "settings": "string{}", "port": "int64", "seed": "string", "secure": "boolean", "registry": "boolean", "release": "string", "check": "boolean", "allow": "string[]", "chaos": "int64"};
+exports.START_OPTIONS = {"nodes": "int64", "topics": "string[]", "settings": "string{}", "port": "int64", "seed": "string", "secure": "boolean", "registry": "boolean", "release": "string", "check": "boolean", "allow": "string[]", "chaos": "int64", "node_ids": "int32[]", "host": "string"};
 
 /** @type {Record<string, import("../codec.js").Struct>} */
 exports.STRUCTS = {

@@ -24,6 +24,10 @@ export interface BrokerOptions {
   allow?: ReadonlyArray<string> | undefined;
   /** from this seed, provoke what Apache Kafka does only rarely */
   chaos?: number | undefined;
+  /** start a cluster whose nodes have these ids, not 1 to N */
+  nodeIds?: ReadonlyArray<number> | undefined;
+  /** listen on this host, such as localhost, and tell clients its name */
+  host?: string | undefined;
 }
 
 /** A header of a record. */

@@ -77,6 +77,15 @@ public final class StartOptions extends Arguments<StartOptions> {
 
     /** From this seed, provoke what Apache Kafka does only rarely. */
     public StartOptions chaos(long chaos) { return set("chaos", chaos); }
+
+    /** Start a cluster whose nodes have these ids, not 1 to N. */
+    public StartOptions nodeIds(List<Integer> nodeIds) { return set("node_ids", nodeIds); }
+
+    /** Start a cluster whose nodes have these ids, not 1 to N. */
+    public StartOptions nodeIds(int... nodeIds) { return set("node_ids", Arrays.stream(nodeIds).boxed().toList()); }
+
+    /** Listen on this host, such as localhost, and tell clients its name. */
+    public StartOptions host(String host) { return set("host", host); }
     // Generated up to here.
 
     @Override

@@ -26,6 +26,14 @@ class StartOptionsTest {
     }
 
     @Test
+    void aClusterHasTheGivenIdsAndHost() {
+        try (KBroker kafka = KBroker.builder().nodeIds(0, 1).host("localhost").start()) {
+            assertEquals(2, kafka.nodes().size());
+            assertTrue(kafka.node(0).bootstrap().startsWith("localhost:"));
+        }
+    }
+
+    @Test
     void aRelativePathStartsInTheWorkingDirectory() {
         try (KBroker kafka = KBroker.builder().seed("src/test/resources/prices.jsonl").start()) {
             assertEquals(1, kafka.records("prices").size());

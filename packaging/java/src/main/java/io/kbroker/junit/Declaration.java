@@ -79,6 +79,12 @@ record Declaration(StartOptions options, Scope scope, ExtensionContext owner) {
         if (annotation.chaos() != -1) {
             options.chaos(annotation.chaos());
         }
+        if (annotation.nodeIds().length > 0) {
+            options.nodeIds(annotation.nodeIds());
+        }
+        if (!annotation.host().isEmpty()) {
+            options.host(annotation.host());
+        }
         // Generated up to here.
     }
 

@@ -56,5 +56,11 @@ public @interface KBrokerTest {
 
     /** From this seed, provoke what Apache Kafka does only rarely. */
     long chaos() default -1;
+
+    /** Start a cluster whose nodes have these ids, not 1 to N. */
+    int[] nodeIds() default {};
+
+    /** Listen on this host, such as localhost, and tell clients its name. */
+    String host() default "";
     // Generated up to here.
 }

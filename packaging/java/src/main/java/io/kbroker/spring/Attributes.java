@@ -41,6 +41,12 @@ record Attributes(EmbeddedKBroker annotation, UnaryOperator<String> resolver) {
         if (annotation.chaos() != -1) {
             options.chaos(annotation.chaos());
         }
+        if (annotation.nodeIds().length > 0) {
+            options.nodeIds(annotation.nodeIds());
+        }
+        if (!annotation.host().isEmpty()) {
+            options.host(annotation.host());
+        }
         // Generated up to here.
         if (!annotation.seed().isEmpty()) {
             options.seed(resolver.apply(annotation.seed()));
