@@ -78,9 +78,13 @@ def main(argv: Sequence[str] | None = None) -> int:
     try:
         sys.stdout.flush()  # a flush that fails at interpreter exit would change the status
     except OutputError as error:
-        return status or _say_unwritten(error, words)
+        status = status or _say_unwritten(error, words)
     except KeyboardInterrupt:
-        return INTERRUPTED_STATUS
+        status = INTERRUPTED_STATUS
+    if argv is None and sys.flags.inspect and not sys.flags.interactive:
+        from kbroker.system.python import exit_without_prompt
+
+        exit_without_prompt(status)
     return status
 
 

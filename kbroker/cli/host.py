@@ -74,7 +74,9 @@ def _converse(parent: Parent) -> None:
 
     brokers = Brokers()
     logging.getLogger().addHandler(brokers.logs)
-    conversation = Conversation(brokers, os.fdopen(os.dup(0), "rb"), os.fdopen(os.dup(1), "wb"))
+    # Threads use these until the process exits, so they are never closed.
+    requests = os.fdopen(os.dup(0), "rb", closefd=False)
+    conversation = Conversation(brokers, requests, os.fdopen(os.dup(1), "wb", closefd=False))
     signals: list[int] = []
     for number in (*STOP_SIGNALS, *hang_up_signals()):
         signal.signal(number, lambda number, frame: signals.append(number))

@@ -30,7 +30,8 @@ _METAVARS: Final = {"seed": "NUMBER"}  # elsewhere, --seed names a file
 def add_operation(actions: Actions, name: str) -> argparse.ArgumentParser:
     """Add an action with a word for each required parameter, and an option for each other one."""
     operation = OPERATIONS[name]
-    clause = operation.summary[0].lower() + operation.summary[1:].rstrip(".")
+    # The summary is a docstring, so it is empty with PYTHONOPTIMIZE=2.
+    clause = operation.summary[:1].lower() + operation.summary[1:].rstrip(".")
     parser = add_action(actions, name.rpartition(".")[2].replace("_", "-"), clause)
     parser.description = operation.description
     parser.set_defaults(operation=name)

@@ -84,7 +84,7 @@ class Schemas:
     def _of_class(self, kind: Any) -> Fields:
         hints = get_type_hints(kind, include_extras=True)
         fields = {name: self.of(each) for name, each in hints.items()}
-        description = " ".join(kind.__doc__.split())
+        description = " ".join((kind.__doc__ or "").split())  # None with PYTHONOPTIMIZE=2
         if is_typeddict(kind):
             required = [name for name in fields if name in kind.__required_keys__]
             return {

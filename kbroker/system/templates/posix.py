@@ -18,6 +18,8 @@ import time
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final, NamedTuple, NoReturn
 
+from kbroker.system.python import is_tracing, quiet_environment
+
 assert sys.platform != "win32"
 
 if TYPE_CHECKING:
@@ -55,7 +57,7 @@ class TemplateProcess:
         self._words, their_words = _System.pipe()
         _System.set_blocking(self._words, False)
         try:
-            if main is None:
+            if main is None or is_tracing():  # a fork would fill the pipe, and block
                 self._pid = _spawn(command, theirs, their_words)
             else:
                 self._pid = self._fork(main, theirs, their_words)
@@ -134,7 +136,7 @@ def _spawn(command: Sequence[str], control: _socket.socket, words: int) -> int:
     return os.posix_spawn(
         command[0],
         list(command),
-        os.environ,
+        quiet_environment(),
         # This order overwrites no descriptor that is still needed, even if 0 to 2 were free.
         file_actions=[
             (os.POSIX_SPAWN_DUP2, control.fileno(), 0),
