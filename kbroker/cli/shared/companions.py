@@ -7,14 +7,16 @@ from __future__ import annotations
 
 import argparse
 import os
+from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from .http_options import DEFAULT_PORTS, TOKEN_VARIABLE, add_allowed_hosts
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import AsyncIterator, Mapping, Sequence
     from contextlib import AbstractAsyncContextManager
 
+    from kbroker.broker.node.assembly import Parts
     from kbroker.broker.node.settings import BrokerSettings
     from kbroker.local.cluster.layout import Ports
     from kbroker.local.cluster.running import Task
@@ -141,8 +143,6 @@ class Companions:
 
     def broker(self, settings: BrokerSettings) -> AbstractAsyncContextManager[Serving]:
         """Serve clients during the block. Raises UserError, and what `Broker` raises."""
-        from kbroker.broker.node.broker import Broker
-
         config = settings.config
         hub_file = config.kbroker_control_file
         if hub_file is None and (config.is_checked or config.kbroker_chaos is not None):
@@ -157,7 +157,7 @@ class Companions:
             if (hub := read_hub_file(hub_file)) is not None:
                 address, is_temporary = hub
                 return cluster_node(address, settings, is_temporary=is_temporary)
-        return Broker(settings)
+        return _plain_broker(settings)
 
     def run_cluster(
         self, ports: Sequence[Ports], settings: Mapping[str, str], task: Task, **options: Any
@@ -170,3 +170,17 @@ class Companions:
             self._host()
         run = run_cluster if self._hosted is None else self._hosted.run_cluster
         return run(ports, settings, task, **options)
+
+
+@asynccontextmanager
+async def _plain_broker(settings: BrokerSettings) -> AsyncIterator[Serving]:
+    from kbroker.broker.node.broker import Broker
+
+    assembled: list[Parts] = []  # stays empty if the node is only a controller
+    async with Broker(settings, on_assembled=assembled.append) as broker:
+        if settings.topics and assembled:
+            from kbroker.local.topic_differences import compare_with_image
+
+            image = assembled[0].controller.image
+            compare_with_image(settings.topics, image, settings.config, broker.addresses[0])
+        yield broker

@@ -15,7 +15,9 @@ from kbroker.broker.node.errors import StartupError
 from kbroker.client.errors import ClientError
 from kbroker.common.inputs import TopicArgument, UserError, parse_topic
 from kbroker.common.network.binding import bind_sockets
+from kbroker.config.topic_spec import TopicSpec
 from kbroker.local.cluster.layout import HOST
+from kbroker.local.topic_differences import compare_with_cluster
 from kbroker.system.processes import raise_descriptor_limit
 
 from .agent.agent import Agent
@@ -30,7 +32,7 @@ from .operations.planting import plant_seed
 from .seed import read_seed
 
 if TYPE_CHECKING:
-    from collections.abc import AsyncIterator, Callable
+    from collections.abc import AsyncIterator, Callable, Sequence
 
     from kbroker.broker.node.settings import BrokerSettings
 
@@ -112,7 +114,8 @@ async def single_broker(hub: Hub, settings: BrokerSettings, seed: Seed) -> Async
     async with agent.running():
         # The broker has created these itself; the hub does so after a reset.
         created = [TopicArgument(t.name, t.partitions, dict(t.configs)) for t in settings.topics]
-        await plant(hub, seed.after([each for each in created if each.name in seed.extents]))
+        seeded = [each for each in created if each.name in seed.extents]
+        await plant(hub, seed.after(seeded), settings.topics)
         hub.seed = seed.after(created)
         yield agent
 
@@ -136,10 +139,11 @@ async def cluster_node(
         nursery.cancel_scope.cancel()
 
 
-async def plant(hub: Hub, seed: Seed) -> None:
+async def plant(hub: Hub, seed: Seed, created: Sequence[TopicSpec] = ()) -> None:
     """Create the topics and records of the start, and keep them for resets.
 
     Returns when every node knows them, and all other nodes. Raises ControlError.
+    Warns of stored topics that differ from these, or from those that a broker has `created`.
     """
     hub.seed = seed
     formatted = await ask_all(hub.select(None), Calls.formatted)
@@ -147,10 +151,19 @@ async def plant(hub: Hub, seed: Seed) -> None:
     if len(files) == len(formatted):
         hub.empty = Snapshot(files, Clock(), 0)
     try:
+        if len(files) < len(formatted):
+            await _compare_topics(hub, [*created, *(TopicSpec(*each) for each in seed.described)])
         await plant_seed(hub)
         await hub.spread_metadata()
     except ClientError as error:
         raise ControlError(str(error)) from error
+
+
+async def _compare_topics(hub: Hub, wanted: Sequence[TopicSpec]) -> None:
+    if wanted:
+        async with hub.client() as cluster:
+            status, *_ = (await hub.running()).values()
+            await compare_with_cluster(wanted, cluster, status["listening"])
 
 
 async def _serve_call(hub: Hub, caller: Call, name: str, arguments: Fields) -> Any:

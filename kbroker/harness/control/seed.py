@@ -114,10 +114,12 @@ class Seed:
     plant_schemas: PlantSchemas | None = None
     # Apart from `records`, since a drill writes those later.
     extents: dict[str, Extent] = field(default_factory=dict)
+    # The topics without those whose partitions only follow from their records.
+    described: Sequence[TopicArgument] = ()
 
     def after(self, topics: Sequence[TopicArgument]) -> Seed:
         """Return a copy of the seed with `topics` listed before its own."""
-        return replace(self, topics=[*topics, *self.topics])
+        return replace(self, topics=[*topics, *self.topics], described=[*topics, *self.described])
 
 
 def read_seed(
@@ -180,9 +182,10 @@ def read_seed(
             )
         records.setdefault(name, []).append(entry)
     extents = {name: _extent(listed) for name, listed in records.items()}
+    described = list(topics.values())
     for name, extent in extents.items():
         topics.setdefault(name, TopicArgument(name, extent.partition_count or None, {}))
-    seed = Seed(list(topics.values()), records, schemas, extents=extents)
+    seed = Seed(list(topics.values()), records, schemas, extents=extents, described=described)
     return encode(seed) if schemas and encode else seed
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from itertools import starmap
 from typing import TYPE_CHECKING
 
 from kbroker.client.cluster import connect
@@ -10,6 +11,8 @@ from kbroker.client.connection import LAUNCHER_CLIENT_ID
 from kbroker.client.errors import BrokerError, ClientError
 from kbroker.client.topics import create_topic
 from kbroker.common.inputs import UserError
+from kbroker.config.topic_spec import TopicSpec
+from kbroker.local.topic_differences import compare_with_cluster
 from kbroker.wire.errors import ErrorCode
 
 if TYPE_CHECKING:
@@ -24,11 +27,12 @@ async def create_topics(
     wanted: Sequence[TopicArgument],
     command_config: str | None = None,
 ) -> None:
-    """Create the topics that do not exist. Raises UserError if that fails."""
+    """Create the topics that do not exist, and warn of those that differ. Raises UserError."""
     if not wanted:
         return
     try:
         async with connect(addresses, connect_with(command_config), LAUNCHER_CLIENT_ID) as cluster:
+            await compare_with_cluster(starmap(TopicSpec, wanted), cluster, addresses[0])
             await create_missing(cluster, wanted)
     except ClientError as error:
         raise UserError(str(error)) from error
