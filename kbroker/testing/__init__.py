@@ -161,7 +161,7 @@ def cluster(
             kafka.nodes[0].kill()
 
     It has one node for each of `node_ids`, or else `nodes` (by default 3) with ids from 1.
-    With `port`, the i-th node listens for clients on port + 10*(i-1), and for nodes on the next port.
+    With `port`, the i-th node listens for clients on port + 10*(i-1), and for nodes on the next.
     With `in_process`, each node is a thread of the test's process.
     """
     plan = partial(

@@ -95,16 +95,19 @@ class Starter:
         """Start the command. Raises OSError."""
         import shutil
 
+        # The search of `subprocess` would pass over a script without a #! line.
+        program = shutil.which(words[0], path=environment.get("PATH")) or words[0]
         try:
-            return await self._open(words, environment)
+            return await self._open(program, words, environment)
         except OSError as error:
-            script = shutil.which(words[0], path=environment.get("PATH"))
-            if error.errno != errno.ENOEXEC or script is None:
+            if error.errno != errno.ENOEXEC:
                 raise
         # As in execvp, an executable file without a #! line is a script for the shell.
-        return await self._open(["/bin/sh", script, *words[1:]], environment)
+        return await self._open("/bin/sh", ["/bin/sh", program, *words[1:]], environment)
 
-    async def _open(self, words: Sequence[str], environment: Mapping[str, str]) -> trio.Process:
+    async def _open(
+        self, program: str, words: Sequence[str], environment: Mapping[str, str]
+    ) -> trio.Process:
         import trio
 
         restore_limit = restoring_descriptor_limit()
@@ -118,7 +121,7 @@ class Starter:
 
         # Only inherited descriptors stay open, since Python opens its own with O_CLOEXEC.
         return await trio.lowlevel.open_process(
-            words, env=environment, close_fds=False, preexec_fn=restore
+            words, executable=program, env=environment, close_fds=False, preexec_fn=restore
         )
 
 

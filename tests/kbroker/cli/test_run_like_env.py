@@ -53,10 +53,10 @@ def test_a_command_inherits_the_same_as_under_env(options):
 
 
 def test_a_script_without_an_interpreter_line_runs_and_gets_user_signals(tmp_path, monkeypatch):
-    script = tmp_path / "script"
+    script = tmp_path / "true"  # it must hide the program of that name
     script.write_text(
-        "trap 'kill $!; echo $1; exit 7' USR1; sleep 30 & kill -USR1 $PPID; wait", "utf-8"
+        "trap 'kill -9 $!; echo $1; exit 7' USR1; sleep 30 & kill -USR1 $PPID; wait", "utf-8"
     )
     script.chmod(0o700)
     monkeypatch.setenv("PATH", str(tmp_path), prepend=os.pathsep)
-    assert outcome(*kbroker_command("run", "script", "word")) == (7, ["word"])
+    assert outcome(*kbroker_command("run", "true", "word")) == (7, ["word"])
