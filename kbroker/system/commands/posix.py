@@ -85,7 +85,7 @@ class Starter:
         self._blocked = signal.pthread_sigmask(signal.SIG_BLOCK, ())
         self._ignored = [
             each
-            for each in signal.valid_signals()
+            for each in sorted(signal.valid_signals())
             if signal.getsignal(each) is signal.SIG_IGN and each not in _IGNORED_BY_PYTHON
         ]
         if signal.SIGCHLD in self._ignored:  # the system would discard the command's exit status
@@ -132,7 +132,8 @@ def _inherited_environment() -> dict[str, str]:
     with suppress(OSError), open("/proc/self/environ", "rb") as file:
         entries = os.fsdecode(file.read()).split("\0")
         environment.pop("LC_CTYPE", None)
-        environment.update(each.split("=", 1) for each in entries if each.startswith("LC_CTYPE="))
+        parts = (each.partition("=") for each in entries)
+        environment |= {name: text for name, _, text in parts if name == "LC_CTYPE"}
     return environment
 
 
