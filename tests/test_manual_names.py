@@ -29,7 +29,7 @@ FOREIGN |= {"SeedTopics", "Superuser", "ServiceConnection", "zookeeperPort", "se
 FOREIGN |= {"statestore.cache.max.bytes", "basic.auth.credentials.source", "basic.auth.user.info"}
 FOREIGN |= {"kafka-avro-console-consumer", "kafka-controller", "freeze_time"}
 FOREIGN |= {"kubernetes_pod_name", "strimzi_io_cluster", "allow_auto_create_topics"}
-FOREIGN |= {"AIOKAFKA_NO_EXTENSIONS", "pass_env", "globalPassThroughEnv"}
+FOREIGN |= {"AIOKAFKA_NO_EXTENSIONS", "pass_env", "globalPassThroughEnv", "setUpClass"}
 FOREIGN |= {"AddConsumeTopics", "PurgeTopicsFromClient", "TransactionManager"}
 FOREIGN |= {"metadata.recovery.strategy", "abseil-cpp", "anyio", "pytest.mark.anyio"}
 # Names that the code joins from parts.
