@@ -80,7 +80,10 @@ async def _until_signal(reader: int) -> bool:
 
 def _copy_until_ready(reader: int) -> bool:
     """Print the child's output. Return False if it ends without the `ready:` line."""
-    with open(reader, encoding=sys.stdout.encoding, errors="replace") as lines:
+    encoding = sys.stdout.encoding
+    if encoding in ("utf-16", "utf-32"):  # Python writes no byte order mark to a pipe
+        encoding += "-le" if sys.byteorder == "little" else "-be"
+    with open(reader, encoding=encoding, errors="replace") as lines:
         for line in lines:
             print(line, end="", flush=True)
             if line.startswith(_READY):

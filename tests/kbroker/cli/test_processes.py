@@ -300,7 +300,7 @@ def test_the_log_level_is_the_options_or_else_the_variables(
     process = kbroker(*words, "--port=0", f"--data={tmp_path / 'd'}", temporary=tmp_path)
     ready = process.stdout.readline()
     log = signal_until_it_ends(process, signal.SIGTERM)
-    log += "".join(each.read_text("utf-8") for each in tmp_path.glob("d/node1/*.log"))
+    log += "".join(each.read_text("utf-8") for each in tmp_path.glob("d/node*/log"))
     assert ready.startswith("ready: "), log
     assert (" INFO " in log) == has_info
 

@@ -55,3 +55,11 @@ def test_the_host_starts_a_broker(options):
         host.stdout.readline()
         assert "result" in json.loads(host.stdout.readline())
     assert host.returncode == 0
+
+
+def test_a_detached_start_is_ready_in_an_encoding_with_a_byte_order(shell, tmp_path, monkeypatch):
+    monkeypatch.setenv("PYTHONIOENCODING", "UTF16")
+    command = kbroker_command("serve", "--detach", "--port=0", f"--data={tmp_path}")
+    done = subprocess.run(command, capture_output=True, timeout=TIMEOUT_S)
+    shell.run("stop", f"--data={tmp_path}")
+    assert done.stdout.decode("utf-16").startswith("ready: ")
