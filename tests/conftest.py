@@ -18,6 +18,7 @@ from .kit.signals import IS_WINDOWS, restore_signals
 from .on_windows import OnWindows
 from .sim.clock import BusyThreads, patient_clock
 from .tiers import Tiers
+from .tracebacks import Tracebacks
 from .turns import Turns
 from .workers import SharedCompiling
 
@@ -52,6 +53,7 @@ turns = Turns()
 
 def pytest_configure(config: pytest.Config) -> None:
     config.pluginmanager.register(Tiers())
+    config.pluginmanager.register(Tracebacks(), "tracebacks")
     if hasattr(config, "workerinput"):
         config.pluginmanager.register(SharedCompiling(config.workerinput["workerid"]))
     if IS_WINDOWS:

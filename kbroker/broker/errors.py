@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from kbroker.common.containment import refusal as refusal_without_storage
 from kbroker.storage import errors as storage
 from kbroker.wire.errors import ErrorCode, RequestError
-from kbroker.wire.errors import refusal as refusal_without_storage
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -50,7 +50,7 @@ def code_of(error: storage.StorageError) -> ErrorCode:
 def refusal(error: Exception, what: str) -> RequestError:
     """Convert `error` to the RequestError for the client. `what` names the failed work.
 
-    Storage errors get their code from the table. `wire.errors.refusal` handles all others.
+    Storage errors get their code from the table. `containment.refusal` handles all others.
     """
     if isinstance(error, storage.StorageError):
         code = code_of(error)

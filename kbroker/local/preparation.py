@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Final
 from kbroker.system.processes import raise_descriptor_limit
 
 from .late_imports import reserve_for_imports
+from .traceback_file import copy_tracebacks
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -28,6 +29,7 @@ SWITCH_S: Final = 0.00003
 def broker_process() -> Iterator[None]:
     """Tune this process for the broker that the block runs. Call `end_start` once it serves."""
     raise_descriptor_limit()
+    copy_tracebacks()
     switch_s = sys.getswitchinterval()
     sys.setswitchinterval(SWITCH_S)
     # Objects created at startup are long-lived. Collecting garbage meanwhile costs a fifth of the

@@ -152,7 +152,8 @@ class Process:
                 trio.lowlevel.reschedule(task, outcome.Error(PowerLoss()))
         if self._wake is not None:
             self._wake.cancel()
-        previous, logging.root.manager.disable = logging.root.manager.disable, logging.CRITICAL
+        previous = logging.root.manager.disable
+        logging.disable()  # which clears the loggers' caches, or one could stay silent for good
         try:
             for _ in range(LAST_TURNS_MAX):
                 if self.outcome is not None:
@@ -167,7 +168,7 @@ class Process:
                 with self._taking_turn(self._runner):
                     self._take_turn()
         finally:
-            logging.root.manager.disable = previous
+            logging.disable(previous)
         left = ", ".join(sorted(task.name for task in self._runner.tasks))
         raise AssertionError(f"{self.name} was killed and does not end: {left}")
 

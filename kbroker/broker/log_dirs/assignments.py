@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from kbroker.broker.log_once import LogOnce
+from kbroker.common.jobs import keep_running
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.assign_replicas_to_dirs import (
     AssignReplicasToDirsRequest,
@@ -73,10 +74,13 @@ class Assignments:
         while True:
             await self._changed.wait()
             self._changed = trio.Event()
-            while self._wanted:
-                some = dict(islice(self._wanted.items(), ASSIGNMENTS_A_REQUEST_MAX))
-                if not await self._tell(some):
-                    await trio.sleep(RETRY_S)
+            await keep_running("reporting the directories of replicas", self._tell_all)
+
+    async def _tell_all(self) -> None:
+        while self._wanted:
+            some = dict(islice(self._wanted.items(), ASSIGNMENTS_A_REQUEST_MAX))
+            if not await self._tell(some):
+                await trio.sleep(RETRY_S)
 
     async def _tell(self, assignments: Mapping[Replica, bytes]) -> bool:
         try:

@@ -14,6 +14,7 @@ import trio
 
 from kbroker.broker.errors import refusal
 from kbroker.broker.partitions.turns import Turn
+from kbroker.common.containment import contain, contained
 from kbroker.storage.cleaner.cleanable_offsets import dirty_part, whole_part
 from kbroker.storage.errors import CleaningAborted, DiskError, DiskFull, StorageError
 from kbroker.storage.record.batch import INT64_MAX
@@ -96,7 +97,8 @@ class LogCleaner:
             while True:
                 found = None
                 if len(self._cleaned) < self._config.log_cleaner_threads:
-                    found = await self._dirtiest()
+                    with contained("the search for a log to compact"):
+                        found = await self._dirtiest()
                 if found is not None and found.log not in self._cleaned:
                     self._cleaned[found.log] = None
                     nursery.start_soon(self._clean, found, _due_part)
@@ -151,6 +153,10 @@ class LogCleaner:
                 partition.note_unreadable(error)
                 continue
             except StorageError as error:
+                self._give_up(partition.log, error)
+                continue
+            except Exception as error:
+                contain(error, f"the compaction of {partition.topic}-{partition.index}", log)
                 self._give_up(partition.log, error)
                 continue
             if part is not None and part.ratio > largest:

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
+from kbroker.common.containment import contain
 from kbroker.storage.checkpoint.checkpoint_files import META_PROPERTIES
 from kbroker.storage.errors import DiskError, DiskFull
 
@@ -66,8 +67,13 @@ class FailureWatch:
                 await self._store.failures.wait()
             reported = self._store.failures.take()
             for directory in self._store.directories:
-                if self._is_suspect(directory, reported):
-                    await self._examine(directory)
+                try:
+                    if self._is_suspect(directory, reported):
+                        await self._examine(directory)
+                except DiskError:
+                    raise
+                except Exception as error:
+                    contain(error, f"the examination of {directory.path}", log)
 
     def _is_suspect(self, directory: LogDir, reported: set[str]) -> bool:
         """Return True if the directory has a reported failure, or was unmounted or removed.

@@ -11,12 +11,14 @@ removed, and checkpoints written, in a thread.
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING
 
 import trio
 
 from kbroker.broker.partitions.turns import Turn
 from kbroker.common import descriptors
+from kbroker.common.containment import contain, contained
 from kbroker.storage.errors import DiskError, DiskFull
 from kbroker.storage.log.retention import retention
 
@@ -30,7 +32,7 @@ if TYPE_CHECKING:
 
     from .store import LogStore
 
-DELETION_POLL_S = 1.0
+DELETION_POLL_MS = 1000
 # The logs that a checkpoint processes per turn, and its maximum number of turns.
 CHANGES_A_TURN = 200
 TURNS_MAX = 10_000
@@ -63,35 +65,36 @@ class Maintenance:
         config = self._config
         await self._fill_reserves()  # before producers can take the space that the start has left
         async with trio.open_nursery() as nursery:
+            every = partial(nursery.start_soon, self._every)
             nursery.start_soon(self._retention)
-            nursery.start_soon(self._deletions)
-            nursery.start_soon(
-                self._every, lambda: config.log_flush_scheduler_interval_ms, self._flush_overdue
-            )
-            nursery.start_soon(self._every, self._offsets_interval_ms, self._checkpoint_offsets)
-            nursery.start_soon(
-                self._every,
+            every("the removal of files", lambda: DELETION_POLL_MS, self._free_space)
+            every("flush.ms", lambda: config.log_flush_scheduler_interval_ms, self._flush_overdue)
+            every("the offset checkpoint", self._offsets_interval_ms, self._checkpoint_offsets)
+            every(
+                "the high watermark checkpoint",
                 lambda: config.replica_high_watermark_checkpoint_interval_ms,
                 self._checkpoint_high_watermarks,
             )
-            nursery.start_soon(
-                self._every,
+            every(
+                "the expiry of producers",
                 lambda: config.producer_id_expiration_check_interval_ms,
                 self._expire_producers,
             )
             task_status.started()
 
     async def _every(
-        self, interval_ms: Callable[[], int], work: Callable[[], Awaitable[None]]
+        self, what: str, interval_ms: Callable[[], int], work: Callable[[], Awaitable[None]]
     ) -> None:
         while True:
             await trio.sleep(min(interval_ms() / 1000, NEVER_S))
-            await work()
+            with contained(what):
+                await work()
 
     async def _retention(self) -> None:
         await trio.sleep(self._config.log_initial_task_delay_ms / 1000)
         while True:
-            await self.delete_old_segments()
+            with contained("retention"):
+                await self.delete_old_segments()
             await trio.sleep(self._config.log_retention_check_interval_ms / 1000)
 
     async def delete_old_segments(self) -> None:
@@ -99,28 +102,31 @@ class Maintenance:
         for partition in self._table:
             # Even a compact-only log loses the segments below its log start offset.
             if not (partition.offline or partition.removed):
-                start_offset = partition.log_start_offset
-                opened = partition.log
-                try:
-                    for sync in retention(opened, self._clock.wall_ms(), partition.high_watermark):
-                        with opened.offline_after_error(but_disk_full=True):
-                            await trio.to_thread.run_sync(sync)
-                except DiskError as error:
-                    self._store.report_trouble(f"{partition.topic}-{partition.index}", error)
-                    if partition.log.is_offline:
-                        partition.go_offline()
-                if partition.log_start_offset != start_offset:
-                    partition.start_moved()
+                await self._delete_old_segments_of(partition)
             await trio.lowlevel.checkpoint()
 
-    async def _deletions(self) -> None:
-        while True:
-            await trio.sleep(DELETION_POLL_S)
-            await self._open_awaiting_space()
-            if descriptors.is_short():
-                self._store.release_descriptors()
-            await self._in_thread(self._store.take_expired_deletions(self._clock.wall_ms()), None)
-            await self._fill_reserves()
+    async def _delete_old_segments_of(self, partition: Partition) -> None:
+        start_offset = partition.log_start_offset
+        opened = partition.log
+        try:
+            for sync in retention(opened, self._clock.wall_ms(), partition.high_watermark):
+                with opened.offline_after_error(but_disk_full=True):
+                    await trio.to_thread.run_sync(sync)
+        except DiskError as error:
+            self._store.report_trouble(f"{partition.topic}-{partition.index}", error)
+            if partition.log.is_offline:
+                partition.go_offline()
+        except Exception as error:
+            contain(error, f"the retention of {partition.topic}-{partition.index}")
+        if partition.log_start_offset != start_offset:
+            partition.start_moved()
+
+    async def _free_space(self) -> None:
+        await self._open_awaiting_space()
+        if descriptors.is_short():
+            self._store.release_descriptors()
+        await self._in_thread(self._store.take_expired_deletions(self._clock.wall_ms()), None)
+        await self._fill_reserves()
 
     async def _fill_reserves(self) -> None:
         if fills := self._store.reserve_fills():
@@ -189,4 +195,6 @@ class Maintenance:
             except DiskError as error:
                 self._store.report_trouble("background write failed", error)
                 self._store.report_failure(error.log_dir)
+            except Exception as error:
+                contain(error, "a background write")
         await trio.lowlevel.checkpoint()

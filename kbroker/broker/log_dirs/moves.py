@@ -17,6 +17,8 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
+from kbroker.common.containment import contain
+from kbroker.common.jobs import keep_running
 from kbroker.config.keys.quotas import MOVE_RATE
 from kbroker.controller.image.parts import MIGRATING_DIRECTORY
 from kbroker.storage.append_origin import Origin
@@ -114,7 +116,7 @@ class Moves:
         """Run moves until cancelled."""
         async with trio.open_nursery() as nursery:
             self._nursery = nursery
-            nursery.start_soon(self._sync_names)
+            nursery.start_soon(keep_running, "the sync of cancelled moves", self._sync_names)
             for move in self._moves.values():
                 nursery.start_soon(self._carry_out, move)
             task_status.started()
@@ -308,12 +310,18 @@ class Moves:
                             self.cancel(partition)
                             self._store.report_failure(move.directory.path)
                         return
+                    except Exception as error:
+                        contain(error, str(move), log)
+                        if self._moves.get(partition) is move:
+                            self.cancel(partition)
+                        return
 
     async def _advance(self, move: Move) -> bool:
         """Copy a chunk or finish the move.
 
         Return True when done. Raises StorageError on failure.
         """
+        await self._delete_old_segments(move.future)
         self._follow_start(move)
         if move.future.log_end_offset < move.partition.log_end_offset:
             await self._keep_the_rate()
@@ -350,8 +358,15 @@ class Moves:
             move.is_checkpoint_due = True
         else:
             increment_log_start_offset(future, start)
-            for _ in retention(future, now_ms):
-                pass  # no sync is due: the copy gets the log's producers when it replaces it
+
+    async def _delete_old_segments(self, future: Log) -> None:
+        """Delete the copy's segments below its log start offset, to bound its size."""
+        if future.end_of(next(iter(future.segments))) > future.log_start_offset:
+            return
+        # With this limit, the rules for size and time delete nothing that the log still has.
+        for step in retention(future, self._clock.wall_ms(), future.log_start_offset):
+            await trio.to_thread.run_sync(step)
+            await trio.lowlevel.checkpoint_if_cancelled()
 
     def _next(self, move: Move) -> FileRange:
         """Return the next range of the log that the copy lacks."""
@@ -435,12 +450,18 @@ class Moves:
         directory = self._store.directory_of(source)
         try:
             self._store.exchange(partition, future)
-        except DiskError as error:
+            partition.replace_log(future)
+        except Exception as error:
+            if isinstance(error, DiskError):
+                failure = error
+            else:
+                # Cancelling the move could delete the only log that is left.
+                contain(error, str(move), log)
+                failure = DiskError(source.directory.log_dir, repr(error))
             self._store.report_failure(source.directory.log_dir)
             if directory is None or not directory.logs.holds(partition.topic, partition.index):
-                source.fail(error)  # it is set aside; the next start finds the copy
-            raise
-        partition.replace_log(future)
+                source.fail(failure)  # it is set aside; the next start finds the copy
+            raise failure from error.__cause__
         del self._moves[partition]
         log.info(
             "moved %s-%d to log directory %s", partition.topic, partition.index, move.directory.path

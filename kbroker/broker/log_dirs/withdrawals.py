@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
+from kbroker.common.jobs import keep_running
 from kbroker.controller.features import DIRECTORY_ASSIGNMENT_SINCE
 from kbroker.controller.image.parts import LOST_DIRECTORY, NO_LEADER
 from kbroker.controller.topic_names import INTERNAL_TOPICS
@@ -112,6 +113,9 @@ class Withdrawals:
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
         """Reassign replicas withdrawn for a full disk to their directories, until cancelled."""
         task_status.started()
+        await keep_running("the return of withdrawn replicas", self._reassign)
+
+    async def _reassign(self) -> None:
         while True:
             with trio.move_on_after(LOOK_AGAIN_S if self._full else math.inf):
                 await self._is_wanted.wait()

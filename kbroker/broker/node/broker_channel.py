@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, TypeVar
 import trio
 
 from kbroker.broker.coordinators.runtime.peers import until_replaced
+from kbroker.common.containment import contain
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.errors import ErrorCode, RequestError
 
@@ -98,6 +99,9 @@ class BrokerChannel:
             return await connection.ask(request, response)
         except ClientError as error:
             raise RequestError(ErrorCode.NETWORK_EXCEPTION, str(error)) from error
+        except Exception as error:
+            contain(error, f"a request to broker {broker_id}")
+            raise RequestError(ErrorCode.NETWORK_EXCEPTION) from error
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
         """Keep the connections until cancelled."""

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Final, TypeVar
 import trio
 
 from kbroker.broker.controller_apis import controller_apis_of
+from kbroker.broker.errors import refusal
 from kbroker.broker.handlers import api_versions
 from kbroker.broker.log_once import LogOnce
 from kbroker.broker.requests.services import ControllerServices
@@ -16,7 +17,6 @@ from kbroker.broker.server.limits import ConnectionLimits
 from kbroker.broker.server.server import Server
 from kbroker.controller.features import CONTROLLER_REGISTRATION_SINCE, levels_of
 from kbroker.controller.own_registration import registration_request
-from kbroker.wire.errors import RequestError
 
 from .authorization import with_authorizer
 
@@ -113,8 +113,8 @@ class ControllerRegistrar:
             try:
                 response = await self._channel.send(registration_request(me))
                 problem = response.error_message if response.error_code else None
-            except RequestError as error:
-                problem = str(error)
+            except Exception as error:
+                problem = str(refusal(error, "the registration of this controller"))
             if problem is not None:
                 if self._log_once.is_news(problem):
                     log.warning("this controller is not registered yet: %s", problem)

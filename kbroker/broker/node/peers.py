@@ -23,6 +23,8 @@ from kbroker.client.connection import (
     node_versions,
 )
 from kbroker.client.errors import ClientError, Refused
+from kbroker.common.containment import contain
+from kbroker.common.jobs import run_contained
 from kbroker.common.releases.release import DEFAULT
 from kbroker.controller.raft.effects import Answered, Asked, Unanswered
 from kbroker.controller.raft.messages import Known, Refusal, Vote, VoteReply
@@ -149,7 +151,16 @@ class Peers:
         patience_s: float,
     ) -> None:
         if self._is_running:
-            self._nursery.start_soon(self._look, addresses, accepted, refused, tried, patience_s)
+            self._nursery.start_soon(
+                run_contained,
+                "probing a node",
+                self._look,
+                addresses,
+                accepted,
+                refused,
+                tried,
+                patience_s,
+            )
 
     # Incoming requests
 
@@ -219,6 +230,8 @@ class Peers:
                     self._refused(ask.to)
                 if self._log_once.is_news((ask.to, str(error))):
                     self._complain(ask, error)
+            except Exception as error:
+                contain(error, "a request to a voter", log)
         for exchanges in (self._asking, self._superseded):
             if exchanges.get(lane) is scope:
                 del exchanges[lane]

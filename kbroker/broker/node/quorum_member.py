@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 import trio
 
+from kbroker.common.jobs import keep_running, run_contained
 from kbroker.config.roles import CONTROLLER
 
 if TYPE_CHECKING:
@@ -104,13 +105,20 @@ class QuorumMember:
                 await nursery.start(self._server.run, self._backlog)
             await nursery.start(self._controller.run)
             if self._peers is not None:
-                nursery.start_soon(self._report_missing_quorum)
+                nursery.start_soon(
+                    run_contained, "reporting a missing quorum", self._report_missing_quorum
+                )
             if self._registrar is not None:
                 nursery.start_soon(self._registrar.run)
                 if self._joins:
                     from .auto_join import join_quorum
 
                     nursery.start_soon(
-                        join_quorum, self._controller, self.channel, self._cluster_id
+                        keep_running,
+                        "joining the quorum",
+                        join_quorum,
+                        self._controller,
+                        self.channel,
+                        self._cluster_id,
                     )
             task_status.started()

@@ -14,6 +14,7 @@ import trio
 
 from kbroker.broker.log_dirs.assignments import send_assignments
 from kbroker.broker.log_once import LogOnce
+from kbroker.common.containment import contain
 from kbroker.config.listeners import protocol_code, reachable
 from kbroker.config.roles import meets_others
 from kbroker.controller.features import (
@@ -243,6 +244,9 @@ class Registration:
                 except RequestError as error:
                     if self._log_once.is_news(str(error)):
                         log.warning("a heartbeat to the controller failed: %s", error)
+                    answer = None
+                except Exception as error:
+                    contain(error, "a heartbeat to the controller", log)
                     answer = None
                 self._check_untold()
                 pause_s = max(0.0, due_s - trio.current_time())

@@ -21,6 +21,7 @@ from kbroker.broker.requests.api import Handler
 from kbroker.broker.requests.results import amended, completed
 from kbroker.broker.requests.transactional import ADD_PARTITIONS_BROKERS_VERSION
 from kbroker.client.connection import LAUNCHER_CLIENT_ID, NODE_CLIENT_ID
+from kbroker.common.containment import contained
 from kbroker.controller.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.errors import ErrorCode, RequestError
@@ -121,7 +122,8 @@ class Strictness:
 
     async def _create(self, names: set[str], creation: Awaitable[object]) -> None:
         try:
-            await creation
+            with contained("the creation of topics"):
+                await creation
         finally:
             self._creating -= names
 

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 import trio
 
 from kbroker.broker.coordinators.runtime.internal_topics import internal_topic
+from kbroker.broker.errors import refusal
 from kbroker.broker.log_once import LogOnce
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.create_topics import (
@@ -101,8 +102,8 @@ async def create_when_possible(
 async def _attempt(controller: ControllerChannel, spec: TopicSpec) -> RequestError | None:
     try:
         await create_topic(controller, creatable(spec))
-    except RequestError as error:
-        return error
+    except Exception as error:
+        return refusal(error, f"the creation of {spec.name}")
     return None
 
 

@@ -24,6 +24,8 @@ from kbroker.broker.partitions.turns import TimedTurn
 from kbroker.client.connection import NODE_CLIENT_ID, Connection, node_versions
 from kbroker.client.errors import ClientError, Disconnected, check, error_code
 from kbroker.common.alarm import Alarm
+from kbroker.common.containment import contain
+from kbroker.common.jobs import keep_running
 from kbroker.storage.errors import DiskError, DiskFull, StorageError
 from kbroker.storage.record.any_format import first_offset
 from kbroker.wire.api_keys import ApiKey
@@ -149,9 +151,11 @@ class Fetcher:
         async with trio.open_nursery() as nursery:
             self.truncator.start(nursery)
             nursery.start_soon(self._alarm.run)
-            await self._follow()
+            await keep_running(f"fetching from broker {self.leader_id}", self._follow)
 
     async def _follow(self) -> None:
+        if self.truncator.unsaved:  # an exception has interrupted `_take`
+            await self.truncator.save_until_done()
         try:
             while True:
                 try:
@@ -387,6 +391,12 @@ class Fetcher:
             why = str(error)
             if self._log_once.is_news((key, why)):
                 log.error("%s cannot follow broker %d: %s", partition, self.leader_id, why)
+        except Exception as error:
+            contain(error, f"the replication of {partition}", log)
+            why = repr(error)
+            # The append may be half done, so a retry could store a batch twice.
+            partition.log.fail(DiskError(partition.log.directory.log_dir, why))
+            partition.go_offline()
         if self._following.get(key) is following:
             log.debug("%s waits to fetch from broker %d: %s", partition, self.leader_id, why)
             self._pause(key, following, following.pause_s)

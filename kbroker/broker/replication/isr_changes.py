@@ -16,6 +16,7 @@ import trio
 from kbroker.broker.log_once import LogOnce
 from kbroker.broker.partitions.isr_upkeep import check_followers, isr_decided, isr_refused
 from kbroker.broker.partitions.turns import Turn
+from kbroker.common.jobs import keep_running
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.alter_partition import (
     AlterPartitionRequest,
@@ -101,8 +102,8 @@ class IsrChanges:
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
         """Send ISR changes and check followers until cancelled."""
         async with trio.open_nursery() as nursery:
-            nursery.start_soon(self._tell)
-            nursery.start_soon(self._check)
+            nursery.start_soon(keep_running, "sending ISR changes", self._tell)
+            nursery.start_soon(keep_running, "the check of followers", self._check)
             task_status.started()
 
     async def _check(self) -> None:
@@ -127,10 +128,13 @@ class IsrChanges:
             for partition in refused:
                 check_followers(partition)
             self._is_wanted = trio.Event()
-            while self._wanted:
-                some = dict(islice(self._wanted.items(), CHANGES_A_REQUEST_MAX))
-                if not await self._ask_controller(some):
-                    await trio.sleep(RETRY_S)
+            await keep_running("sending ISR changes", self._send_wanted)
+
+    async def _send_wanted(self) -> None:
+        while self._wanted:
+            some = dict(islice(self._wanted.items(), CHANGES_A_REQUEST_MAX))
+            if not await self._ask_controller(some):
+                await trio.sleep(RETRY_S)
 
     async def _ask_controller(self, changes: Mapping[Partition, IsrChange]) -> bool:
         """Send the ISR changes to the controller. Return True if none needs a retry."""

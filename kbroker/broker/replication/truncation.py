@@ -81,10 +81,9 @@ class Cut:
                 if self._step is None or not isinstance(error, DiskFull):
                     self._give_up(error)
                 raise
-            except BaseException:
-                # This stops the broker. Wake the callers of `hurry`, which cannot be cancelled.
-                self._partition.go_offline()
-                self.ended.set()
+            except BaseException as error:
+                # This also wakes the callers of `hurry`, which cannot be cancelled.
+                self._give_up(DiskError(self._partition.log.directory.log_dir, repr(error)))
                 raise
         self._partition.wake(None)
         self.ended.set()

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 
 import trio
 
+from kbroker.common.containment import contain, contained
 from kbroker.storage.errors import DiskError, DiskFull, is_out_of_space
 
 from .truncation import start_over, truncate
@@ -101,6 +102,8 @@ class Truncator:
                 store.report_trouble("the recovery points cannot be written", error)
                 store.report_failure(error.log_dir)
                 self._withdraw_if_full(error, self._followed())  # the fetcher waits for this
+            except Exception as error:
+                contain(error, "the offset checkpoint", log)
             await trio.sleep(self._around.config.replica_fetch_backoff_ms / 1000)
 
     async def _carry_out(self, following: Following, cut: Cut) -> None:
@@ -136,7 +139,7 @@ class Truncator:
     async def _finish(
         self, following: Following, cut: Cut, error: DiskFull, suspended: ExitStack
     ) -> None:
-        with suspended:
+        with contained(f"the truncation of {following.partition}"), suspended:
             await cut.finish(error, self._around.config.replica_fetch_backoff_ms / 1000)
         self.unsaved[following] = None
         await self.save_until_done()

@@ -21,6 +21,7 @@ from typing import TYPE_CHECKING
 import trio
 
 from kbroker.broker.requests.services import CloseConnection
+from kbroker.common.containment import contain, contained
 from kbroker.storage.disk.interface import FileRange
 from kbroker.storage.errors import DiskError
 
@@ -141,7 +142,8 @@ class Connection:
             self._worker.cancel()
         if self._pending is not None:
             shared.purgatory.remove(self._ticket)
-            self._pending.delayed.leave()
+            with contained("giving up a delayed response"):
+                self._pending.delayed.leave()
             self._pending = None
         if self._buffer is not None:
             shared.buffers.give_back(self._buffer)
@@ -159,26 +161,23 @@ class Connection:
 
     def read(self, now_s: float) -> Send | None:
         """Handle the available bytes as far as possible without waiting. Implements Reader."""
-        if self._is_busy:
-            if self.info.on_close is not None and self._transport.is_at_end():
-                self.info.lost()  # the request continues: its sender may expect no response
-            self._mute()
-            return None
-        self.waits_since = now_s
         try:
+            if self._is_busy:
+                if self.info.on_close is not None and self._transport.is_at_end():
+                    self.info.lost()  # the request continues: its sender may expect no response
+                self._mute()
+                return None
+            self.waits_since = now_s
             answer = self._receive()
             if type(answer) is bytes:
                 self._held = answer
                 self._is_busy = True
                 return self._send_held
             waiting = self._take_turn() if answer is None else self._respond(answer)
-        except CLOSED:
-            self.close()  # the peer may disconnect at any time
-        except CloseConnection as error:
-            self._refuse(error)
-        else:
             if waiting is not None:
                 self._begin(waiting)
+        except Exception as error:
+            self._close_after(error)
         return None
 
     def resume(self, now_s: float, *, is_late: bool) -> Send | None:
@@ -188,8 +187,8 @@ class Connection:
         try:
             if not pending.complete(is_late=is_late):
                 return None
-        except CloseConnection as error:
-            self._refuse(error)
+        except Exception as error:
+            self._close_after(error)
             return None
         if self.is_closed:
             return None
@@ -208,18 +207,14 @@ class Connection:
             waiting = None if held is None else self._respond(held)
             if waiting is None and self._buffer is not None and not self.is_ending:
                 waiting = self._take_turn()
-        except CLOSED:
-            self.close()
-            return
-        except CloseConnection as error:
-            self._refuse(error)
-            return
-        if waiting is not None:
-            self._begin(waiting)
-            return
-        self._is_busy = False
-        if self._is_muted:
-            self._settle()
+            if waiting is not None:
+                self._begin(waiting)
+                return
+            self._is_busy = False
+            if self._is_muted:
+                self._settle()
+        except Exception as error:
+            self._close_after(error)
 
     def _receive(self) -> Dispatched:
         """Receive the available bytes into the buffer, or dispatch them if they are one request."""
@@ -351,8 +346,11 @@ class Connection:
             self._is_muted = False
             self._shared.readiness.add(self._transport, self)
 
-    def _refuse(self, error: CloseConnection) -> None:
-        log.info("closing the connection %s: %s", self.info.connection_id, error)
+    def _close_after(self, error: Exception) -> None:
+        if isinstance(error, CloseConnection):
+            log.info("closing the connection %s: %s", self.info.connection_id, error)
+        elif not isinstance(error, CLOSED):  # the peer may disconnect at any time
+            contain(error, f"the connection {self.info.connection_id}", log)
         self.close()
 
     # Waiting.
@@ -373,10 +371,8 @@ class Connection:
         """Await `work` in a worker's task, and close the connection if it fails."""
         try:
             await work
-        except CLOSED:
-            self.close()
-        except CloseConnection as error:
-            self._refuse(error)
+        except Exception as error:
+            self._close_after(error)
         finally:
             self._worker = None
 

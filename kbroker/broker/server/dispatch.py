@@ -117,7 +117,7 @@ class Pending:
             if not delayed.is_complete(is_late=is_late):
                 return False
             self.answer = _respond(self._route, self._request, self._ctx, delayed.respond())
-        except (CloseConnection, AssertionError):
+        except CloseConnection:
             raise
         except Exception as error:
             delayed.leave()
@@ -350,7 +350,7 @@ class Dispatcher:
                     return Deferred(self._finish_metadata(route, request, ctx, result, cache_key))
                 return Deferred(_finish(route, request, ctx, result))
             return _respond(route, request, ctx, result)  # type: ignore[arg-type]
-        except (CloseConnection, AssertionError):
+        except CloseConnection:
             raise
         except Exception as error:
             return _failed(route, request, ctx, error)
@@ -429,8 +429,6 @@ class Dispatcher:
             assert response is not None
             _check_answered_as_leader(header.api_key, response)
             answer: Answer | None = _frame(route, header.correlation_id, response)  # type: ignore[arg-type]
-        except AssertionError:
-            raise
         except Exception as error:
             if isinstance(error, RequestError) and error.code is ErrorCode.NOT_CONTROLLER:
                 raise
@@ -522,7 +520,7 @@ async def _finish(
         del response
         await free_in_turns(last_references, turns)
         return answer
-    except (CloseConnection, AssertionError):
+    except CloseConnection:
         raise
     except Exception as error:
         return _failed(route, request, ctx, error)

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 
 import trio
 
+from kbroker.common.containment import contained
 from kbroker.common.network.transport import plain_address
 from kbroker.config.connections import host_limits
 
@@ -57,7 +58,7 @@ class HostOverrides:
             host = next(iter(wanted))
             try:
                 found = await trio.to_thread.run_sync(self._look_up, host, abandon_on_cancel=True)
-            except OSError as error:
+            except (OSError, UnicodeError) as error:
                 log.warning(
                     "cannot resolve a host of max.connections.per.ip.overrides: %s: %s", host, error
                 )
@@ -71,7 +72,8 @@ class HostOverrides:
         while True:
             await self._changed.wait()
             self._changed = trio.Event()
-            await self.settle()
+            with contained("resolving max.connections.per.ip.overrides"):
+                await self.settle()
 
     def _combine(self) -> None:
         """Rebuild the limits by address. If several hosts share an address, the last wins."""

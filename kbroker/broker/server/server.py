@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import errno
 import logging
+from contextlib import ExitStack
 from typing import TYPE_CHECKING
 
 import trio
 
 from kbroker.broker.log_once import LogOnce
+from kbroker.common.containment import contain, contained
+from kbroker.common.jobs import keep_running
 from kbroker.common.network.connection_info import ConnectionInfo
 
 from .buffers import BufferPool
@@ -124,9 +127,14 @@ class Server:
 
                     self._securing = Securing(self._dispatcher, shared, serving)
                 async with trio.open_nursery() as accepting:
-                    accepting.start_soon(self._limits.close_idle, self._connections)
+                    accepting.start_soon(
+                        keep_running,
+                        "closing idle connections",
+                        self._limits.close_idle,
+                        self._connections,
+                    )
                     accepting.start_soon(self._limits.overrides.run)
-                    accepting.start_soon(self._heap.run)
+                    accepting.start_soon(keep_running, "trimming the heap", self._heap.run)
                     for settings, listener in self._listeners:
                         accepting.start_soon(self._accept, settings, listener, shared, accepting)
                     task_status.started()
@@ -151,7 +159,6 @@ class Server:
     async def _accept(
         self, settings: ListenerSettings, listener: Listener, shared: Shared, nursery: trio.Nursery
     ) -> None:
-        limits = self._limits
         log_once = LogOnce(trio.current_time)
         in_a_row = 0
         while True:
@@ -166,22 +173,41 @@ class Server:
                 await trio.sleep(ACCEPT_RETRY_S)
                 continue
             try:
-                await limits.wait_for_turn(settings.name)
+                await self._limits.wait_for_turn(settings.name)
+                self._admit(settings, transport, shared, nursery)
             except trio.Cancelled:
                 transport.close()
                 raise
-            quotas = None if limits.is_protected(settings.name) else self._dispatcher.quotas
-            if quotas is not None and not quotas.addresses.admit(transport, nursery):
-                log.debug("a connection to %s exceeds connection_creation_rate", settings.name)
-            elif not self._is_suspended and limits.admit(settings.name, transport.peer_address[0]):
-                self._serve(settings, transport, shared, nursery)
-                limits.cut_excess(self._connections)
-            else:
+            except Exception as error:
                 transport.close()
+                contain(error, f"accepting a connection to {settings.name}", log)
             in_a_row += 1
             if in_a_row == ACCEPTS_A_TURN_MAX:
                 in_a_row = 0
                 await trio.lowlevel.checkpoint()
+
+    def _admit(
+        self,
+        settings: ListenerSettings,
+        transport: Transport,
+        shared: Shared,
+        nursery: trio.Nursery,
+    ) -> None:
+        """Serve a new connection, or close it if it exceeds a limit."""
+        limits, peer_host = self._limits, transport.peer_address[0]
+        quotas = None if limits.is_protected(settings.name) else self._dispatcher.quotas
+        if quotas is not None and not quotas.addresses.admit(transport, nursery):
+            log.debug("a connection to %s exceeds connection_creation_rate", settings.name)
+        elif not self._is_suspended and limits.admit(settings.name, peer_host):
+            try:
+                self._serve(settings, transport, shared, nursery)
+            except Exception:
+                limits.release(settings.name, peer_host)
+                raise
+            with contained("closing excess connections"):
+                limits.cut_excess(self._connections)
+        else:
+            transport.close()
 
     def _serve(
         self,
@@ -211,15 +237,13 @@ class Server:
         self, security: ListenerSecurity, transport: Transport, info: ConnectionInfo
     ) -> None:
         """Serve a connection after its TLS handshake, during which it counts toward the limits."""
-        secured = None
-        try:
+        with contained(f"the connection {info.connection_id}"), ExitStack() as unless_served:
+            unless_served.callback(self._limits.release, info.listener, info.peer_host)
+            unless_served.callback(transport.close)
             secured = await self._securing.secure(security, transport, info)
-        finally:
-            if secured is None or self._is_suspended:
-                transport.close()
-                self._limits.release(info.listener, info.peer_host)
-            else:
+            if secured is not None and not self._is_suspended:
                 self._add(secured[0], info, secured[1])
+                unless_served.pop_all()
 
     def _add(self, transport: Transport, info: ConnectionInfo, shared: Shared) -> None:
         self._connections[Connection(transport, info, shared)] = None
@@ -228,7 +252,8 @@ class Server:
     def _closed(self, connection: Connection) -> None:
         info = connection.info
         del self._connections[connection]
-        info.lost()
+        with contained("reporting a closed connection"):
+            info.lost()
         self._heap.count(len(self._connections))
         self._limits.release(info.listener, info.peer_host)
         if not self._connections:

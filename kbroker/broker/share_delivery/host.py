@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 import trio
 
+from kbroker.common.jobs import run_contained
 from kbroker.controller.image.parts import NO_LEADER
 
 if TYPE_CHECKING:
@@ -61,7 +62,7 @@ class ShareHost:
     def spawn(self, task: Callable[..., Awaitable[object]], *arguments: object) -> None:
         """Start a background task, unless the broker has stopped."""
         if self._nursery is not None:
-            self._nursery.start_soon(task, *arguments)
+            self._nursery.start_soon(run_contained, "a task of share groups", task, *arguments)
 
     def leader_of(self, place: tuple[bytes, int]) -> int:
         """Return the leader of a partition, given by topic id and index, or NO_LEADER."""

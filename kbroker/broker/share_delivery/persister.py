@@ -10,8 +10,9 @@ import trio
 from kbroker.broker.coordinators.runtime.peers import until_replaced
 from kbroker.broker.coordinators.share.apis import DELETE, INITIALIZE, parts_of
 from kbroker.broker.coordinators.share.records import ShareKey
+from kbroker.broker.errors import refusal
 from kbroker.controller.topic_names import SHARE_GROUP_STATE
-from kbroker.wire.errors import ErrorCode, RequestError
+from kbroker.wire.errors import ErrorCode
 
 if TYPE_CHECKING:
     from kbroker.broker.coordinators.share.apis import Parts, StateApi
@@ -131,15 +132,14 @@ class Persister:
             if not outgoing.parts:
                 return  # all have moved to other coordinators
             outgoing.is_sent = True
-            request = api.request(group_id, outgoing.parts)
             try:
+                request = api.request(group_id, outgoing.parts)
                 outgoing.results = parts_of(
                     (await self._host.peers.ask(broker_id, request)).results
                 )
-            except RequestError as error:
-                outgoing.results = {
-                    each: api.failure(each[1], error.code) for each in outgoing.parts
-                }
+            except Exception as error:
+                code = refusal(error, f"a request for the state of share group {group_id!r}").code
+                outgoing.results = {each: api.failure(each[1], code) for each in outgoing.parts}
         outgoing.answered.set()
 
 

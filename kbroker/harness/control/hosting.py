@@ -14,12 +14,15 @@ import trio
 from kbroker.broker.node.errors import StartupError
 from kbroker.client.errors import ClientError
 from kbroker.common.inputs import TopicArgument, UserError, parse_topic
+from kbroker.common.jobs import run_contained
 from kbroker.common.network.binding import bind_sockets
 from kbroker.config.topic_spec import TopicSpec
 from kbroker.local.cluster.layout import HOST
 from kbroker.local.topic_differences import compare_with_cluster
+from kbroker.local.traceback_file import copy_tracebacks
 from kbroker.system.processes import raise_descriptor_limit
 
+from .accepting import serve_socket
 from .agent.agent import Agent
 from .calls import Calls
 from .errors import ControlError
@@ -61,8 +64,7 @@ class HubPort:
 
     async def serve(self, hub: Hub) -> None:
         """Serve until cancelled."""
-        listener = trio.SocketListener(trio.socket.from_stdlib_socket(self._socket))
-        await trio.serve_listeners(partial(self._serve_one, hub), [listener])
+        await serve_socket(self._socket, partial(self._serve_one, hub))
 
     async def _serve_one(self, hub: Hub, stream: trio.SocketStream) -> None:
         link = Link(stream)
@@ -93,6 +95,7 @@ async def open_hub(
 ) -> AsyncIterator[Hub]:
     """Run a hub during the block, and serve `port` if there is one. `hooks` are `Hub`'s."""
     raise_descriptor_limit()  # for the brokers and the HTTP services that share its process
+    copy_tracebacks()
     hub = Hub(**hooks)
     hub.make_interceptor = make_interceptor
     async with plain_nursery() as hub.nursery:
@@ -133,10 +136,15 @@ async def cluster_node(
         await stream.send_all(address.secret.encode())
         link = Link(stream)
         agent = Agent(settings, link.call, is_temporary=is_temporary)
-        nursery.start_soon(link.run, agent.handle)
+        nursery.start_soon(_serve_hub, link, agent, stream)
         async with agent.running():
             yield agent
         nursery.cancel_scope.cancel()
+
+
+async def _serve_hub(link: Link, agent: Agent, stream: trio.SocketStream) -> None:
+    async with stream:  # closed after a failure, so that the hub does not wait for this node
+        await run_contained("the connection to the hub", link.run, agent.handle)
 
 
 async def plant(hub: Hub, seed: Seed, created: Sequence[TopicSpec] = ()) -> None:

@@ -12,6 +12,7 @@ from kbroker.client.command_config import connect_with
 from kbroker.client.connection import LAUNCHER_CLIENT_ID, Connection
 from kbroker.client.errors import ClientError
 from kbroker.common.inputs import UserError
+from kbroker.common.jobs import keep_running
 from kbroker.wire.messages.describe_cluster import DescribeClusterRequest, DescribeClusterResponse
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
 
@@ -62,6 +63,10 @@ async def _open(address: tuple[str, int], connect: Connect) -> Connection:
 
 async def tell_changes(nodes: Sequence[NodeProcess]) -> None:
     """Print changes of the cluster state until cancelled."""
+    await keep_running("watching the cluster", _tell_changes, nodes)
+
+
+async def _tell_changes(nodes: Sequence[NodeProcess]) -> None:
     view = _View(nodes)
     told, seen_s = State(), trio.current_time()
     while True:

@@ -7,6 +7,8 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from kbroker.common.inputs import UserError
+from kbroker.common.jobs import run_contained
+from kbroker.local.traceback_file import copy_tracebacks
 from kbroker.system.processes import SIGKILL
 
 from .view import SEARCH_S, is_served_by, say
@@ -35,6 +37,7 @@ class Watch:
 
         Tasks in `nursery` keep watching the nodes, including during shutdown.
         """
+        copy_tracebacks()
         for node in self._nodes:
             nursery.start_soon(self._attend, node)
         while self._starting:
@@ -79,7 +82,9 @@ class Watch:
             await node.wait_return()
             self._tell(f"Node {node.id} was started again, as process {node.pid}.")
             async with trio.open_nursery() as nursery:
-                nursery.start_soon(self._tell_return, node)
+                nursery.start_soon(
+                    run_contained, f"watching node {node.id}", self._tell_return, node
+                )
                 await node.wait_end_of_other()
                 nursery.cancel_scope.cancel()
             self._tell(f"Node {node.id} has ended.")

@@ -37,9 +37,16 @@ def test_an_expected_error_keeps_its_error_code_and_is_not_logged(
 
 @pytest.mark.parametrize(
     "error",
-    [KeyError("inside"), MemoryError(), storage.LogDirLocked("/data"), OSError(5, "inside")],
+    [
+        KeyError("inside"),
+        AssertionError(),
+        MemoryError(),
+        storage.LogDirLocked("/data"),
+        OSError(5, "inside"),
+    ],
     ids=repr,
 )
+@pytest.mark.logs_tracebacks
 def test_an_unexpected_error_is_logged_and_returned_as_unknown_server_error(
     error: Exception, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -51,10 +58,3 @@ def test_an_unexpected_error_is_logged_and_returned_as_unknown_server_error(
     assert record.getMessage() == "a part failed"
     assert record.exc_info
     assert record.exc_info[1] is error
-
-
-def test_an_assertion_error_is_reraised_instead_of_becoming_a_response() -> None:
-    error = AssertionError("broken")
-    with pytest.raises(AssertionError) as raised:
-        refusal(error, "a part")
-    assert raised.value is error

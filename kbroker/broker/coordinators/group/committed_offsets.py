@@ -11,8 +11,9 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.broker.coordinators.runtime.replaced import LATEST, Replaced
 from kbroker.broker.coordinators.runtime.result import REST_AT_ONCE_MAX, Result
+from kbroker.common.containment import refusal
 from kbroker.common.steps import ENTRIES_A_STEP, ENTRY_COST, STEP_COST_MAX
-from kbroker.wire.errors import ErrorCode, refusal
+from kbroker.wire.errors import ErrorCode
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.offset_commit import (
     OffsetCommitResponse,

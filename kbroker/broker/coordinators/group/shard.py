@@ -8,8 +8,9 @@ from typing import TYPE_CHECKING, Any
 from kbroker.broker.coordinators.runtime.deadlines import Deadline
 from kbroker.broker.coordinators.runtime.replaced import LATEST
 from kbroker.broker.coordinators.runtime.result import REST_AT_ONCE_MAX, Result
+from kbroker.common.containment import refusal
 from kbroker.common.text import count_text
-from kbroker.wire.errors import ErrorCode, refusal
+from kbroker.wire.errors import ErrorCode
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.delete_groups import DeletableGroupResult
 from kbroker.wire.messages.describe_groups import DescribedGroup

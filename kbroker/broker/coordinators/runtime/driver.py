@@ -15,6 +15,7 @@ import trio
 
 from kbroker.broker.errors import code_of
 from kbroker.broker.log_once import LogOnce
+from kbroker.common.containment import contain, contained
 from kbroker.storage.errors import DiskError, StorageError
 from kbroker.wire.errors import EncodeError, ErrorCode, RequestError
 
@@ -141,7 +142,8 @@ class CoordinatorRuntime(Generic[ShardT]):
         partition.loading.cancel()
         partition.end_load(ErrorCode.NOT_COORDINATOR)
         if is_served:
-            _answer(partition.shard.on_unloaded(self.now()))
+            with contained(f"the unloading of {partition}"):
+                _answer(partition.shard.on_unloaded(self.now()))
 
     async def wait_elected(self, index: int) -> None:
         """Wait until this broker coordinates the partition and, if it is small, has loaded it."""
@@ -179,14 +181,26 @@ class CoordinatorRuntime(Generic[ShardT]):
             if partition.is_loading:
                 partition.after_load.append(decide)
             elif partition.error is ErrorCode.NONE:
-                self.apply(partition, decide(partition.shard, self.now()))
+                with contained(f"a change of {partition}"):
+                    self.apply(partition, decide(partition.shard, self.now()))
 
     def _serve(self, partition: CoordinatedPartition[ShardT]) -> None:
         partition.end_load(ErrorCode.NONE)
-        self.apply(partition, partition.shard.on_loaded(self.now()))
-        for decide in partition.after_load:
-            self.apply(partition, decide(partition.shard, self.now()))
+        try:
+            self.apply(partition, partition.shard.on_loaded(self.now()))
+            for decide in partition.after_load:
+                self.apply(partition, decide(partition.shard, self.now()))
+        except Exception as error:
+            # As after a failed load, it has no coordinator until the next election.
+            contain(error, f"the start of {partition}", self._topic.log)
+            self.on_resigned(partition.index)
         partition.after_load.clear()
+
+    def _reload(self, partition: CoordinatedPartition[ShardT]) -> None:
+        """Replace a shard that may differ from its log. Waiting clients get NOT_COORDINATOR."""
+        if self._partitions.get(partition.index) is partition:
+            self.on_resigned(partition.index)
+            self.on_elected(partition.index, partition.replica, partition.leader_epoch)
 
     # --- decisions
 
@@ -225,12 +239,13 @@ class CoordinatorRuntime(Generic[ShardT]):
     async def _apply_rest(
         self, partition: CoordinatedPartition[ShardT], rest: Iterator[Sequence[Any]], now: Now
     ) -> None:
-        while True:
-            await trio.lowlevel.checkpoint()
-            if self._partitions.get(partition.index) is not partition:
-                break
-            if not self._apply_part(partition, rest, now):
-                break
+        with contained(f"{partition}: the clean-up of expired or deleted state"):
+            while True:
+                await trio.lowlevel.checkpoint()
+                if self._partitions.get(partition.index) is not partition:
+                    break
+                if not self._apply_part(partition, rest, now):
+                    break
         self._unfinished -= 1
 
     def _apply_part(
@@ -247,12 +262,10 @@ class CoordinatorRuntime(Generic[ShardT]):
                 if steps >= REST_AT_ONCE_MAX:
                     has_more = True
                     break
-        except AssertionError:
-            raise
-        except Exception:
+        except Exception as error:
             # No request waits for it, and the coordinator has to go on with the others.
-            self._topic.log.exception(
-                "%s: the clean-up of expired or deleted state failed", partition
+            contain(
+                error, f"{partition}: the clean-up of expired or deleted state", self._topic.log
             )
         return self.apply(partition, part) is ErrorCode.NONE and has_more
 
@@ -292,10 +305,14 @@ class CoordinatorRuntime(Generic[ShardT]):
         if self._partitions.get(partition.index) is not partition:
             return  # resigned meanwhile, which responded to all requests
         shard, now = partition.shard, self.now()
-        if error is ErrorCode.NONE:
-            self.apply(partition, shard.committed(on_commit, now))
-        else:
-            self.apply(partition, shard.failed(on_commit, error, now, is_appended=True))
+        try:
+            if error is ErrorCode.NONE:
+                self.apply(partition, shard.committed(on_commit, now))
+            else:
+                self.apply(partition, shard.failed(on_commit, error, now, is_appended=True))
+        except Exception as failure:
+            contain(failure, f"{partition}: the completion of a write", self._topic.log)
+            self._reload(partition)
 
     def _write(
         self, partition: CoordinatedPartition[ShardT], result: Result[Any, Any, Any]
@@ -310,6 +327,8 @@ class CoordinatorRuntime(Generic[ShardT]):
         self, partition: CoordinatedPartition[ShardT], result: Result[Any, Any, Any]
     ) -> Wait:
         """Append and replay a result's records. Raises RequestError if nothing was written."""
+        if not partition.is_coordinated:
+            raise RequestError(ErrorCode.NOT_COORDINATOR)
         topic = self._topic
         wall_ms = self._clock.wall_ms()
         verification = None if result.writer is None else result.writer.verification
@@ -323,9 +342,13 @@ class CoordinatorRuntime(Generic[ShardT]):
             ):
                 topic.log.warning("%s: records cannot be written: %s", partition, error)
             raise RequestError(_coordinator_error(error)) from error
-        partition.shard.replay_written(
-            result, wait.last_offset - len(result.records) + 1, partition.replica.high_watermark
-        )
+        try:
+            partition.shard.replay_written(
+                result, wait.last_offset - len(result.records) + 1, partition.replica.high_watermark
+            )
+        except Exception:
+            self._reload(partition)
+            raise
         return wait
 
     # --- deadlines
@@ -371,14 +394,9 @@ class CoordinatorRuntime(Generic[ShardT]):
             if partition is None or partition.shard is not deadline.owner:
                 continue
             try:
-                result = partition.shard.on_deadline(deadline.event, now)
-            except AssertionError:
-                raise
-            except Exception:
-                # One failure must not stop the other timers from firing.
-                self._topic.log.exception("%s: the timer %s failed", partition, deadline.event)
-                continue
-            self.apply(partition, result)
+                self.apply(partition, partition.shard.on_deadline(deadline.event, now))
+            except Exception as error:
+                contain(error, f"{partition}: the timer {deadline.event}", self._topic.log)
 
     # --- background
 

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, Final, Generic
 import trio
 
 from kbroker.broker.partitions.turns import TimedTurn
+from kbroker.common.containment import is_fatal
 from kbroker.common.text import count_text
 from kbroker.storage.errors import DiskError, OutOfDescriptors, StorageError
 from kbroker.wire.errors import ErrorCode
@@ -119,9 +120,9 @@ class Loader(Generic[ShardT]):
         began = trio.current_time()
         try:
             loaded = await self._replay_log(partition, turn)
-        except AssertionError:
-            raise
         except Exception as error:
+            if is_fatal(error):
+                raise
             # As in Kafka, it has no coordinator until the next election.
             self._topic.log.error(
                 "%s cannot be loaded: %s",

@@ -14,6 +14,7 @@ from kbroker.broker.coordinators.runtime.shard import CoordinatedTopic
 from kbroker.broker.errors import refusal
 from kbroker.broker.partitions.deletion import delete_records
 from kbroker.broker.partitions.turns import Turn
+from kbroker.common.containment import contained
 from kbroker.controller.topic_names import SHARE_GROUP_STATE
 from kbroker.storage.errors import StorageError
 from kbroker.storage.record.compression import Codec
@@ -133,7 +134,8 @@ class ShareCoordinator(Coordinator[StateShard]):
         while True:
             await trio.sleep(self._config.share_coordinator_state_topic_prune_interval_ms / 1000)
             for partition in self._runtime.loaded_partitions():
-                await self._prune(partition)
+                with contained(f"the pruning of {partition}"):
+                    await self._prune(partition)
 
     async def _prune(self, partition: CoordinatedPartition[StateShard]) -> None:
         offset = partition.shard.first_needed_offset()

@@ -12,6 +12,7 @@ from kbroker.broker.node.addresses import broker_address
 from kbroker.broker.node.broker import Broker, make_data_directory, socket_network
 from kbroker.broker.node.formatting import check_release
 from kbroker.broker.node.log_paths import is_all_temporary, log_paths
+from kbroker.common.containment import contained
 from kbroker.config import BrokerConfig, ConfigError
 from kbroker.config.listeners import client_listeners, inter_broker_listener, secure_listeners
 from kbroker.config.names import check_names
@@ -224,7 +225,8 @@ class Agent(Calls):
         await self._tell_hub("refused", {"kind": f"{api} with {code.name}"})
 
     async def _tell_hub(self, name: str, arguments: Fields) -> None:
-        with suppress(LinkClosed):  # its reports and rules end with it
+        # The hub's reports and rules end with it.
+        with contained(f"the call {name} of the hub"), suppress(LinkClosed):
             await self._call_hub(name, arguments)
 
     def _apply_state(self) -> None:

@@ -9,6 +9,7 @@ import trio
 from kbroker.client.errors import ClientError
 from kbroker.client.transactional_producer import fence_producer
 from kbroker.common.clock import monotonic_s
+from kbroker.common.jobs import run_contained
 from kbroker.harness.control.chaos.repertoire import REPERTOIRES
 from kbroker.harness.control.errors import ControlError
 from kbroker.harness.control.operations import perform
@@ -85,7 +86,7 @@ class Firing:
 
         # In a task of the hub, since the steps may end the node that serves the request.
         self._busy += 1
-        self._hub.nursery.start_soon(run)
+        self._hub.nursery.start_soon(run_contained, "a trigger", run)
         await done.wait()
         return has_struck
 

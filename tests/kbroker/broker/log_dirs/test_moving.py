@@ -228,6 +228,32 @@ async def test_records_deleted_during_a_move_stay_deleted() -> None:
         assert await admin.start_offset("t") == 22
 
 
+async def test_a_move_finishes_if_retention_deletes_segments_after_a_clean_restart(
+    autojump_clock: trio.testing.MockClock,
+) -> None:
+    autojump_clock.rate = 1e-6  # or the throttle could never sleep off a rounding error
+    machine = TwoDirs()
+    topic = TopicSpec("t", 1, {"internal.segment.bytes": "3000", "retention.ms": "20000"})
+    async with machine.two(topic, clock=TrioClock()) as admin:
+        # The second segment expires just after the log's retention has deleted the first.
+        for later_ms in [0] * 2 + [5000] * 2 + [500_000] * 20:
+            batch = build_batch([NewRecord(NOW_MS + later_ms, None, bytes(1000))])
+            await admin.client.produce("t", batch)
+        target = elsewhere(machine, "t")
+        await set_rate(admin, 1000)
+        await admin.move(target, "t")
+        await until_async(lambda: has_copied(admin, target, 8000), interval_s=1)
+        await set_rate(admin, 1)
+    settings = {"log.initial.task.delay.ms": str(round((22 - trio.current_time()) * 1000))}
+    async with machine.two(settings=settings, clock=TrioClock()) as admin:
+        await pass_time(25)
+        assert await admin.start_offset("t") == 2
+        await set_rate(admin, None)
+        await admin.moved(target, "t")
+        assert len(await admin.values("t", 2)) == 22
+        assert f"{0:020}.log" not in machine.disk.list_dir(f"{target}/t-0")
+
+
 async def test_a_key_deleted_during_a_move_stays_deleted_after_compaction(
     autojump_clock: trio.testing.MockClock,
 ) -> None:

@@ -230,6 +230,7 @@ async def test_api_versions_v3_omits_features_with_minimum_level_0(
     assert response.finalized_features_epoch == 7
 
 
+@pytest.mark.logs_tracebacks
 async def test_a_handler_exception_returns_unknown_server_error_and_keeps_the_connection(
     harness: Harness, caplog: pytest.LogCaptureFixture
 ) -> None:

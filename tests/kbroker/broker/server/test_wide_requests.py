@@ -144,6 +144,8 @@ async def test_no_turn_encodes_more_elements_than_its_share():
     encoded = []
 
     class Counted:
+        FIELDS = ()
+
         def __getattr__(self, name):
             if name == "index":
                 encoded.append(self)

@@ -6,7 +6,8 @@ import logging
 from typing import TYPE_CHECKING, Any
 
 from kbroker.broker.coordinators.runtime.result import Result
-from kbroker.wire.errors import ErrorCode, refusal
+from kbroker.common.containment import refusal
+from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.leave_group import LeaveGroupResponse, MemberResponse
 from kbroker.wire.messages.sync_group import SyncGroupResponse
 

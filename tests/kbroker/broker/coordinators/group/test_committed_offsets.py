@@ -481,6 +481,7 @@ def test_topics_are_read_from_any_version_of_a_subscription() -> None:
     assert rig.shard.groups[GROUP].subscribed_topics == {"t", "u"}
 
 
+@pytest.mark.logs_tracebacks
 def test_an_exception_for_one_partition_of_a_commit_does_not_affect_the_others() -> None:
     rig = ShardRig()
     request = commit_request({0: 5, 1: 6, 2: 7})

@@ -407,6 +407,7 @@ def test_member_sessions_restart_when_a_group_is_loaded() -> None:
     assert other.state == "Empty"
 
 
+@pytest.mark.logs_tracebacks
 def test_an_exception_for_one_leaving_member_does_not_affect_the_others() -> None:
     rig = ShardRig()
     first, second = rig.stable(2)
@@ -419,6 +420,7 @@ def test_an_exception_for_one_leaving_member_does_not_affect_the_others() -> Non
     ]
 
 
+@pytest.mark.logs_tracebacks
 def test_a_leave_succeeds_even_if_starting_the_rebalance_fails() -> None:
     rig = ShardRig()
     first, second, third = rig.stable(3)

@@ -1,0 +1,35 @@
+"""Runs background jobs under the rule of `containment.py`."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final, TypeVarTuple
+
+import trio
+
+from .containment import contained
+
+if TYPE_CHECKING:
+    from collections.abc import Awaitable, Callable
+
+Arguments = TypeVarTuple("Arguments")
+
+RESTART_S: Final = 1.0  # so that a lasting failure neither takes the CPU nor floods the log
+
+
+async def run_contained(
+    what: str, job: Callable[[*Arguments], Awaitable[object]], *arguments: *Arguments
+) -> None:
+    """Run `job` once, and contain its exception."""
+    with contained(what):
+        await job(*arguments)
+
+
+async def keep_running(
+    what: str, job: Callable[[*Arguments], Awaitable[object]], *arguments: *Arguments
+) -> None:
+    """Run `job` until it returns, and start it again after each contained exception."""
+    while True:
+        with contained(what):
+            await job(*arguments)
+            return
+        await trio.sleep(RESTART_S)
