@@ -4,16 +4,19 @@ from __future__ import annotations
 
 import logging
 import socket
-from typing import TYPE_CHECKING, Any, Final, cast
+import sys
+from functools import partial
+from typing import TYPE_CHECKING, Any, Final
 
 import trio
-from hypercorn.config import Config, Sockets
-from hypercorn.trio import serve
+from hypercorn.config import Config
 
 from kbroker.common.inputs import UserError, address_text
 from kbroker.common.network.binding import bind_sockets, failure_text, is_wildcard
+from kbroker.harness.control.accepting import serve_socket
 from kbroker.local.cluster.layout import HOST, dialled_host
 
+from .connection import serve_connection
 from .hosts import Hosts, is_loopback, parse_names
 
 if TYPE_CHECKING:
@@ -21,21 +24,6 @@ if TYPE_CHECKING:
 
 # Longer than the idle time of common connection pools, which would race with the server's close.
 KEEP_ALIVE_S: Final = 120
-
-
-class _BoundConfig(Config):
-    """Hypercorn's configuration, with sockets whose options it leaves alone.
-
-    It would set SO_REUSEADDR on those in `bind`. On Windows that lets other programs take the port,
-    and fails on a wildcard address, which is bound exclusively.
-    """
-
-    def __init__(self, sockets: list[socket.socket]) -> None:
-        super().__init__()
-        self._bound = sockets
-
-    def create_sockets(self) -> Sockets:
-        return Sockets(secure_sockets=[], insecure_sockets=self._bound, quic_sockets=[])
 
 
 class WebServer:
@@ -73,14 +61,18 @@ class WebServer:
     ) -> None:
         """Serve until cancelled."""
         sockets, self._sockets = self._sockets, []  # `close` may be called while they are served
-        config = _BoundConfig(sockets)
+        config = Config()
         config.errorlog = logging.getLogger("kbroker.web")
-        config.errorlog.setLevel(logging.WARNING)  # without Hypercorn's "Running on ..."
         config.include_server_header = False
         config.keep_alive_timeout = KEEP_ALIVE_S
-        config.graceful_timeout = 0
+        # At this limit, Hypercorn ends an HTTP/2 connection without responding to its last request.
+        config.keep_alive_max_requests = sys.maxsize
+        serve = partial(serve_connection, app, config)
         try:
-            await serve(cast("Any", app), config, mode="asgi", task_status=task_status)
+            async with trio.open_nursery() as nursery:
+                for each in sockets:
+                    nursery.start_soon(serve_socket, each, serve)
+                task_status.started()
         finally:
-            for each in sockets:  # Hypercorn leaves them open if its start is cancelled
+            for each in sockets:
                 each.close()

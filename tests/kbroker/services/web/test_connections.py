@@ -1,0 +1,79 @@
+"""No HTTP connection ends the broker or harms another connection."""
+
+import random
+import socket
+from contextlib import closing
+from urllib.parse import urlsplit
+
+import h2.connection
+import h2.events
+import h2.settings
+import pytest
+
+from kbroker.compat.kit.waiting import TIMEOUT_S, until
+from kbroker.services.web.guards import REQUESTS_MAX
+
+from .odd_requests import SERVE, TOKENS, send_round
+from .serving import started
+
+
+class Http2:
+    """A connection to the registry."""
+
+    def __init__(self, variables):
+        port = urlsplit(variables["SCHEMA_REGISTRY_URL"]).port
+        self._socket = socket.create_connection(("127.0.0.1", port), TIMEOUT_S)
+        self.close = self._socket.close
+        self.state = h2.connection.H2Connection()
+        self.state.initiate_connection()
+
+    def status_of(self, path):
+        """Return the status of a GET, or None if the connection ends."""
+        headers = {":method": "GET", ":scheme": "http", ":authority": "localhost", ":path": path}
+        stream = self.state.get_next_available_stream_id()
+        self.state.send_headers(stream, list(headers.items()), end_stream=True)
+        self._socket.sendall(self.state.data_to_send())
+        while received := self._socket.recv(1 << 16):
+            for event in self.state.receive_data(received):
+                if isinstance(event, h2.events.ResponseReceived):
+                    return int(dict(event.headers)[b":status"])
+                if isinstance(event, h2.events.ConnectionTerminated):
+                    return None
+        return None
+
+
+@pytest.fixture(scope="module")
+def variables():
+    with started(*SERVE, **TOKENS) as announced:
+        yield announced
+
+
+def test_an_unescaped_http2_path_ends_only_its_connection(variables, pytestconfig):
+    with closing(Http2(variables)) as other, closing(Http2(variables)) as failing:
+        assert other.status_of("/subjects") == 200
+        assert failing.status_of("/subjects/café-value/versions") is None
+        assert other.status_of("/subjects") == 200
+    (traceback,) = until(pytestconfig.pluginmanager.get_plugin("tracebacks").take)
+    assert "UnicodeDecodeError" in traceback
+    assert "PRI * HTTP" not in traceback  # the request may hold a token
+
+
+@pytest.mark.slow
+def test_an_http2_connection_serves_more_than_a_thousand_requests(variables):
+    with closing(Http2(variables)) as connection:
+        for call in range(1, 1201):
+            assert connection.status_of("/subjects") == 200, call
+
+
+def test_http2_clients_that_leave_during_a_response_do_not_lock_out_others(variables):
+    for _ in range(REQUESTS_MAX + 1):
+        with closing(Http2(variables)) as connection:
+            connection.state.update_settings({h2.settings.SettingCodes.INITIAL_WINDOW_SIZE: 0})
+            assert connection.status_of("/subjects") == 200
+
+
+@pytest.mark.slow
+@pytest.mark.logs_tracebacks
+def test_every_service_survives_malformed_requests():
+    with started(*SERVE, **TOKENS) as variables:
+        send_round(random.Random(1), variables)
