@@ -157,6 +157,7 @@ async def refuses_all_and_does_nothing(world: World, case: Case, asked: Asked) -
 
 @pytest.mark.slow
 @pytest.mark.parametrize("case", CASES, ids=str)
+@pytest.mark.logs_tracebacks
 async def test_an_unexpected_exception_fails_only_one_item_of_a_request(
     case: Case, clock: trio.testing.MockClock, caplog: pytest.LogCaptureFixture
 ) -> None:
