@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from kbroker.broker.partitions.partition import Partition
+from kbroker.storage.log.unified_log import Log
 
 from .aimed_storm import AimedStorm
 from .audit import table, uncompared
@@ -296,14 +296,14 @@ def test_the_audit_names_the_invariants_that_had_nothing_to_compare():
 def test_a_simulation_fails_on_server_errors_that_clients_recover_from(
     error: Exception, what: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    errors, append = [error], Partition.append_local
+    errors, append = [error], Log.append
 
-    def fail_once(*arguments: Any, **options: Any) -> int:
-        if errors:
+    def fail_once(log: Log, *arguments: Any, **options: Any) -> object:
+        if errors and log.topic == "__consumer_offsets":
             raise errors.pop()
-        return append(*arguments, **options)
+        return append(log, *arguments, **options)
 
-    monkeypatch.setattr(Partition, "append_local", fail_once)
+    monkeypatch.setattr(Log, "append", fail_once)
     storm = RecordStorm(1, (Fault(2.0, "reset", 0.0),), clients=("lone commits",))
     assert what in str(failure(storm))
 

@@ -11,7 +11,6 @@ removed, and checkpoints written, in a thread.
 
 from __future__ import annotations
 
-from functools import partial
 from typing import TYPE_CHECKING
 
 import trio
@@ -65,17 +64,30 @@ class Maintenance:
         config = self._config
         await self._fill_reserves()  # before producers can take the space that the start has left
         async with trio.open_nursery() as nursery:
-            every = partial(nursery.start_soon, self._every)
             nursery.start_soon(self._retention)
-            every("the removal of files", lambda: DELETION_POLL_MS, self._free_space)
-            every("flush.ms", lambda: config.log_flush_scheduler_interval_ms, self._flush_overdue)
-            every("the offset checkpoint", self._offsets_interval_ms, self._checkpoint_offsets)
-            every(
+            nursery.start_soon(
+                self._every, "the removal of files", lambda: DELETION_POLL_MS, self._free_space
+            )
+            nursery.start_soon(
+                self._every,
+                "flush.ms",
+                lambda: config.log_flush_scheduler_interval_ms,
+                self._flush_overdue,
+            )
+            nursery.start_soon(
+                self._every,
+                "the offset checkpoint",
+                self._offsets_interval_ms,
+                self._checkpoint_offsets,
+            )
+            nursery.start_soon(
+                self._every,
                 "the high watermark checkpoint",
                 lambda: config.replica_high_watermark_checkpoint_interval_ms,
                 self._checkpoint_high_watermarks,
             )
-            every(
+            nursery.start_soon(
+                self._every,
                 "the expiry of producers",
                 lambda: config.producer_id_expiration_check_interval_ms,
                 self._expire_producers,

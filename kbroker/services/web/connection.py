@@ -45,7 +45,7 @@ class _Connection:
         self._app = app
         self._stream = stream
         self._context = WorkerContext(None)
-        self._sending: set[trio.CancelScope] = set()
+        self._sending: list[trio.CancelScope] = []
         self.socket = stream.socket
         self.send_all = stream.send_all
 
@@ -89,7 +89,7 @@ class _Connection:
     async def _respond(self, scope: Scope, receive: Receive, send: Send) -> None:
         async def send_unless_gone(message: Message) -> None:
             with trio.CancelScope() as sending:
-                self._sending.add(sending)
+                self._sending.append(sending)
                 try:
                     if not self._context.terminated.is_set():
                         await send(message)

@@ -53,6 +53,7 @@ consumer.close()
     ],
     ids=["watches", "one watch", "hub"],
 )
+@pytest.mark.logs_tracebacks
 def test_clients_are_served_although_the_checker_raises(broken, failures, sentence, has_note):
     command = [sys.executable, "-c", PROGRAM.format(broken), CLIENT]
     done = subprocess.run(command, capture_output=True, text=True, timeout=TIMEOUT_S)

@@ -89,6 +89,7 @@ def test_a_write_is_not_abandoned_if_its_retry_may_be_among_the_lost_events():
     assert outcome.unchecked == ["Some requests to node 0, which came too fast."]
 
 
+@pytest.mark.logs_tracebacks
 def test_an_exception_in_a_look_into_a_log_is_logged_once_and_reported(caplog):
     observer = new_observer()
     observer.set_parts(object())
