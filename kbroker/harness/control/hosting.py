@@ -188,7 +188,10 @@ async def _serve_call(hub: Hub, caller: Call, name: str, arguments: Fields) -> A
         case "plant":
             return await _plant_file(hub, **arguments)
         case "start_service":
-            return {"url": await hub.services[arguments["service"]](hub)}
+            try:
+                return {"url": await hub.services[arguments["service"]](hub)}
+            except UserError as error:
+                raise ControlError(str(error)) from error
         case "clients_finished":
             return None if hub.interceptor is None else await hub.interceptor.end()
         case "freeze":
