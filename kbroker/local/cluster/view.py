@@ -68,6 +68,13 @@ async def tell_changes(nodes: Sequence[NodeProcess]) -> None:
 
 async def _tell_changes(nodes: Sequence[NodeProcess]) -> None:
     view = _View(nodes)
+    try:
+        await _follow(view, nodes)
+    finally:
+        await view.close()
+
+
+async def _follow(view: _View, nodes: Sequence[NodeProcess]) -> None:
     told, seen_s = State(), trio.current_time()
     while True:
         state = await view.look()
@@ -105,6 +112,10 @@ class _View:
         self._connections: dict[tuple[str, int], Connection] = {}
         self._connect = connect_with(nodes[0].files.command_config)
         self._seen = State()
+
+    async def close(self) -> None:
+        for connection in self._connections.values():
+            await connection.close()
 
     async def look(self) -> State:
         """Return the cluster state from the first node that knows a controller."""
