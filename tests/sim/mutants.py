@@ -537,14 +537,14 @@ OF_CLEANINGS = [
     Mutant(
         "a tombstone is dropped early",
         "storage/cleaner/batch_filter.py",
-        "and not (is_over and is_tombstone)",
-        "and not is_tombstone",
+        "self._latest, keeps_tombstones",
+        "self._latest, False",
     ),
     Mutant(
         "a record stays in spite of a newer one",
         "storage/cleaner/batch_filter.py",
-        "latest.get(key, -1) <= base_offset + offset_delta",
-        "latest.get(key, -1) <= base_offset + offset_delta + 1",
+        "data, count, base_offset, end_offset,",
+        "data, count, base_offset + 1, end_offset + 1,",
     ),
     Mutant(
         "the last record of a key is dropped",
