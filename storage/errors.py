@@ -95,6 +95,10 @@ class UnexpectedAppendOffset(StorageError):
     """A follower was sent offsets below its log end offset."""
 
 
+class RollDue(StorageError):
+    """The batch needs a new segment, and the caller has asked not to roll now."""
+
+
 # Appends: the producer is refused.
 
 

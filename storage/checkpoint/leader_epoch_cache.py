@@ -188,7 +188,7 @@ class LeaderEpochCache:
         """
         return (
             self._begin_write(self._below(end_offset, self.entries))
-            if self._is_stale(end_offset)
+            if self.is_stale(end_offset)
             else None
         )
 
@@ -198,7 +198,7 @@ class LeaderEpochCache:
         The caller syncs that file, calls `install_staged` and syncs the directory. The cache must
         not be used meanwhile. Raises DiskError on failure.
         """
-        if not self._is_stale(end_offset):
+        if not self.is_stale(end_offset):
             return False
         file = self._disk.open(self._path + TEMPORARY_SUFFIX, create=True)
         if file.size:
@@ -211,7 +211,8 @@ class LeaderEpochCache:
         self._disk.rename(self._path + TEMPORARY_SUFFIX, self._path)
         self._stored = self._below(end_offset, self.entries)
 
-    def _is_stale(self, end_offset: int) -> bool:
+    def is_stale(self, end_offset: int) -> bool:
+        """Return True if `flush` has to write the file."""
         return self._below(end_offset, self.entries) != self._below(end_offset, self._stored)
 
     @staticmethod

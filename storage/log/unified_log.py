@@ -28,13 +28,20 @@ from kbroker.storage.errors import (
     OffsetOutOfRange,
     OutOfDescriptors,
     RecordBatchTooLarge,
+    RollDue,
     UnknownFormat,
 )
 from kbroker.storage.producer.append_checks import Duplicate
 from kbroker.storage.producer.snapshot import snapshot_name
 from kbroker.storage.producer.state import ProducerState
 from kbroker.storage.producer.state_rebuild import replay_producers
-from kbroker.storage.record.batch import NO_PRODUCER_ID, pack_batch_start
+from kbroker.storage.record.batch import (
+    INT32_MAX,
+    NO_PRODUCER_ID,
+    TimestampType,
+    pack_batch_start,
+    set_max_timestamp,
+)
 
 from .append_info import AppendInfo
 from .epoch_rebuild import add_missing_epochs, lacks_last_epoch
@@ -67,6 +74,7 @@ class Log:
 
     __slots__ = (
         "_disk",
+        "_roll_postponed_at",
         "ages",
         "checkpoint_queue",
         "cleaned_to",
@@ -84,6 +92,7 @@ class Log:
         "now_ms",
         "offline_error",
         "on_reconciled",
+        "on_roll_postponed",
         "partition",
         "segments",
         "spend_reserve_on",
@@ -136,6 +145,9 @@ class Log:
         self.cleaned_to: int | None = None
         # Lets the partition fit its high watermark to the log (`reconcile`).
         self.on_reconciled: Callable[[], None] | None = None
+        # Has the log flushed in the background. If it is None, an append syncs what a roll needs.
+        self.on_roll_postponed: Callable[[], None] | None = None
+        self._roll_postponed_at = -1  # the log end offset at the last time
         # A cleaned segment that is not in place yet, but that crash recovery would swap in.
         self.swapped_in: LogSegment | None = None
         # Makes other logs close descriptors, and returns True if any did.
@@ -162,6 +174,15 @@ class Log:
     def unflushed_records(self) -> int:
         """The number of records that a power loss could lose, for flush.messages."""
         return self.log_end_offset - max(self.recovery_point, self.log_start_offset)
+
+    @property
+    def needs_epoch_save(self) -> bool:
+        """Whether the leader epochs must be flushed before an append may roll.
+
+        A power loss may take the old segment and spare the new one. A leader that did not know the
+        epochs in that gap would make its followers truncate them.
+        """
+        return self.epochs.has_several and self.epochs.is_stale(self.log_end_offset)
 
     @property
     def is_offline(self) -> bool:
@@ -214,11 +235,13 @@ class Log:
         origin: Origin = Origin.CLIENT,
         transaction_version: int = -1,
         verification: Verification | None = None,
+        may_roll: bool = True,
     ) -> AppendInfo:
         """Append one batch as the leader, setting its offsets and epoch in place.
 
         `origin` decides how `records` is validated. A read-only buffer is copied. See
-        `ProducerState.check_and_prepare` for `transaction_version` and `verification`.
+        `ProducerState.check_and_prepare` for `transaction_version` and `verification`. Without
+        `may_roll`, a producer's batch that needs a new segment raises RollDue, and can be retried.
 
         Raises RecordBatchTooLarge, DiskError, and the errors of `validator.prepare` and
         `ProducerState.check_and_prepare`. Nothing is appended then. The log survives DiskFull, but
@@ -271,11 +294,11 @@ class Log:
             producers = self.loaded_producers or self.producers
             timestamp = header.max_timestamp
             try:  # with_descriptors, inlined for speed
-                segment = self.write(batch, last_offset, timestamp, last_offset, now_ms)
+                segment = self.write(batch, last_offset, timestamp, last_offset, now_ms, may_roll)
             except OutOfDescriptors:
                 if not self.free_descriptors():
                     raise
-                segment = self.write(batch, last_offset, timestamp, last_offset, now_ms)
+                segment = self.write(batch, last_offset, timestamp, last_offset, now_ms, may_roll)
             is_written = True
             if self.epochs.latest_epoch != leader_epoch:
                 self.epochs.assign(leader_epoch, first_offset, write=False)
@@ -292,6 +315,11 @@ class Log:
                 self.fail(error)
             elif producer is not None and producer.is_aborted:
                 self.unindex_aborted(first_offset)
+            raise
+        except RollDue:
+            # Undo the changes that no producer may make, since the batch is validated again.
+            pack_batch_start(batch, 0, 0, header.length, leader_epoch)
+            set_max_timestamp(batch, TimestampType.CREATE_TIME, header.max_timestamp)
             raise
         except Exception as error:
             # The write may be partly done, and the next batch must not reuse its offsets.
@@ -324,8 +352,7 @@ class Log:
             if self.segments.active.should_roll(
                 self.config, append_bytes, max_timestamp, last_offset, now_ms
             ):
-                self._save_epochs()
-                self.roll(now_ms, first_offset=first_offset)
+                self._roll_or_postpone(append_bytes, last_offset, now_ms, first_offset)
             self.segments.active.txn_index.append(*aborted)
 
     def unindex_aborted(self, first_offset: int) -> None:
@@ -343,18 +370,20 @@ class Log:
         max_timestamp: int,
         offset_of_max_timestamp: int,
         now_ms: int,
+        may_roll: bool = True,
         *,
         first_offset: int = 0,
     ) -> LogSegment:
         """Write whole batches without updating other state, and return their segment.
 
-        A new segment begins at `first_offset` if that is above the log end. After DiskFull nothing
-        was written, and the call may be retried.
+        A new segment begins at `first_offset` if that is above the log end. After DiskFull or
+        RollDue nothing was written, and the call may be retried.
         """
         segment = self.segments.active
         if segment.should_roll(self.config, len(batches), max_timestamp, last_offset, now_ms):
-            self._save_epochs()
-            self.roll(now_ms, first_offset=first_offset)
+            if not may_roll:
+                raise RollDue(f"{self} needs a new segment")
+            self._roll_or_postpone(len(batches), last_offset, now_ms, first_offset)
             segment = self.segments.active
         segment.append(batches, last_offset, max_timestamp, offset_of_max_timestamp)
         return segment
@@ -460,14 +489,20 @@ class Log:
                 self.directory.note_unsynced(snapshot)
         return True
 
-    def _save_epochs(self) -> None:
-        """Sync the leader epochs before an append rolls, if they have changed since the last flush.
-
-        A power loss may take the old segment and spare the new one. A leader that did not know the
-        epochs in that gap would make its followers truncate them.
-        """
-        if self.epochs.has_several:
+    def _roll_or_postpone(
+        self, append_bytes: int, last_offset: int, now_ms: int, first_offset: int
+    ) -> None:
+        """Roll for an append, or leave that to a later one if it would wait for the disk."""
+        # A thread may save the epochs between `index_aborted` and `write`, which must agree.
+        if self.needs_epoch_save or self._roll_postponed_at == self.log_end_offset:
+            active = self.segments.active
+            fits = active.fits(last_offset) and active.size + append_bytes <= INT32_MAX
+            if fits and self.on_roll_postponed is not None:
+                self._roll_postponed_at = self.log_end_offset
+                self.on_roll_postponed()
+                return
             self.epochs.flush(self.log_end_offset)
+        self.roll(now_ms, first_offset=first_offset)
 
     def begin_cut(self) -> None:
         """Abort any cleaning before a truncation. The caller syncs the directory."""

@@ -163,10 +163,15 @@ async def _append_in_turns(
                 if not part.is_full:
                     break
                 work = Work(_next_part(request, entries, ctx))
-        if failure is not None:
-            raise failure
         # The timeout of each part began with its append, so waiting in order does not add them up.
-        responses = [await completed(answer) for answer in answers]
+        responses = []
+        for answer in answers:
+            try:
+                responses.append(await completed(answer))
+            except CloseConnection as error:  # a later part may still have to roll
+                failure = failure or error
+    if failure is not None:
+        raise failure
     return None if request.acks == ACKS_NONE else _joined(responses)
 
 

@@ -2,6 +2,7 @@
 
 The answer is sent when as many replicas as `acks` says have the batch. With acks=0 there is no
 answer, and the connection is closed if the append fails, so that the producer learns of it.
+A batch that needs a new segment is appended in a later turn (`partitions/rolls.py`).
 
 `old_produce` serves v0-2 for releases that have them. The others refuse but advertise them: old
 versions of librdkafka believe otherwise that the broker knows no compression (KAFKA-18659).
@@ -14,7 +15,7 @@ from __future__ import annotations
 from math import inf
 from operator import attrgetter
 from struct import Struct
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import trio
 
@@ -35,6 +36,7 @@ from kbroker.storage.errors import (
     InvalidRecord,
     RecordBatchTooLarge,
     RecordTooLarge,
+    RollDue,
     StorageError,
 )
 from kbroker.storage.record.any_format import FRAME
@@ -94,6 +96,16 @@ class NoBatch:
         return 0
 
 
+class _Rolling(NamedTuple):
+    """A batch that needs a new segment, and its place in the response."""
+
+    partition: Partition
+    topic: TopicProduceData
+    wanted: PartitionProduceData
+    answers: list[PartitionProduceResponse]
+    position: int
+
+
 def handle(request: ProduceRequest, ctx: RequestContext) -> Answer:
     return awaitable(begin(request, ctx))
 
@@ -121,16 +133,14 @@ def append(request: ProduceRequest, ctx: RequestContext, admitted: Admitted | No
 
 def _append(
     request: ProduceRequest, ctx: RequestContext, admitted: Admitted | None
-) -> ProduceResponse | _DelayedProduce | None:
-    acks = request.acks
-    by_id = ctx.api_version >= TOPIC_IDS_VERSION
-    partitions = ctx.services.partitions
+) -> Answer | _DelayedProduce:
     now_ms = ctx.services.clock.wall_ms()
     response = ProduceResponse()
     waiting: Waiting = []
-    failed = False
+    rolling: list[_Rolling] = []
     topics = request.topic_data
     if len(topics) > 1:
+        by_id = ctx.api_version >= TOPIC_IDS_VERSION
         topics = each_once(topics, TOPIC_ID if by_id else NAME, PARTITION_DATA)
     for topic in topics:
         if not topic.partition_data:
@@ -142,51 +152,118 @@ def _append(
             # If a partition is listed twice, Kafka uses the last entry.
             wanted_partitions = {one.index: one for one in topic.partition_data}.values()
         for wanted in wanted_partitions:
-            index = wanted.index
-            partition = None
-            try:
-                partition = (
-                    partitions.get_by_id(topic.topic_id, index)
-                    if by_id
-                    else partitions.get(topic.name, index)
+            answers.append(
+                _append_one(
+                    topic, wanted, request, ctx, admitted, now_ms, response, waiting, rolling
                 )
-                if partition is None:
-                    raise RequestError(partitions.why_missing(_name(topic, ctx), index))
-                records = _checked(wanted.records, partition, request, ctx, admitted)
-                verification = None if admitted is None else admitted.verifications.get(partition)
-                info, wait = partition.append(records, now_ms, Origin.CLIENT, verification, acks)
-                # Keyword arguments would triple the cost of building the response.
-                answer = PartitionProduceResponse(
-                    index, _NO_ERROR, info.first_offset, info.append_time_ms, info.log_start_offset
-                )
-                if wait is not None:
-                    waiting.append((partition, wait, answer))
-            except RequestError as error:
-                failed = True
-                is_told = error.code == ErrorCode.CORRUPT_MESSAGE or isinstance(error, NotAdmitted)
-                told = error.message if is_told else None
-                answer = _failure(index, error.code, told)
-                if error.code == ErrorCode.NOT_LEADER_OR_FOLLOWER:
-                    name = _name(topic, ctx) if partition is None else partition.topic
-                    _hint_leader(
-                        current_leader(partition, name, index, ctx.services), answer, response, ctx
-                    )
-            except NothingToAppend:
-                answer = _failure(index, ErrorCode.NONE)
-            except StorageError as error:
-                failed = True
-                assert partition is not None
-                answer = _refused(partition, index, error)
-            except Exception as error:
-                failed = True
-                where = f"{topic.name or topic.topic_id.hex()}-{index}"
-                answer = _failure(index, refusal(error, f"Produce to {where}").code)
-            answers.append(answer)
-    if acks == ACKS_NONE and failed:
-        raise _closing(response)
+            )
+    if rolling:
+        return _roll(rolling, request, ctx, admitted, response, waiting)
+    if waiting or request.acks == ACKS_NONE:
+        return _outcome(request, ctx, response, waiting)
+    return response
+
+
+async def _roll(
+    rolling: list[_Rolling],
+    request: ProduceRequest,
+    ctx: RequestContext,
+    admitted: Admitted | None,
+    response: ProduceResponse,
+    waiting: Waiting,
+) -> ProduceResponse | None:
+    """Append the batches that need a new segment. All checks are repeated after the wait."""
+    rolls = ctx.services.partitions.rolls
+    await rolls.save_epochs([each.partition for each in rolling])
+    for _, topic, wanted, answers, position in rolling:
+        await rolls.next_turn()
+        now_ms = ctx.services.clock.wall_ms()
+        answers[position] = _append_one(
+            topic, wanted, request, ctx, admitted, now_ms, response, waiting, None
+        )
+    outcome = _outcome(request, ctx, response, waiting)
+    return await outcome.wait() if isinstance(outcome, _DelayedProduce) else outcome
+
+
+def _outcome(
+    request: ProduceRequest, ctx: RequestContext, response: ProduceResponse, waiting: Waiting
+) -> ProduceResponse | _DelayedProduce | None:
+    """Finish a request after its appends. Raises CloseConnection if one with acks=0 has failed."""
+    if request.acks == ACKS_NONE:
+        for topic in response.responses:
+            for answer in topic.partition_responses:
+                if answer.error_code:
+                    raise _closing(response)
     if waiting:
         return _DelayedProduce(request, response, waiting, ctx)
-    return None if acks == ACKS_NONE else response
+    return None if request.acks == ACKS_NONE else response
+
+
+def _append_one(
+    topic: TopicProduceData,
+    wanted: PartitionProduceData,
+    request: ProduceRequest,
+    ctx: RequestContext,
+    admitted: Admitted | None,
+    now_ms: int,
+    response: ProduceResponse,
+    waiting: Waiting,
+    rolling: list[_Rolling] | None,
+) -> PartitionProduceResponse:
+    """Append one partition's batch, and add its wait to `waiting`.
+
+    If `rolling` is given, a batch that needs a new segment is only added there.
+    """
+    partitions = ctx.services.partitions
+    index = wanted.index
+    partition = None
+    try:
+        partition = (
+            partitions.get_by_id(topic.topic_id, index)
+            if ctx.api_version >= TOPIC_IDS_VERSION
+            else partitions.get(topic.name, index)
+        )
+        if partition is None:
+            raise RequestError(partitions.why_missing(_name(topic, ctx), index))
+        records = _checked(wanted.records, partition, request, ctx, admitted)
+        verification = None if admitted is None else admitted.verifications.get(partition)
+        info, wait = partition.append(
+            records, now_ms, Origin.CLIENT, verification, request.acks, may_roll=rolling is None
+        )
+        if ctx.on_appended is not None and not info.duplicate:
+            ctx.on_appended(partition, info.first_offset)
+        # Keyword arguments would triple the cost of building the response.
+        answer = PartitionProduceResponse(
+            index, _NO_ERROR, info.first_offset, info.append_time_ms, info.log_start_offset
+        )
+        if wait is not None:
+            waiting.append((partition, wait, answer))
+    except RequestError as error:
+        is_told = error.code == ErrorCode.CORRUPT_MESSAGE or isinstance(error, NotAdmitted)
+        told = error.message if is_told else None
+        answer = _failure(index, error.code, told)
+        if error.code == ErrorCode.NOT_LEADER_OR_FOLLOWER:
+            name = _name(topic, ctx) if partition is None else partition.topic
+            _hint_leader(
+                current_leader(partition, name, index, ctx.services), answer, response, ctx
+            )
+    except RollDue:
+        assert rolling is not None
+        assert partition is not None
+        # The connection reuses its buffer.
+        wanted.records = memoryview(bytearray(records))
+        answers = response.responses[-1].partition_responses
+        rolling.append(_Rolling(partition, topic, wanted, answers, len(answers)))
+        answer = _failure(index, ErrorCode.REQUEST_TIMED_OUT)  # replaced after the append
+    except NothingToAppend:
+        answer = _failure(index, ErrorCode.NONE)
+    except StorageError as error:
+        assert partition is not None
+        answer = _refused(partition, index, error)
+    except Exception as error:
+        where = f"{topic.name or topic.topic_id.hex()}-{index}"
+        answer = _failure(index, refusal(error, f"Produce to {where}").code)
+    return answer
 
 
 def refuse(

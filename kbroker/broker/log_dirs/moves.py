@@ -330,6 +330,8 @@ class Moves:
             content = await trio.to_thread.run_sync(found.read)
             await trio.lowlevel.checkpoint_if_cancelled()
             self._follow_batch(move, content)
+            if move.future.needs_epoch_save:
+                await self._sync(move)  # or a roll would sync them on the event loop
             if move.is_checkpoint_due:
                 await self._checkpoint(move)
             self._append(move, content)

@@ -152,6 +152,7 @@ class MetadataLog:
         self._disk = disk
         self._log_dir = log_dir
         self._log = log
+        log.on_roll_postponed = lambda: None  # the driver flushes after every append
         self._config = config
         self._path = log.directory.path
         self._snapshots: list[SnapshotId] = []

@@ -107,6 +107,7 @@ class Partition:
         self.node_id = node_id
         self.high_watermark = log.clamp(high_watermark)
         log.on_reconciled = self._fit_to_log
+        log.on_roll_postponed = self._flush_soon
         self.offline = False
         # Set on a follower, whose leader must learn of these events.
         self.on_offline: Callable[[Partition], None] | None = None
@@ -260,11 +261,12 @@ class Partition:
         verification: Verification | None = None,
         acks: int = ACKS_ALL,
         transaction_version: int = -1,
+        may_roll: bool = True,
     ) -> tuple[AppendInfo, Wait | None]:
         """Append a batch as the leader.
 
         Returns its offsets and the wait for what `acks` demands, or None if that holds already.
-        Raises StorageError if nothing was written.
+        Raises StorageError if nothing was written, such as RollDue without `may_roll`.
         """
         log = self.log
         try:
@@ -275,6 +277,7 @@ class Partition:
                 origin=origin,
                 transaction_version=transaction_version,
                 verification=verification,
+                may_roll=may_roll,
             )
         except DiskError as error:
             self.note_failure(error)
@@ -309,6 +312,9 @@ class Partition:
         """Hold back the records from `written_end` on until they are flushed."""
         if self.flushing is None:
             self.flushing = PendingFlush(written_end)
+        self.request_flush(self)
+
+    def _flush_soon(self) -> None:
         self.request_flush(self)
 
     def log_end_wait(self) -> Wait:
@@ -538,6 +544,7 @@ class Partition:
         """Switch to a caught-up copy of the log in another directory."""
         assert log.log_end_offset == self.log.log_end_offset, f"{log} is no copy of {self.log}"
         self.log.on_reconciled, log.on_reconciled = None, self._fit_to_log
+        self.log.on_roll_postponed, log.on_roll_postponed = None, self._flush_soon
         self.log = log
         if self.is_leader:
             log.assign_epoch(self.leader_epoch)
@@ -548,7 +555,7 @@ class Partition:
     def remove(self) -> None:
         """Mark the replica as deleted and fail its waiters."""
         self.removed = True
-        self.log.on_reconciled = None
+        self.log.on_reconciled = self.log.on_roll_postponed = None
         self._release(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
 
     def _fail_waiting(self, why: ErrorCode) -> None:

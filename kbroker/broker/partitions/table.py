@@ -6,6 +6,8 @@ from typing import TYPE_CHECKING
 
 from kbroker.wire.errors import ErrorCode, RequestError
 
+from .rolls import Rolls
+
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
@@ -21,6 +23,7 @@ class PartitionTable:
     """Look-ups on the hot path: two dict reads each."""
 
     def __init__(self, image: MetadataImage) -> None:
+        self.rolls = Rolls()
         self._image = image
         self._by_name: dict[str, dict[int, Partition]] = {}
         self._by_id: dict[bytes, dict[int, Partition]] = {}

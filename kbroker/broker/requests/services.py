@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from kbroker.broker.log_dirs.moves import Moves
     from kbroker.broker.log_dirs.store import LogStore
     from kbroker.broker.partitions.fetch_sessions import FetchSessionCache
+    from kbroker.broker.partitions.partition import Partition
     from kbroker.broker.partitions.producer_ids import ProducerIdPool
     from kbroker.broker.partitions.table import PartitionTable
     from kbroker.broker.partitions.throttles import Throttle
@@ -149,6 +150,7 @@ class RequestContext:
         "connection",
         "correlation_id",
         "is_wide",
+        "on_appended",
         "partition_checks",
         "services",
         "started_s",
@@ -177,6 +179,8 @@ class RequestContext:
         self.is_wide = is_wide
         self.usage: Usage | None = None  # set while quotas exist
         self.partition_checks: tuple[Callable[[str, int], None], ...] = ()
+        # Is told the partition and the first offset of each batch that a Produce stores.
+        self.on_appended: Callable[[Partition, int], None] | None = None
         self.begun_turns: ResponseTurns | None = None  # `turns`, if anything has used them
         self._admission = admission
 

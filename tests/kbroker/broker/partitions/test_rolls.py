@@ -1,0 +1,140 @@
+"""Rolls leave the event loop free, and never come before the leader epochs are durable."""
+
+import errno
+from pathlib import PurePosixPath
+from random import Random
+
+import pytest
+import trio
+
+from kbroker.broker.handlers import produce
+from kbroker.broker.partitions.following import append_fetched
+from kbroker.broker.requests.results import completed
+from kbroker.broker.requests.services import CloseConnection
+from kbroker.compat.kit import batches, request_for
+from kbroker.storage.append_origin import Origin
+from kbroker.storage.checkpoint.checkpoint_files import read_leader_epochs
+from kbroker.storage.log.flush import flush
+from kbroker.storage.log_config import LogConfig
+from kbroker.storage.record.batch import ControlType, control_key, end_transaction_value
+from kbroker.wire.errors import ErrorCode
+from kbroker.wire.messages.produce import PartitionProduceData
+from tests.kbroker.broker.broker_parts import NOW_MS
+from tests.kbroker.broker.handlers.data_path import DataPath, batch, partition_state
+from tests.sim.disk import SimDisk
+
+SEGMENT_MS = 1000
+EARLIER_MS = NOW_MS - 2 * SEGMENT_MS
+
+
+@pytest.fixture
+def path():
+    disk = SimDisk(Random(1))
+    disk.make_dir("/data")
+    return DataPath(PurePosixPath("/data"), disk)
+
+
+def due_to_roll(path, index=0, **settings):
+    """Add a partition with an old record in each of two leader epochs, which are not saved."""
+    config = LogConfig(segment_ms=SEGMENT_MS, segment_index_bytes=4096, **settings)
+    partition = path.add("t", index, config=config)
+    for epoch in (5, 6):
+        partition.apply(partition_state(1, leader_epoch=epoch))
+        partition.append(batch(b"old", timestamp=EARLIER_MS), EARLIER_MS, Origin.CLIENT)
+    return partition
+
+
+def begin(path, *indexes, acks=1):
+    """Call the Produce handler, and then reuse the buffers as a connection does."""
+    request, buffers = request_for.produce("t", None, acks=acks), [batch(b"v") for _ in indexes]
+    request.topic_data[0].partition_data = list(map(PartitionProduceData, indexes, buffers))
+    result = produce.handle(request, path.context(0, 12))
+    for each in buffers:
+        each[:] = bytes(len(each))
+    return result
+
+
+async def outcomes(result):
+    (topic,) = (await completed(result)).responses
+    return [(each.error_code, each.base_offset) for each in topic.partition_responses]
+
+
+def base_offsets(partition):
+    return [each.base_offset for each in partition.log.segments]
+
+
+@pytest.mark.parametrize("timestamps", ["CreateTime", "LogAppendTime"])
+async def test_a_produce_saves_new_epochs_in_a_thread_before_it_rolls(path, timestamps):
+    partition = due_to_roll(path, message_timestamp_type=timestamps)
+    path.add("t", 1)
+    temporary = f"{partition.log.epochs.path}.tmp"
+    path.disk.put(temporary, b"")
+    path.disk.hold_syncs(temporary).set()  # which fails on the event loop
+    assert await outcomes(begin(path, 0, 1)) == [(0, 2), (0, 0)]
+    assert base_offsets(partition) == [0, 2]
+    assert read_leader_epochs(path.disk, partition.log.epochs.path) == [(5, 0), (6, 1)]
+
+
+@pytest.mark.parametrize("requests", [[range(8)], [[each] for each in range(8)]])
+async def test_other_tasks_run_between_the_rolls_of_many_partitions(path, requests):
+    partitions, counts = [due_to_roll(path, index) for index in range(8)], set()
+    for each in partitions:
+        flush(each.log)
+    async with trio.open_nursery() as nursery:
+        for indexes in requests:
+            nursery.start_soon(completed, begin(path, *indexes))
+        while nursery.child_tasks:
+            await trio.lowlevel.checkpoint()
+            counts.add(sum(len(each.log.segments) - 1 for each in partitions))
+    assert counts == set(range(9))
+
+
+async def test_a_leader_that_is_replaced_before_the_roll_refuses_the_batch(path):
+    partition = due_to_roll(path)
+    acknowledged, silent = begin(path, 0), begin(path, 0, acks=0)
+    partition.apply(partition_state(2, (1, 2), leader_epoch=7))
+    assert await outcomes(acknowledged) == [(ErrorCode.NOT_LEADER_OR_FOLLOWER, -1)]
+    with pytest.raises(CloseConnection):
+        await silent
+    assert partition.log_end_offset == 2
+
+
+@pytest.mark.parametrize(
+    ("error", "outcome"), [(errno.ENOSPC, (0, 2)), (errno.EIO, (ErrorCode.KAFKA_STORAGE_ERROR, -1))]
+)
+async def test_a_partition_whose_epochs_cannot_be_saved_does_not_roll(path, error, outcome):
+    partitions = [due_to_roll(path, index) for index in (0, 1)]
+    path.disk.fail_next("append", error, partitions[0].log.epochs.path)
+    assert await outcomes(begin(path, 0, 1)) == [outcome, (0, 2)]
+    assert list(map(base_offsets, partitions)) == [[0], [0, 2]]
+
+
+def test_a_follower_postpones_its_roll_until_a_flush_has_saved_the_epochs(path):
+    def replicate(offset):
+        records = batches.batch(b"v", timestamps=[NOW_MS], base_offset=offset, leader_epoch=6)
+        append_fetched(partition, memoryview(records), 0, 0, NOW_MS)
+
+    partition = due_to_roll(path)
+    partition.apply(partition_state(2, (1, 2), leader_epoch=7))
+    replicate(2)
+    assert (base_offsets(partition), path.flush_requests) == ([0], [partition])
+    flush(partition.log)
+    replicate(3)
+    assert base_offsets(partition) == [0, 3]
+
+
+def test_an_abort_marker_stays_with_its_index_entry_if_the_epochs_are_saved_meanwhile(path):
+    partition = due_to_roll(path)
+    partition.request_flush = lambda each: flush(each.log)
+    record = batches.batch(b"v", timestamps=[EARLIER_MS], producer=(1, 0, 0), is_transactional=True)
+    partition.append(memoryview(record), NOW_MS, Origin.CLIENT)
+    marker = batches.batch(
+        end_transaction_value(0),
+        key=control_key(ControlType.ABORT),
+        timestamps=[NOW_MS],
+        producer=(1, 0, -1),
+        is_transactional=True,
+        is_control=True,
+    )
+    partition.append_marker(bytearray(marker), NOW_MS, 0)
+    assert (base_offsets(partition), partition.log.recovery_point) == ([0], 3)
