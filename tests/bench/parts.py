@@ -164,6 +164,16 @@ PARTS = {
             _row("stalls.metadata.response", "Metadata, 10,000 partitions: response", "ms", 0),
         ),
     ),
+    "rolls": Part(
+        f"One Produce makes {_FULL.rolled_partitions} partitions roll by `segment.ms`, while "
+        "another client sends ApiVersions every millisecond.",
+        (
+            _row("rolls.first", "first roll after a restart: longest ping", "ms", 1, ratio=3),
+            _row("rolls.first.response", "first roll after a restart: response", "ms", 0),
+            _row("rolls.later", "next roll: longest ping", "ms", 1, ratio=3),
+            _row("rolls.later.response", "next roll: response", "ms", 0),
+        ),
+    ),
     "transactions": Part(
         "A small transaction has one record in each of two partitions. The large ones follow a GB "
         "without transactions. The compacted log has 1 KB records with 100,000 keys.",

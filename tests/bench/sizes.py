@@ -31,6 +31,7 @@ class Sizes:
     keyed_records: int = 600_000
     searches: int = 300  # by time
     described_groups: int = 2_000
+    rolled_partitions: int = 500
     first_starts: int = 5  # of each library
     further_starts: int = 200
     spring_starts: int = 7  # after its first
@@ -60,6 +61,7 @@ QUICK = Sizes(
     keyed_records=20_000,
     searches=10,
     described_groups=100,
+    rolled_partitions=20,
     first_starts=1,
     further_starts=3,
     spring_starts=1,
