@@ -17,9 +17,8 @@ import os
 import sys
 import threading
 import time
-from functools import cache, partial
+from functools import partial
 from importlib.machinery import SourceFileLoader
-from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import trio
@@ -30,18 +29,16 @@ from kbroker.broker.partitions.turns import TimedTurn
 from kbroker.storage.disk.os_disk import OsDisk, OsFile
 
 from .sim.disk import SimDisk, SimFile
+from .sim.loop_syncs import MAY_SYNC, OURS, ROOT, forbidden_callers, real_path
 
 if TYPE_CHECKING:
     from collections.abc import Callable
-    from types import FrameType
 
 TURN_S_MAX = 0.1
 ADDITIONS = 100_000
 ADDITIONS_S = 0.004  # on a machine for which TURN_S_MAX is meant
 WALL = os.environ.get("KBROKER_TURNS") == "wall"
 OFF = os.environ.get("KBROKER_TURNS") == "off" or sys.platform == "win32"
-ROOT = str(Path(__file__).parent.parent)
-OURS = tuple(f"{ROOT}/{folder}/" for folder in ("kbroker", "wire", "storage", "controller"))
 # Tasks that block no client: a command's, and the one that starts and stops a broker.
 ALONE = tuple(
     f"{ROOT}/kbroker/{name}"
@@ -69,25 +66,12 @@ WAITING_FUNCTIONS = (
     *((OsFile, "fsync"), (OsDisk, "fsync_dir")),
     *((SimFile, "fsync"), (SimDisk, "fsync_dir")),
 )
-START_OVER = "kbroker/broker/metadata_log/log.py:MetadataLog.start_over_at"
 # Waiting is allowed below these functions, or anywhere in these files.
-MAY_WAIT = frozenset(
+MAY_WAIT = MAY_SYNC | frozenset(
     (
-        # Before any client is served: logs are opened after a crash.
-        *("storage/loader/log_loader.py", "storage/log_dir/log_dir.py:LogDir.promote_found_future"),
-        # Likewise, a topic that was deleted while the broker was down gives way to a new one.
-        "storage/log_dir/log_dir.py:LogDir.set_aside",
-        "storage/log_dir/offset_checkpoints.py:OffsetCheckpoints.write_without",
-        # Once, when a segment follows one that recovery has truncated.
-        "storage/log/recovery_point.py:Durability.sync_before_roll",
-        # Once, at the first roll after a change of leader.
-        "storage/log/unified_log.py:Log._save_epochs",
+        # Before any client is served: moves between log directories go on after a restart.
+        "storage/log_dir/log_dir.py:LogDir.promote_found_future",
         "kbroker/broker/log_dirs/moves.py:Moves.resume",
-        # A future log replaces the current one between two requests, and may restart once.
-        "kbroker/broker/log_dirs/moves.py:Moves._exchange",
-        "storage/log/truncation.py:truncate_fully_and_start_at",
-        # After an election, where a follower's metadata log gives way to its leader's.
-        *("kbroker/broker/metadata_log/log.py:MetadataLog.truncate_to", START_OVER),
         # Trio looks up numbers at once, which waits for nothing, and names in a thread.
         "kbroker/common/network/transport.py:SocketNetwork.open_stream",
         # It binds the numeric address that it had before.
@@ -158,9 +142,7 @@ class Turns(trio.abc.Instrument):
         task = self._turn.task
         if task is not None:
             self._turn.task = None  # the calls below are the checker's own
-            frames = _frames()
-            if not any(MAY_WAIT & {path, f"{path}:{name}"} for path, name, _ in frames):
-                callers = " < ".join(f"{path}:{line} {name}" for path, name, line in frames[:8])
+            if (callers := forbidden_callers(MAY_WAIT)) is not None:
                 self.faults.append(f"{task.name} calls {what}: {callers}")
             self._turn.task = task
 
@@ -233,22 +215,5 @@ def is_ours(task: trio.lowlevel.Task) -> bool:
     code = getattr(task.coro, "cr_code", None)
     if code is None:
         return False
-    path = _path(code.co_filename)
+    path = real_path(code.co_filename)
     return path.startswith(OURS) and not path.startswith(ALONE)
-
-
-@cache
-def _path(file_name: str) -> str:
-    return os.path.realpath(file_name)  # kbroker/storage is a link
-
-
-def _frames() -> list[tuple[str, str, int]]:
-    """Return path, function and line of the product's frames on this stack, innermost first."""
-    frame: FrameType | None = sys._getframe()
-    found = []
-    while frame is not None:
-        path = _path(frame.f_code.co_filename)
-        if path.startswith(OURS):
-            found.append((path.removeprefix(f"{ROOT}/"), frame.f_code.co_qualname, frame.f_lineno))
-        frame = frame.f_back
-    return found

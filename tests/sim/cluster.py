@@ -38,7 +38,8 @@ from kbroker.storage.errors import DiskError
 
 from .disk import PowerLoss, SimDisk
 from .hosts import Wires
-from .jobs import pause, without_threads
+from .jobs import at_work, pause, without_threads
+from .loop_syncs import MAY_SYNC, forbidden_callers
 from .process import Process, current
 from .world import World
 
@@ -88,9 +89,12 @@ class Observer:
 
 
 class NodeDisk(SimDisk):
-    """A disk whose calls take virtual time, in the calling thread or in the event loop."""
+    """A disk whose calls take virtual time, in the calling thread or in the event loop.
 
-    def __init__(self, world: World, name: str) -> None:
+    A sync on the event loop of a serving broker ends the simulation: see `loop_syncs.py`.
+    """
+
+    def __init__(self, world: World, name: str, is_serving: Callable[[], bool]) -> None:
         super().__init__(world.rng(f"disk of {name}"))
         self.sync_s = SYNC_S
         self.is_gone = False  # for a process that was killed
@@ -99,12 +103,15 @@ class NodeDisk(SimDisk):
         self.before_call: Callable[[str, str], None]
         self._world = world
         self._name = name
+        self._is_serving = is_serving
         self._times = world.rng(f"times of the disk of {name}")
 
     def call(self, operation: str, path: str, part: Callable[[], object] | None = None) -> None:
         if self.is_gone:
             raise PowerLoss
         is_sync = operation in ("fsync", "fsync_dir")
+        if is_sync or operation == "syncfs":
+            self._check_sync(path)
         seconds = self._times.uniform(*(self.sync_s if is_sync else CALL_S))
         self._take(seconds)
         self._world.note(f"{self._name} {operation} {path}")
@@ -115,6 +122,15 @@ class NodeDisk(SimDisk):
             if is_sync:
                 self.injected[error.reason] = inf  # a failed sync lasts until a restart
             raise
+
+    def _check_sync(self, path: str) -> None:
+        is_on_loop = not at_work and current and current[-1].name == self._name
+        if is_on_loop and self._is_serving() and (callers := forbidden_callers(MAY_SYNC)):
+
+            def fail() -> None:
+                raise AssertionError(f"{self._name} syncs {path} on its event loop: {callers}")
+
+            self._world.after(0, fail)  # outside the broker, which could catch it
 
     def check_room(self, path: str, more: int) -> None:
         try:
@@ -165,7 +181,7 @@ class Node:
     ) -> None:
         self.id = node_id
         self.name = f"node{node_id}"
-        self.disk = NodeDisk(world, self.name)
+        self.disk = NodeDisk(world, self.name, lambda: self.is_ready)
         self.observe(Observer())
         self.disk.make_dir(DATA)
         self.disk.fsync_dir("/")

@@ -65,6 +65,21 @@ def test_a_seed_gives_the_same_run_in_another_process(seed: int, storm: str) -> 
     assert difference(seed, storm) is None
 
 
+def test_a_sync_on_the_event_loop_of_a_serving_broker_ends_the_simulation(monkeypatch) -> None:
+    async def sync_without_a_thread(self, plan, flushed) -> None:
+        plan.run()
+
+    async def story(cluster: SimCluster) -> None:
+        await cluster.ready()
+        async with cluster.client() as client:
+            await create_topic(client, "t", 1, 1, {})
+            await write(cluster, client, b"a")
+
+    monkeypatch.setattr("kbroker.broker.partitions.flusher.Flusher._run", sync_without_a_thread)
+    with pytest.raises(AssertionError, match=r"node1 syncs /data/t-0/.* event loop: .*Flusher"):
+        run(story)
+
+
 def test_another_seed_gives_another_run() -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
