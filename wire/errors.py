@@ -6,10 +6,7 @@ Codes, names, retriability and default texts are those of the newest release tha
 
 from __future__ import annotations
 
-import logging
 from enum import IntEnum
-
-logger = logging.getLogger("kbroker.requests")
 
 
 class ProtocolError(ValueError):
@@ -411,17 +408,3 @@ class ErrorCode(IntEnum):
         "details.",
     )
     CONTROLLER_ID_NOT_REGISTERED = (136, "The given controller ID was not registered.")
-
-
-def refusal(error: Exception, what: str) -> RequestError:
-    """Convert the error that ended `what`, a request or part of one, for the client.
-
-    A RequestError is returned as it is. An AssertionError is re-raised, since it stops the broker.
-    Any other error is logged and becomes UNKNOWN_SERVER_ERROR.
-    """
-    if isinstance(error, RequestError):
-        return error
-    if isinstance(error, AssertionError):
-        raise error
-    logger.error("%s failed", what, exc_info=error)
-    return RequestError(ErrorCode.UNKNOWN_SERVER_ERROR)

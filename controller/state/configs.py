@@ -12,11 +12,12 @@ from __future__ import annotations
 from collections import Counter
 from typing import TYPE_CHECKING, Final, TypeVar
 
+from kbroker.common.containment import refusal
 from kbroker.controller.bootstrap import MIN_INSYNC_REPLICAS
 from kbroker.controller.features import CORDONED_DIRECTORIES_SINCE
 from kbroker.controller.topic_names import invalid_topic_name
 from kbroker.wire.codes import ConfigOperation, ResourceType
-from kbroker.wire.errors import ErrorCode, RequestError, refusal
+from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages import alter_configs
 from kbroker.wire.messages.incremental_alter_configs import (
     AlterConfigsResourceResponse,

@@ -8,7 +8,8 @@ from __future__ import annotations
 from collections import Counter
 from typing import TYPE_CHECKING, Final
 
-from kbroker.wire.errors import ErrorCode, RequestError, refusal
+from kbroker.common.containment import refusal
+from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.create_partitions import (
     CreatePartitionsResponse,
     CreatePartitionsTopicResult,

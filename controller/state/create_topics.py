@@ -8,10 +8,11 @@ from __future__ import annotations
 from functools import cache
 from typing import TYPE_CHECKING
 
+from kbroker.common.containment import refusal
 from kbroker.controller.image.parts import collision_key
 from kbroker.controller.topic_names import CLUSTER_METADATA, INTERNAL_TOPICS, invalid_topic_name
 from kbroker.wire.codes import ResourceType
-from kbroker.wire.errors import ErrorCode, RequestError, refusal
+from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.create_topics import (
     CreatableTopicConfigs,
     CreatableTopicResult,

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from kbroker.common.containment import refusal
 from kbroker.controller.features import DIRECTORY_ASSIGNMENT_SINCE
 from kbroker.controller.image.parts import (
     DAMAGED_DIRECTORY,
@@ -15,7 +16,7 @@ from kbroker.controller.image.parts import (
     MIGRATING_DIRECTORY,
     UNASSIGNED_DIRECTORY,
 )
-from kbroker.wire.errors import ErrorCode, RequestError, refusal
+from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.assign_replicas_to_dirs import (
     AssignReplicasToDirsResponse,
     AssignReplicasToDirsResponseDirectoryData,

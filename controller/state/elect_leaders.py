@@ -7,8 +7,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from kbroker.common.containment import refusal
 from kbroker.controller.image.parts import NO_LEADER
-from kbroker.wire.errors import ErrorCode, RequestError, refusal
+from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.elect_leaders import (
     ElectLeadersResponse,
     PartitionResult,

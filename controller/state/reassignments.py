@@ -7,7 +7,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.wire.errors import ErrorCode, RequestError, refusal
+from kbroker.common.containment import refusal
+from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsResponse,
     ReassignablePartitionResponse,

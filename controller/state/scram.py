@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from kbroker.common.containment import refusal
 from kbroker.common.security.credentials import ITERATIONS_MAX, ITERATIONS_MIN, SCRAM_BY_CODE
 from kbroker.controller.features import SCRAM_SINCE
-from kbroker.wire.errors import ErrorCode, RequestError, refusal
+from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.alter_user_scram_credentials import (
     AlterUserScramCredentialsRequest,
     AlterUserScramCredentialsResponse,

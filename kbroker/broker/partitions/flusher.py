@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 
 import trio
 
+from kbroker.common.containment import contain
 from kbroker.storage.errors import DiskError, DiskFull
 from kbroker.storage.log.flush import abandon_flush, begin_flush, finish_flush
 
@@ -92,6 +93,11 @@ class Flusher:
                     return
                 pause_s = SHORTAGE_PAUSE_S
                 partition.flushed(plan.end_offset)
+        except Exception as error:
+            contain(error, f"the flush of {partition}", log)
+            # It is unknown what is durable, as after a failed fsync.
+            partition.log.fail(DiskError(partition.log.directory.log_dir, repr(error)))
+            partition.go_offline()
         finally:
             self._busy.discard(partition)
 

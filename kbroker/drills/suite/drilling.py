@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Final, NotRequired, TypedDict
 
 import trio
 
+from kbroker.common.jobs import keep_running
 from kbroker.drills.monitor import Monitor
 from kbroker.drills.timeline import Noted
 from kbroker.harness.check.events import Written
@@ -142,7 +143,7 @@ class Drilling(Monitor):
         """
         self._path = f"{directory}/{os.urandom(8).hex()}.json"
         await self.save(is_final=False)
-        self._hub.nursery.start_soon(self._keep_saving)
+        self._hub.nursery.start_soon(keep_running, "saving the drill's report", self._keep_saving)
 
     async def _keep_saving(self) -> None:
         while self._path is not None:

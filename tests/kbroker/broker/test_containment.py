@@ -21,6 +21,7 @@ from tests.sim.cluster import simulate
 from .broker_requests import one
 from .context import pass_time
 from .log_dirs.two_dirs import TwoDirs, elsewhere
+from .node import test_replicated_transactions as transactions
 from .node.replicated import create_on, in_sync, produce, produce_in_the_end, values_of
 from .node.several import NODES, settings
 
@@ -229,3 +230,24 @@ async def test_a_failure_during_a_cancellation_is_contained_and_the_cancellation
             raise BaseExceptionGroup("", [cancelled, Planted()]) from None
     assert scope.cancelled_caught
     assert caplog.messages == ["a job failed"]
+
+
+async def test_a_failed_flush_costs_only_its_replica(plant, autojump_clock):
+    async with Machine().broker(TopicSpec("t", 2, {"flush.messages": "1"})) as client:
+        plant("broker.partitions.flusher:finish_flush", KeyError)
+        assert (await client.produce("t", one(b"a")))[0] is ErrorCode.KAFKA_STORAGE_ERROR
+        assert await client.produce("t", one(b"a"), index=1) == (ErrorCode.NONE, 0)
+
+
+@pytest.mark.parametrize(
+    "place",
+    [
+        "broker.coordinators.transaction.marker_sender:_writable",
+        "broker.coordinators.transaction.marker_writer:MarkerWriter.write",
+        "broker.coordinators.transaction.marker_writer:Written.wait",
+    ],
+)
+def test_a_transaction_completes_after_a_failed_marker(place, plant, caplog):
+    plant(place)
+    transactions.test_transaction_markers_reach_partition_leaders_on_other_nodes(12, True)
+    assert logged(caplog) == [place]

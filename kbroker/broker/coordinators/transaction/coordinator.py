@@ -20,6 +20,7 @@ from kbroker.broker.coordinators.runtime.result import Parked
 from kbroker.broker.coordinators.runtime.shard import CoordinatedTopic
 from kbroker.broker.errors import refusal
 from kbroker.broker.partitions.turns import ResponseTurns
+from kbroker.common.jobs import run_contained
 from kbroker.common.patterns import Pattern, PatternError
 from kbroker.common.steps import ENTRIES_A_STEP, ENTRY_COST, STEP_COST_MAX, converted
 from kbroker.controller.topic_names import TRANSACTION_STATE
@@ -334,7 +335,9 @@ class TransactionCoordinator(Coordinator[TransactionShard]):
                 self._markers.send(ending, list(ending.missing))
             case TimedOut(_, transactional_id):
                 assert self._nursery is not None, "the coordinator is not running"
-                self._nursery.start_soon(self._abort, transactional_id)
+                self._nursery.start_soon(
+                    run_contained, "aborting a transaction", self._abort, transactional_id
+                )
 
     def _complete(self, ending: Ending) -> bool:
         """Complete a transaction whose markers are written. Return False if the write fails."""

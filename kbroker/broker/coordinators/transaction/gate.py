@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 import trio
 
 from kbroker.broker.coordinators.runtime.peers import until_replaced
+from kbroker.common.containment import contained
 from kbroker.controller.image.parts import NO_LEADER
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.add_partitions_to_txn import (
@@ -161,7 +162,9 @@ class TransactionGate:
             self._gathered[broker_id] = left
             if not sent:
                 continue
-            codes = await self._answer_of(broker_id, [each.entry for each in sent.values()])
+            codes: dict[str, Codes] = {}
+            with contained(f"AddPartitionsToTxn to broker {broker_id}"):
+                codes = await self._answer_of(broker_id, [each.entry for each in sent.values()])
             for transactional_id, each in sent.items():
                 each.codes = codes.get(transactional_id) or _all(
                     each.entry, ErrorCode.NETWORK_EXCEPTION

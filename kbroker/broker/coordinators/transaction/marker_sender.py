@@ -8,12 +8,14 @@ as soon as their partition has another leader.
 
 from __future__ import annotations
 
+from contextlib import contextmanager
 from typing import TYPE_CHECKING, Final
 
 import trio
 
 from kbroker.broker.coordinators.runtime.marker import Marker
 from kbroker.broker.partitions.turns import TimedTurn
+from kbroker.common.containment import contain, contained
 from kbroker.controller.image.parts import NO_LEADER
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.write_txn_markers import (
@@ -26,7 +28,7 @@ from .state import by_topic
 
 if TYPE_CHECKING:
     import logging
-    from collections.abc import Callable, Iterable
+    from collections.abc import Callable, Iterable, Iterator
 
     from kbroker.broker.coordinators.runtime.partition import CoordinatedPartition
     from kbroker.broker.coordinators.runtime.peers import Peers
@@ -128,7 +130,8 @@ class MarkerSender:
             turn = TimedTurn(TURN_S)
             for ending, partitions in again.items():
                 await turn.next()
-                self.send(ending, partitions)
+                with self._retried_after_error(ending, partitions):
+                    self.send(ending, partitions)
 
     def send(self, ending: Ending, partitions: Iterable[TopicPartition]) -> None:
         """Write or send the transaction's marker to these partitions."""
@@ -155,8 +158,21 @@ class MarkerSender:
         self._settle(ending)
 
     def _settle(self, ending: Ending) -> None:
-        if not ending.missing and ending.is_current and not self._complete(ending):
+        if not ending.missing and ending.is_current:
+            with contained("the completion of a transaction"):
+                if self._complete(ending):
+                    return
             self._retry(ending, [])
+
+    @contextmanager
+    def _retried_after_error(
+        self, ending: Ending, partitions: list[TopicPartition]
+    ) -> Iterator[None]:
+        try:
+            yield
+        except Exception as error:
+            contain(error, f"the transaction marker of {ending.transactional_id!r}", self._log)
+            self._retry(ending, [key for key in partitions if key in ending.missing])
 
     def _retry(self, ending: Ending, partitions: Iterable[TopicPartition]) -> None:
         self._again.setdefault(ending, []).extend(partitions)
@@ -183,15 +199,19 @@ class MarkerSender:
     # This broker's partitions
 
     def _write(self, ending: Ending, partitions: list[TopicPartition]) -> None:
-        written = self._writer.write(ending.marker, partitions)
-        self._take(ending, written.codes.items())
-        if written.waiting:
-            assert self._nursery is not None
-            self._nursery.start_soon(self._wait, ending, written)
+        with self._retried_after_error(ending, partitions):
+            written = self._writer.write(ending.marker, partitions)
+            self._take(ending, written.codes.items())
+            if written.waiting:
+                assert self._nursery is not None
+                self._nursery.start_soon(self._wait, ending, partitions, written)
 
-    async def _wait(self, ending: Ending, written: Written) -> None:
-        codes = await written.wait()
-        self._take(ending, codes.items())
+    async def _wait(
+        self, ending: Ending, partitions: list[TopicPartition], written: Written
+    ) -> None:
+        with self._retried_after_error(ending, partitions):
+            codes = await written.wait()
+            self._take(ending, codes.items())
         self._settle(ending)
 
     async def _write_in_turns(self, ending: Ending, partitions: list[TopicPartition]) -> None:
@@ -253,14 +273,16 @@ class MarkerSender:
         return None if found is None else found.leader
 
     async def _send_to(self, broker_id: int, sent: dict[Ending, list[TopicPartition]]) -> None:
-        request = WriteTxnMarkersRequest(
-            markers=[_writable(ending.marker, partitions) for ending, partitions in sent.items()]
-        )
         codes: dict[tuple[int, TopicPartition], ErrorCode] = {}
         try:
+            request = WriteTxnMarkersRequest(
+                markers=[_writable(ending.marker, keys) for ending, keys in sent.items()]
+            )
             codes = _codes(await self._peers.ask(broker_id, request))
         except RequestError as error:
             self._log.debug("broker %d has not taken %d markers: %s", broker_id, len(sent), error)
+        except Exception as error:
+            contain(error, f"sending markers to broker {broker_id}", self._log)
         for ending, partitions in sent.items():
             producer_id = ending.transaction.producer_id
             unanswered = ErrorCode.NETWORK_EXCEPTION

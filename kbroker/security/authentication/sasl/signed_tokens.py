@@ -16,6 +16,7 @@ import jwt
 import trio
 from cryptography.exceptions import UnsupportedAlgorithm
 
+from kbroker.common.containment import contain
 from kbroker.config import BrokerConfig as Keys
 
 from .endpoint import Endpoint, EndpointError
@@ -135,6 +136,8 @@ class SignedValidator:
                 await self._load()
             except EndpointError as error:
                 self._complain(error)
+            except Exception as error:
+                contain(error, "refreshing the JWKS")
 
     async def _load(self) -> None:
         settings = self._settings
