@@ -42,7 +42,7 @@ consumer.close()
     ("broken", "failures", "sentence", "has_note"),
     [
         (
-            "records.ProduceWatch.handled = records.FetchWatch.arrived = "
+            "records.ProduceWatch.serving = records.FetchWatch.arrived = "
             "records.MetadataWatch.ended = groups.SyncWatch.serving = groups.CommitWatch._commits",
             5,
             "observing Produce requests, so these rules are off: stored-twice,",

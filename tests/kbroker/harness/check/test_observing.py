@@ -222,3 +222,20 @@ def test_commits_that_are_refused_show_their_order(kafka):
                 consumer.commit(each, asynchronous=False)
     found = [(each.rule, each.offsets) for each in kafka.findings(clear=True)]
     assert found == [("commit-goes-back", [2, 1])]
+
+
+@pytest.mark.kafka(topics=["orders"], check=True, settings={"log.roll.ms": 1000})
+def test_a_batch_that_starts_a_new_segment_is_seen_as_stored(kafka):
+    old, new = (
+        request_for.produce("orders", batch(b"%d" % at, timestamps=[at])) for at in (1, 5000)
+    )
+    ask(kafka, old, 9, client_id="app")
+    with (
+        socket.create_connection((kafka.host, kafka.port), TIMEOUT_S) as client,
+        kafka.faults.add(api="Produce", count=1, disconnect="after"),
+    ):
+        client.sendall(sized(request_frame(new, 9, 1, "app")))
+        assert not client.recv(1000)
+    ask(kafka, new, 9, client_id="app")
+    errors = [each.rule for each in kafka.findings(clear=True) if each.level == "error"]
+    assert errors == ["stored-twice"]

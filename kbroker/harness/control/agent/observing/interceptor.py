@@ -103,12 +103,9 @@ class Interceptor:
         self, api: str, watch: Watch[Any], begin: Begin, request: Any, ctx: RequestContext
     ) -> Result:
         served = self._guard(api, watch.serving, request)
-        try:
-            if served is None:
-                return awaitable(begin(request, ctx))
-            return follow(lambda: awaitable(begin(request, ctx)), partial(self._guard, api, served))
-        finally:
-            self._guard(api, watch.handled)
+        if served is None:
+            return awaitable(begin(request, ctx))
+        return follow(lambda: awaitable(begin(request, ctx)), partial(self._guard, api, served))
 
     def _guard(self, api: str, step: Callable[..., Any], *arguments: Any) -> Any:
         """Return the result of a step of a watch, or None if the API is not observed any more."""

@@ -38,13 +38,13 @@ from .watch import Watch, place_of
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from kbroker.broker.partitions.partition import Partition
     from kbroker.storage.record.batch import BatchHeader
 
     from .watch import Ended
 
 LATEST: Final = -1  # as the timestamp of ListOffsets
 READ_COMMITTED: Final = 1
-FORMAT_2_VERSION: Final = 3  # of Produce
 # Checking whether the client has disconnected costs a system call, so only requests that took
 # longer than this are checked.
 SLOW_S: Final = 0.02
@@ -73,36 +73,20 @@ class ProduceWatch(Watch[ProduceRequest]):
                         partition_count=1 if topic is None else len(topic.partitions),
                     )
 
-    def serving(self, request: ProduceRequest) -> Ended | None:
-        self._ends = [
-            (write, partition, partition.log.log_end_offset)
-            for key, write in self._writes.items()
-            if (partition := self.ctx.services.partitions.get(*key)) is not None
-        ]
-        return self._note_converted if self.ctx.api_version < FORMAT_2_VERSION else None
+    def serving(self, request: ProduceRequest) -> None:
+        for key, write in self._writes.items():
+            if (partition := self.ctx.services.partitions.get(*key)) is not None:
+                write.is_compacted = partition.log.config.compacts
+        self.ctx.on_appended = self._note_appended
 
-    def _note_converted(self, response: Any, failure: str | None) -> None:
-        """Take offsets from the response: old formats are appended after the handler returns."""
-        offsets = {
-            (entry.name, each.index): each.base_offset
-            for entry in (response.responses if response else ())
-            for each in entry.partition_responses
-        }
-        for write, partition, _ in self._ends:
-            offset = offsets.get((partition.topic, partition.index), NO_OFFSET)
-            if offset != NO_OFFSET:
-                write.offset, write.leader_epoch = offset, partition.leader_epoch
-                write.has_followers = len(partition.replicas) > 1
-
-    def handled(self) -> None:
-        """Find the appended offsets from the logs, because a response with an error has none."""
-        for write, partition, end_offset in self._ends:
-            write.is_compacted = partition.log.config.compacts
-            if partition.log.log_end_offset > end_offset:
-                write.offset, write.leader_epoch = end_offset, partition.leader_epoch
-                write.has_followers = len(partition.replicas) > 1
+    def _note_appended(self, partition: Partition, offset: int) -> None:
+        """Note where a batch is stored, because a response with an error does not say so."""
+        if (write := self._writes.get((partition.topic, partition.index))) is not None:
+            write.offset, write.leader_epoch = offset, partition.leader_epoch
+            write.has_followers = partition.is_replicated
 
     def ended(self, response: Any, failure: str | None) -> None:
+        self.ctx.on_appended = None  # or only the garbage collector could free the request
         is_slow = monotonic_s() - self._arrived_s > SLOW_S
         connection = self.ctx.connection
         if is_slow and not self.observer.is_connected(connection):
@@ -117,7 +101,7 @@ class ProduceWatch(Watch[ProduceRequest]):
                 if write is not None and each.error_code:
                     write.failure = request_failure = ErrorCode(each.error_code).name
                 elif write is not None and write.transactional_id is not None:
-                    write.offset = each.base_offset  # it may have waited for its coordinator first
+                    write.offset = each.base_offset  # also of a retry that is not stored again
         by = self.origin()
         for write in self._writes.values():
             write.by, write.epoch_s = by, time.time() - monotonic_s()

@@ -54,9 +54,6 @@ class Watch(Generic[RequestT]):
         """
         return None
 
-    def handled(self) -> None:
-        """Look at the broker as soon as the handler returns, which may be before it responds."""
-
     def ended(self, response: Any, failure: str | None) -> None:
         """Look at the response that the client gets, or at the failure (see `Ended`)."""
 
