@@ -16,8 +16,9 @@ from kbroker.storage.errors import InvalidRecord
 if TYPE_CHECKING:
     from types import ModuleType
 
-__all__ = ["MALFORMED", "WHY_NOT_COMPILED", "check", "invalid_record", "scanner"]
+__all__ = ["COMPILED", "MALFORMED", "WHY_NOT_COMPILED", "check", "invalid_record", "scanner"]
 
+COMPILED = f"{__package__}.compiled_scanner"
 # The errors that the scanner raises for malformed records.
 MALFORMED = (IndexError, ValueError)
 
@@ -32,7 +33,7 @@ def invalid_record(error: Exception) -> InvalidRecord:
 def _load_compiled() -> ModuleType | str:
     """Return the compiled scanner, or the reason why it cannot be used."""
     try:
-        compiled = import_module(".compiled_scanner", __package__)
+        compiled = import_module(COMPILED)
     except ModuleNotFoundError:
         return "the record scanner was not compiled when kbroker was installed"
     except ImportError as error:

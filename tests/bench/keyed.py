@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.compat.brokers import CommandBroker
 from kbroker.compat.raw import RawClient
+from kbroker.storage.record.scanning import COMPILED
 from kbroker.wire.messages.list_offsets import (
     ListOffsetsPartition,
     ListOffsetsRequest,
@@ -38,8 +39,7 @@ TINY_RECORDS = 48_000  # with a key of ten bytes and no value, they take 1 MB
 # The cleaner's work is not to be measured.
 COMPACTED = {"cleanup.policy": "compact", "min.compaction.lag.ms": "1000000000"}
 UNCOMPILED = (
-    "import sys; sys.modules['kbroker.storage.record.compiled_scanner'] = None; "
-    "from kbroker.cli import main; sys.exit(main())"
+    f"import sys; sys.modules[{COMPILED!r}] = None; from kbroker.cli import main; sys.exit(main())"
 )
 
 

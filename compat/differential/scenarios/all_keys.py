@@ -58,11 +58,11 @@ def of_a_broker(peer: Peer) -> None:
     ):
         request = describe(kind, name, synonyms=True)
         answer = peer.quietly(request, version, DescribeConfigsResponse)
-        # Everything set at startup is described, including the release that kbroker imitates.
+        # Everything set at startup is described, including the keys that kbroker's launchers set.
         configs = {
             one.name: said(one)
             for one in answer.results[0].configs
-            if one.name != "kbroker.release"
+            if one.name not in ("kbroker.release", "kbroker.local.node.ids")
             and (one.name not in OWN_KEYS or one.config_type)  # set, but unknown in this release
         }
         peer.note(step, dict(sorted(configs.items())))

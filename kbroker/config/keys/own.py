@@ -58,6 +58,7 @@ class OwnKeys(Keyed):
         False,
         doc="Whether the conveniences are off that can hide a client's bugs: an automatically "
         "created topic is unknown at first, coordinators load first, "
+        "a transaction is still ending when the next begins, "
         "and the registry refuses the requests that Confluent's refuses. If it is not set, "
         "kbroker.chaos implies all but the last.",
     )

@@ -1,5 +1,6 @@
 """The fixtures of this folder. `.ci/full windows` runs its tests."""
 
+import os
 import subprocess
 import sys
 
@@ -7,7 +8,7 @@ import pytest
 
 from tests.interop.hosts import is_in_own_network
 
-from . import supplies, wine
+from . import wine
 from .brokers import WindowsKbroker
 
 
@@ -16,9 +17,12 @@ def wheel(tmp_path_factory):
     """Build the wheel from a copy, since setuptools leaves files in the source and reuses them."""
     folder = tmp_path_factory.mktemp("wheel")
     source = wine.checkout(folder / "source")
-    pip = [sys.executable, "-m", "pip", "wheel", "--quiet", "--no-deps", "--no-index"]
-    options = ["--find-links", supplies.wheels(), "--wheel-dir", folder]
-    subprocess.run([*pip, *options, source], check=True)
+    pip = [sys.executable, "-m", "pip", "wheel", "--quiet", "--no-deps", "--wheel-dir", folder]
+    subprocess.run(
+        [*pip, "--no-index", "--no-build-isolation", source],
+        env=os.environ | {"KBROKER_COMPILE": "never"},
+        check=True,
+    )
     (built,) = folder.glob("kbroker-*.whl")
     return built
 

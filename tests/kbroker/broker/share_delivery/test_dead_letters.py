@@ -47,9 +47,11 @@ async def test_a_dead_letter_omits_a_value_that_exceeds_the_decompression_limit(
     autojump_clock, limit, copied
 ):
     settings = {"kbroker.max.decompressed.batch.bytes": str(limit)}
-    async with running(settings, CONFIG, topics=[QUEUE]) as rig:
+    machine = Machine()
+    async with running(machine=machine) as rig:  # the lower limit would refuse it
         batch = build_batch([NewRecord(NOW_MS, None, bytes(400))], codec=Codec.GZIP)
         await rig.client.produce("t", batch)
+    async with running(settings, CONFIG, machine, [QUEUE]) as rig:
         session = await rig.session()
         await session.fetch()
         await session.acknowledge((0, 0, REJECT))

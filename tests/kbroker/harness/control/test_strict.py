@@ -88,9 +88,9 @@ def test_chaos_leaves_the_conveniences_on_if_strict_is_set_to_false():
     with broker(settings=LENIENT, chaos=0) as kafka:
         assert errors(kafka, request_for.metadata("auto", allow_auto_topic_creation=True)) == []
         assert errors(kafka, FindCoordinatorRequest(coordinator_keys=["g"])) == []
-        for records in invalid_batches():  # chaos does not hit kbroker's own client
-            request = request_for.produce("auto", records, acks=1)
-            assert not list(error_codes(ask(kafka, request, 9, client_id=LAUNCHER_CLIENT_ID)))
+        _, future = invalid_batches()  # chaos does not hit kbroker's own client
+        request = request_for.produce("auto", future, acks=1)
+        assert not list(error_codes(ask(kafka, request, 9, client_id=LAUNCHER_CLIENT_ID)))
 
 
 def test_refusals_are_counted_across_restarts_until_a_reset(kafka):
@@ -176,16 +176,18 @@ def test_a_coordinator_loads_again_when_it_gets_a_group_back():
     ("options", "expected"),
     [
         ({}, []),
-        ({"settings": {"kbroker.strict": True}}, ["INVALID_RECORD", "INVALID_TIMESTAMP"]),
-        ({"chaos": 0}, ["INVALID_RECORD", "INVALID_TIMESTAMP"]),
+        ({"settings": {"kbroker.strict": True}}, ["INVALID_TIMESTAMP"]),
+        ({"chaos": 0}, ["INVALID_TIMESTAMP"]),
     ],
 )
-def test_invalid_records_and_future_timestamps_are_refused_only_if_strict(options, expected):
+def test_invalid_records_are_always_refused_and_future_timestamps_if_strict(options, expected):
     with broker(topics=["t"], **options) as kafka:
         for records in invalid_batches():
             ask(kafka, request_for.produce("t", records, acks=1), 9)
-        assert [code for each in kafka.requests(api="Produce") for code in each.errors] == expected
-        assert kafka.chaos().strict_refusals == {f"Produce with {each}": 1 for each in expected}
+        codes = [code for each in kafka.requests(api="Produce") for code in each.errors]
+        assert codes == ["INVALID_RECORD", *expected]
+        counted = codes if options else []
+        assert kafka.chaos().strict_refusals == {f"Produce with {each}": 1 for each in counted}
 
 
 @pytest.mark.slow
