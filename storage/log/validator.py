@@ -255,15 +255,20 @@ def _check_records(
     malformed.
     """
     earliest, latest = INT64_MIN, INT64_MAX
+    base_timestamp = 0  # with LogAppendTime, no timestamp can then be rejected
     if config.message_timestamp_type != LOG_APPEND_TIME:
-        latest = now_ms + config.message_timestamp_after_max_ms
-        if config.message_timestamp_before_max_ms != INT64_MAX:
-            earliest = now_ms - config.message_timestamp_before_max_ms
+        base_timestamp = header.base_timestamp
+        before_max_ms = config.message_timestamp_before_max_ms
+        after_max_ms = config.message_timestamp_after_max_ms
+        latest = now_ms + after_max_ms
+        # In Kafka, an age beyond 64 bits wraps around, and so exceeds the limit for the future.
+        if after_max_ms != INT64_MAX or before_max_ms != INT64_MAX:
+            earliest = now_ms - before_max_ms
     try:
         if header.attributes & TIMESTAMP_TYPE_MASK:
             return _check_stamped_records(content, header, config, earliest, latest)
         largest, is_sequential, rejected, has_invalid_timestamp = check(
-            content, header.record_count, header.base_timestamp, earliest, latest, config.compacts
+            content, header.record_count, base_timestamp, earliest, latest, config.compacts
         )
     except MALFORMED as error:
         raise invalid_record(error) from error
@@ -328,7 +333,8 @@ def _rebuild(
             _, timestamp_delta, key_at, key_size, value_at, value_size, headers_at, headers = span
             timestamp = base_timestamp + timestamp_delta if append_time is None else append_time
             first = builder.base_timestamp if builder.record_count else timestamp
-            if timestamp < INT64_MIN or not INT64_MIN <= timestamp - first <= INT64_MAX:
+            delta = timestamp - first
+            if not (INT64_MIN <= timestamp <= INT64_MAX and INT64_MIN <= delta <= INT64_MAX):
                 raise InvalidRecord(f"timestamp {timestamp} is out of range")
             builder.append(
                 timestamp,

@@ -438,9 +438,21 @@ def test_records_without_a_timestamp_are_accepted() -> None:
     assert accept(batch, now_ms=10**12).batch == batch
 
 
-def test_a_timestamp_beyond_64_bits_is_refused() -> None:
+def test_a_timestamp_beyond_64_bits_is_refused_unless_the_broker_replaces_it() -> None:
+    batch = patch(BASE, BASE_TIMESTAMP_AT, 2**63 - 3, 8)
     with pytest.raises(InvalidRecord):
-        accept(patch(BASE, BASE_TIMESTAMP_AT, 2**63 - 3, 8))
+        accept(batch)
+    assert {each.timestamp for each in contents(accept(batch, APPEND_TIME).batch)} == {NOW_MS}
+
+
+def test_a_timestamp_whose_age_exceeds_64_bits_is_refused_unless_there_are_no_limits() -> None:
+    oldest = patch(SINGLE, BASE_TIMESTAMP_AT, NOW_MS - (2**63 - 1), 8)
+    assert accept(oldest).header.max_timestamp == -1
+    batch = patch(SINGLE, BASE_TIMESTAMP_AT, -(2**63), 8)
+    with pytest.raises(InvalidTimestamp):
+        accept(batch)
+    unlimited = LogConfig(message_timestamp_after_max_ms=2**63 - 1)
+    assert contents(accept(batch, unlimited).batch)[0].timestamp == -(2**63)
 
 
 def record(timestamp_delta: int, offset_delta: int) -> bytes:
@@ -471,7 +483,7 @@ def test_recompression_refuses_timestamps_that_overflow_64_bits(
     ):
         batch[:] = patch(bytes(batch), position, value, size)
     recompressing = LogConfig(compression_type="gzip", message_timestamp_type="LogAppendTime")
-    with pytest.raises(InvalidRecord, match=r"out of range|is not within"):
+    with pytest.raises(InvalidRecord, match="out of range"):
         accept(bytes(batch), recompressing)
 
 
