@@ -21,7 +21,7 @@ from kbroker.compat.kit.old_batches import OldRecord, wrapped
 from kbroker.storage import file_names
 from kbroker.storage.append_origin import Origin
 from kbroker.storage.cleaner.cleanable_offsets import dirty_part
-from kbroker.storage.cleaner.cleaner import Cleaning
+from kbroker.storage.cleaner.cleaner import KEY_BYTES, Cleaning
 from kbroker.storage.errors import CleaningAborted, CorruptBatch, DiskFull
 from kbroker.storage.log.flush import flush
 from kbroker.storage.log.lifecycle import close, delete
@@ -416,6 +416,21 @@ def test_compaction_in_ranges_does_not_resurrect_a_key_deleted_in_an_old_format_
         write(log, (b"b", b"2"))
         log.roll(NOW_MS)
     assert committed(log).get(b"a", (0, None))[1] is None
+
+
+@pytest.mark.parametrize("is_old", [False, True])
+def test_each_distinct_key_counts_once_with_its_length_towards_the_limit(is_old: bool) -> None:
+    disk = new_disk()
+    keys = [letter * 100 for letter in (b"a", b"a", b"a", b"b", b"c", b"d")]
+    if is_old:
+        log = open_old(disk, *([OldRecord(at, NOW_MS, key, b"")] for at, key in enumerate(keys)))
+    else:
+        log = open_at(disk, COMPACT)
+        write(log, *((key, b"") for key in keys))
+        log.roll(NOW_MS)
+    done = clean(disk, log, NOW_MS, keys_bytes_max=2 * KEY_BYTES + 100)
+    assert done
+    assert done.end_offset == 4
 
 
 def test_compaction_keeps_an_empty_last_batch_so_that_consumers_reach_the_end() -> None:

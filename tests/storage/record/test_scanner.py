@@ -3,14 +3,21 @@
 from __future__ import annotations
 
 import os
+import runpy
+import sys
+import zlib
+from pathlib import Path
+from types import ModuleType
 
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from kbroker.storage.record import scanning
 from kbroker.storage.record.builder import append_record
 from kbroker.storage.record.fallback_check import timestamp_delta_range
 from kbroker.storage.record.scanning import MALFORMED, WHY_NOT_COMPILED, check, scanner
+from kbroker.storage.record.varint import append_varint
 from tests.storage.record.damage import PIECES, edited
 from tests.storage.record.scanners import EDGES, SAMPLE, compare, payload_of
 
@@ -31,6 +38,16 @@ def test_the_scanner_that_these_tests_compare_is_compiled():
         pytest.skip(WHY_NOT_COMPILED)
     assert not scanner.__file__.endswith(".py"), WHY_NOT_COMPILED
     assert check is scanner.check
+
+
+@pytest.mark.parametrize("edit", [b"", b"# edited"])
+def test_a_compiled_scanner_is_used_only_if_it_was_built_from_the_source(monkeypatch, edit):
+    source = Path(scanning.__file__).with_name("scanner.py").read_bytes()
+    compiled = ModuleType(scanning.COMPILED)
+    compiled.SOURCE_CRC, compiled.check = zlib.crc32(source + edit), None
+    monkeypatch.setitem(sys.modules, scanning.COMPILED, compiled)
+    loaded = runpy.run_path(scanning.__file__, run_name=f"{scanning.__name__}_copy")
+    assert (loaded["scanner"] is compiled) == (loaded["WHY_NOT_COMPILED"] is None) == (not edit)
 
 
 @settings(max_examples=300)
@@ -58,6 +75,14 @@ def test_a_value_at_its_limit_in_any_field_is_read_like_the_plain_decoder():
         for piece in (*PIECES, *padded):
             changed = edited(body, [(at, 1, piece)])
             compare(scanner, bytes([2 * len(changed)]) + changed, 1)
+
+
+@pytest.mark.parametrize("count", [b"\x80\x01", b"\x80"])
+def test_a_header_count_of_two_bytes_is_read_like_the_plain_decoder(count):
+    body = bytes(5) + count + bytes(2 * 64)
+    length = bytearray()
+    append_varint(length, len(body))
+    compare(scanner, bytes(length) + body, 1)
 
 
 def test_timestamps_at_their_limits_do_not_wrap_around():
