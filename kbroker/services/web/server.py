@@ -4,26 +4,21 @@ from __future__ import annotations
 
 import logging
 import socket
-import sys
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any
 
 import trio
-from hypercorn.config import Config
 
 from kbroker.common.inputs import UserError, address_text
 from kbroker.common.network.binding import bind_sockets, failure_text, is_wildcard
 from kbroker.harness.control.accepting import serve_socket
 from kbroker.local.cluster.layout import HOST, dialled_host
 
-from .connection import serve_connection
+from .connection import log, serve_connection
 from .hosts import Hosts, is_loopback, parse_names
 
 if TYPE_CHECKING:
     from starlette.types import ASGIApp
-
-# Longer than the idle time of common connection pools, which would race with the server's close.
-KEEP_ALIVE_S: Final = 120
 
 
 class WebServer:
@@ -61,13 +56,8 @@ class WebServer:
     ) -> None:
         """Serve until cancelled."""
         sockets, self._sockets = self._sockets, []  # `close` may be called while they are served
-        config = Config()
-        config.errorlog = logging.getLogger("kbroker.web")
-        config.include_server_header = False
-        config.keep_alive_timeout = KEEP_ALIVE_S
-        # At this limit, Hypercorn ends an HTTP/2 connection without responding to its last request.
-        config.keep_alive_max_requests = sys.maxsize
-        serve = partial(serve_connection, app, config)
+        log.setLevel(logging.WARNING)  # without Hypercorn's "Running on ..."
+        serve = partial(serve_connection, app)
         try:
             async with trio.open_nursery() as nursery:
                 for each in sockets:

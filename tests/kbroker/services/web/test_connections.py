@@ -9,9 +9,14 @@ import h2.connection
 import h2.events
 import h2.settings
 import pytest
+import trio
+import trio.testing
+from starlette.responses import Response
 
 from kbroker.compat.kit.waiting import TIMEOUT_S, until
+from kbroker.services.web.connection import LAST_REQUEST_S
 from kbroker.services.web.guards import REQUESTS_MAX
+from kbroker.services.web.server import WebServer
 
 from .odd_requests import SERVE, TOKENS, send_round
 from .serving import started
@@ -77,3 +82,33 @@ def test_http2_clients_that_leave_during_a_response_do_not_lock_out_others(varia
 def test_every_service_survives_malformed_requests():
     with started(*SERVE, **TOKENS) as variables:
         send_round(random.Random(1), variables)
+
+
+async def send_request(nursery, app):
+    server = WebServer("127.0.0.1", 0)
+    await nursery.start(server.serve, app)
+    client = await trio.open_tcp_stream("127.0.0.1", urlsplit(server.url).port)
+    await client.send_all(b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n")
+    return client
+
+
+async def test_a_client_that_reads_nothing_does_not_prevent_a_stop():
+    size = 32 << 20  # more than the sockets buffer
+    async with trio.open_nursery() as nursery:
+        client = await send_request(nursery, Response(bytes(size)))
+        await trio.testing.wait_all_tasks_blocked(0.05)
+        nursery.cancel_scope.cancel()
+
+    async with client:
+        assert 0 < sum([len(chunk) async for chunk in client]) < size
+
+
+async def test_a_client_that_closes_its_sending_side_gets_a_slow_response(nursery):
+    async def app(*call):
+        await trio.sleep(2 * LAST_REQUEST_S)
+        await Response(b"done")(*call)
+
+    async with await send_request(nursery, app) as client:
+        await client.send_eof()
+
+        assert b"".join([chunk async for chunk in client]).endswith(b"done")
