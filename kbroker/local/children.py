@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 from typing import Final
 
 from kbroker.system.processes import killing_signal
@@ -10,6 +11,8 @@ from kbroker.system.processes import killing_signal
 from .pid_file import create_in_data
 
 LOG_END_BYTES: Final = 10_000
+_START_BYTES_MAX: Final = 10_000_000
+_WARNING: Final = re.compile(r"^\S+ \S+ (?:WARNING|ERROR|CRITICAL) [^\r\n]*", re.MULTILINE)
 
 
 class ProcessLog:
@@ -23,15 +26,22 @@ class ProcessLog:
 
     def last_line(self) -> str:
         """Return the last line that the process logged, or an empty string."""
-        try:
-            with open(self.path, "rb") as file:
-                file.seek(max(self._begin, file.seek(0, os.SEEK_END) - LOG_END_BYTES))
-                lines = file.read().decode(errors="replace").split("\n")
-        except OSError:
-            return ""
+        lines = self._end(LOG_END_BYTES).split("\n")
         # Without the frame that Python draws around an exception group.
         plain = (line.strip(" |+-\r") for line in reversed(lines))
         return next(filter(None, plain), "")
+
+    def warnings(self) -> list[str]:
+        """Return the first line of each warning and error that the process has logged."""
+        return _WARNING.findall(self._end(_START_BYTES_MAX))
+
+    def _end(self, size: int) -> str:
+        try:
+            with open(self.path, "rb") as file:
+                file.seek(max(self._begin, file.seek(0, os.SEEK_END) - size))
+                return file.read().decode(errors="replace")
+        except OSError:
+            return ""
 
 
 def describe_ending(status: int) -> str:

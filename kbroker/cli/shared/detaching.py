@@ -48,6 +48,8 @@ def detach(words: Sequence[str], directory: str) -> bool:
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     try:
         if trio.run(_until_signal, child.output):
+            for warning in log.warnings():  # nobody reads the log of a start that succeeds
+                print(warning, file=sys.stderr)
             return False
     except (KeyboardInterrupt, OutputError):
         with suppress(ProcessLookupError):

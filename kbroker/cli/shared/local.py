@@ -24,6 +24,7 @@ LEVELS: Final = {
     "CRITICAL": logging.CRITICAL,
 }
 _LEVEL_NAMES: Final = "TRACE, DEBUG, INFO, WARN, ERROR, FATAL or OFF"
+_FORMAT: Final = "%(asctime)s %(levelname)s %(name)s: %(message)s"
 
 
 def add_log_level(parser: argparse.ArgumentParser, default: str) -> None:
@@ -48,13 +49,14 @@ def chosen_level(option: str | None, default: int) -> int:
 def start_cluster_logging(option: str | None) -> dict[str, str]:
     """Set the launcher's level, and return the variables that set its nodes'. Raises UserError."""
     logging.getLogger().setLevel(chosen_level(option, logging.getLogger().level))
+    # With a handler on the root logger, `start_logging` would do nothing in the forked nodes.
+    if logging.lastResort is not None:
+        logging.lastResort.setFormatter(logging.Formatter(_FORMAT))
     return {} if option is None else {LEVEL_VARIABLE: option}
 
 
 def start_logging(level: int) -> None:
-    logging.basicConfig(
-        stream=sys.stderr, level=level, format="%(asctime)s %(levelname)s %(name)s: %(message)s"
-    )
+    logging.basicConfig(stream=sys.stderr, level=level, format=_FORMAT)
 
 
 def add_broker_options(parser: argparse.ArgumentParser) -> None:

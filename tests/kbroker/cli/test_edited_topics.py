@@ -7,9 +7,16 @@ import subprocess
 from contextlib import contextmanager
 
 import pytest
+import trio
 
+from kbroker.client.cluster import connect
+from kbroker.client.command_config import connect_with
+from kbroker.compat.kit.waiting import TIMEOUT_S
+from kbroker.config.topic_spec import TopicSpec
 from kbroker.local.interpreter import kbroker_command
+from kbroker.local.topic_differences import compare_with_cluster
 from kbroker.system.commands import split
+from kbroker.testing import cluster
 from tests.kit.signals import APART, signal_until_it_ends
 
 pytestmark = pytest.mark.slow
@@ -68,3 +75,29 @@ def test_each_difference_is_named_with_a_command_that_applies_it(
             shell.run(*split(advice))  # `topics alter` fails if the start has added partitions
     with started(*command, SAME, *edit) as warnings:
         assert warnings == []
+
+
+@pytest.mark.parametrize("command", [["serve"], ["cluster", "start", "--nodes=1"]])
+def test_a_detached_start_prints_only_its_own_warnings(command, shell, tmp_path):
+    data = f"--data={tmp_path}"
+    (tmp_path / "kbroker.log").write_text("2020-01-01 00:00:00,000 WARNING kbroker: old\n", "utf-8")
+    for topic in ("orders", "orders:3"):
+        words = kbroker_command(*command, "--detach", "--port=0", data, f"--topic={topic}")
+        done = subprocess.run(words, capture_output=True, text=True, timeout=TIMEOUT_S)
+        shell.run("stop", data)
+    (line,) = done.stderr.splitlines()
+    assert "it has 1 partition, not 3" in line
+
+
+def test_other_replicas_are_named_only_if_there_are_enough_brokers(caplog):
+    async def compare(address):
+        async with connect([address], connect_with(None), "test") as client:
+            for replicas in (None, -1, 1, 2, 3):
+                wanted = TopicSpec("orders", 1, {}, replicas=replicas)
+                await compare_with_cluster([wanted], client, address)
+
+    with cluster(2, ["orders"], {"default.replication.factor": 1}) as kafka:
+        trio.run(compare, (kafka.nodes[0].host, kafka.nodes[0].port))
+    ((_, difference, advice),) = re.findall(WARNING, caplog.text)
+    assert difference == "it has 1 replica, not 2"
+    assert advice.startswith("topics delete orders")
