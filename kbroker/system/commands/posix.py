@@ -95,6 +95,8 @@ class Starter:
         """Start the command. Raises OSError."""
         import shutil
 
+        if not words[0]:  # `subprocess` would try to execute the directories of the PATH
+            raise FileNotFoundError(errno.ENOENT, os.strerror(errno.ENOENT))
         # The search of `subprocess` would pass over a script without a #! line.
         program = shutil.which(words[0], path=environment.get("PATH")) or words[0]
         try:

@@ -148,6 +148,7 @@ def test_kbroker_run_forwards_a_signal_to_its_command(tmp_path: Path) -> None:
         (python("sys.exit(7)"), 7),
         pytest.param(["sh", "-c", "kill -9 $$"], 137, marks=needs_posix("sh")),
         (["/nope"], 127),
+        ([""], 127),
         ([__file__], 126),
     ],
 )
