@@ -8,6 +8,7 @@ import pytest
 from kbroker.compat.kit.waiting import TIMEOUT_S
 from kbroker.testing import ControlError, broker, cluster
 from tests.kit.processes import python
+from tests.kit.signals import needs_posix
 
 from .inner import answers, brokers_of
 
@@ -17,6 +18,15 @@ from kbroker.testing import broker, cluster
 running = [broker().__enter__(), cluster(1).__enter__(), broker(in_process=True).start()]
 gc.collect()
 print(*(each.status().nodes[0].state for each in running))
+"""
+FORK_EXITS = """
+from kbroker.testing import broker
+kafka = broker().start()
+if os.fork() == 0:
+    sys.exit()
+os.wait()
+kafka.produce("orders", ["a"])
+print(len(kafka.records("orders")))
 """
 
 
@@ -49,3 +59,11 @@ def test_a_broker_that_is_never_stopped_runs_until_its_process_ends(tmp_path, mo
     done = subprocess.run(python(NEVER_STOPPED), capture_output=True, text=True, timeout=TIMEOUT_S)
     assert (done.stdout.split(), done.stderr) == (["running"] * 3, "")
     assert list(tmp_path.iterdir()) == []
+
+
+@pytest.mark.slow
+@needs_posix("fork")
+def test_a_fork_that_exits_leaves_its_parents_broker_running():
+    done = subprocess.run(python(FORK_EXITS), capture_output=True, text=True, timeout=TIMEOUT_S)
+    assert done.stdout == "1\n", done.stderr
+    assert "Traceback" not in done.stderr
