@@ -50,7 +50,8 @@ KAFKA_NAMES: Final[Mapping[str, str]] = {
 }
 
 _OWN: Final = "kbroker"
-_NAMES: Final = {level: name for name, level in LEVELS.items()}
+# --log-level can choose OFF, but clients cannot.
+_NAMES: Final = {level: name for name, level in LEVELS.items()} | {logging.CRITICAL + 1: "OFF"}
 
 
 def levels() -> dict[str, str]:

@@ -94,10 +94,12 @@ class Install:
             raise SystemExit(f"{done.stdout}{done.stderr}failed: {' '.join(map(str, command))}")
         return done.stderr + done.stdout if status else done.stdout
 
-    def pip_install(self, *words: str | Path, **variables: str) -> None:
+    def pip(self, *words: str | Path, **variables: str) -> None:
         # The checkout's pip does it, which saves installing and compiling pip twice.
-        pip = (sys.executable, "-m", "pip", "--python", self.python)
-        self.run(*pip, "install", "--no-compile", *words, **variables)
+        self.run(sys.executable, "-m", "pip", "--python", self.python, *words, **variables)
+
+    def pip_install(self, *words: str | Path, **variables: str) -> None:
+        self.pip("install", "--no-compile", *words, **variables)
 
     def cached(self, name: str, key: object, *requirements: str) -> Path:
         """Return a folder with these libraries, which is kept with its bytecode for each `key`."""
@@ -114,12 +116,12 @@ class Install:
                     target.rename(cached)
         return cached
 
-    def add_test_libraries(self, wheel: Path) -> None:
+    def add_test_libraries(self, source: Path) -> None:
         """Make the libraries of kbroker[test] importable."""
         project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
         more = "jinja2"  # all that `kbroker compat` needs of its large extra, beyond these
         key = (project["dependencies"], project["optional-dependencies"], more)
-        cached = self.cached("test-libraries", key, f"{wheel}[test]", more)
+        cached = self.cached("test-libraries", key, f"{source}[test]", more)
         (self._packages / "test-libraries.pth").write_text(f"{cached}\n")
 
     def check_old_pytest(self, *pins: str) -> None:
@@ -201,7 +203,7 @@ def main(work: Path, *, is_only_wheel: bool) -> None:
 
     _begin("a wheel, on the newest Python")
     newest = Install(newest_python(), work / "newest", project)
-    newest.run(sys.executable, "-m", "pip", "wheel", "--no-deps", "-w", work, clone)
+    newest.pip("wheel", "--no-deps", "-w", work, clone)
     (wheel,) = work.glob("*.whl")
     newest.pip_install(wheel)
     newest.check_files(clone)
@@ -226,7 +228,7 @@ def main(work: Path, *, is_only_wheel: bool) -> None:
 
     _begin("a zip without links, on the oldest Python")
     oldest = Install(oldest_python(), work / "oldest", project)
-    oldest.add_test_libraries(wheel)
+    oldest.add_test_libraries(archive)
     oldest.pip_install(archive)
     oldest.check_files(clone)
     oldest.check_scanner()
