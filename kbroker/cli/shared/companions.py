@@ -179,7 +179,7 @@ async def _plain_broker(settings: BrokerSettings) -> AsyncIterator[Serving]:
     assembled: list[Parts] = []  # stays empty if the node is only a controller
     async with Broker(settings, on_assembled=assembled.append) as broker:
         if settings.topics and assembled:
-            from kbroker.local.topic_differences import compare_with_image
+            from kbroker.local.cluster.topic_differences import compare_with_image
 
             image = assembled[0].controller.image
             compare_with_image(settings.topics, image, settings.config, broker.addresses[0])

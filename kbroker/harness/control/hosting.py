@@ -18,7 +18,7 @@ from kbroker.common.jobs import run_contained
 from kbroker.common.network.binding import bind_sockets
 from kbroker.config.topic_spec import TopicSpec
 from kbroker.local.cluster.layout import HOST
-from kbroker.local.topic_differences import compare_with_cluster
+from kbroker.local.cluster.topic_differences import compare_with_cluster
 from kbroker.local.traceback_file import copy_tracebacks
 from kbroker.system.processes import raise_descriptor_limit
 

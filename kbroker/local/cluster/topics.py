@@ -12,8 +12,9 @@ from kbroker.client.errors import BrokerError, ClientError
 from kbroker.client.topics import create_topic
 from kbroker.common.inputs import UserError
 from kbroker.config.topic_spec import TopicSpec
-from kbroker.local.topic_differences import compare_with_cluster
 from kbroker.wire.errors import ErrorCode
+
+from .topic_differences import compare_with_cluster
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

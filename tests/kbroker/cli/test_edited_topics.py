@@ -13,8 +13,8 @@ from kbroker.client.cluster import connect
 from kbroker.client.command_config import connect_with
 from kbroker.compat.kit.waiting import TIMEOUT_S
 from kbroker.config.topic_spec import TopicSpec
+from kbroker.local.cluster.topic_differences import compare_with_cluster
 from kbroker.local.interpreter import kbroker_command
-from kbroker.local.topic_differences import compare_with_cluster
 from kbroker.system.commands import split
 from kbroker.testing import cluster
 from tests.kit.signals import APART, signal_until_it_ends

@@ -18,7 +18,7 @@ from kbroker.config.values import text_of
 from kbroker.system.commands import join
 from kbroker.wire.codes import ResourceType
 
-from .cluster.layout import dialled_host
+from .layout import dialled_host
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
