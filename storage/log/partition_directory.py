@@ -86,10 +86,6 @@ class PartitionDirectory:
         # Each mapping holds a descriptor, and is reopened on demand.
         active.release_indexes()
         segments.add(self.create_segment(base_offset, config, now_ms))
-        if not active.size:
-            # Assigned offsets jumped ahead. An empty segment would look as if it had lost its data.
-            segments.remove(active)
-            active.unlink()
 
     def discard_segment(self, segment: LogSegment, due_ms: int) -> None:
         """Schedule a segment's removal at `due_ms`. Readers may continue until then."""

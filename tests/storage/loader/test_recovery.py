@@ -311,14 +311,20 @@ def test_offset_gaps_between_compacted_segments_survive_recovery() -> None:
     assert base_offsets(log) == [0, 20, 40]
 
 
-def test_a_first_append_at_a_far_higher_offset_leaves_no_empty_segment() -> None:
+@pytest.mark.parametrize("is_clean", [True, False])
+@pytest.mark.parametrize("first", [8, 2**40])
+def test_a_follower_that_rolls_at_a_leading_gap_keeps_its_log_start_offset(first, is_clean) -> None:
+    """Otherwise a consumer in the gap would be out of range once this replica leads."""
     disk = new_disk()
     log = open_at(disk, PAIRS)
-    batch = batch_of(base_offset=2**40, leader_epoch=0)
-    append_assigned(log, batch, leader_epoch=0, now_ms=NOW_MS, origin=Origin.REPLICATION)
-    assert base_offsets(log) == [2**40]
+    fetched = b"".join(batch_of(base_offset=first + each, leader_epoch=0) for each in range(3))
+    append_assigned(
+        log, memoryview(fetched), leader_epoch=0, now_ms=NOW_MS, origin=Origin.REPLICATION
+    )
     close(log)
-    assert open_at(disk, PAIRS).log_end_offset == 2**40 + 1
+    log = open_at(disk, PAIRS, clean=is_clean)
+    assert (log.log_start_offset, base_offsets(log)) == (0, [0, first])
+    assert log.read(0, len(fetched)).records.read() == fetched
 
 
 def test_a_damaged_end_of_unchanged_size_after_a_clean_stop_takes_the_log_offline() -> None:
