@@ -7,23 +7,28 @@ import pytest
 import trio
 
 from kbroker.common.containment import contained
+from kbroker.common.jobs import keep_running
 from kbroker.compat.kit import request_for
 from kbroker.config.topic_spec import TopicSpec
 from kbroker.wire.errors import ErrorCode
+from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from kbroker.wire.messages.create_topics import CreateTopicsResponse
 from kbroker.wire.messages.fetch import FetchResponse
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 from kbroker.wire.messages.offset_commit import OffsetCommitResponse
 from kbroker.wire.messages.offset_fetch import OffsetFetchResponse
+from tests.kbroker.security.authentication import secured_broker
 from tests.sim.broker import Client, ConnectionEnded, Machine
 from tests.sim.cluster import simulate
 
 from .broker_requests import one
-from .context import pass_time
+from .context import TrioClock, pass_time
 from .log_dirs.two_dirs import TwoDirs, elsewhere
 from .node import test_replicated_transactions as transactions
-from .node.replicated import create_on, in_sync, produce, produce_in_the_end, values_of
+from .node.replicated import LEADER, create_on, in_sync, led, produce, produce_in_the_end, values_of
 from .node.several import NODES, settings
+from .share_delivery import share_group
+from .transactional import Producer, read_committed
 
 OFTEN = dict.fromkeys(
     [
@@ -250,4 +255,119 @@ async def test_a_failed_flush_costs_only_its_replica(plant, autojump_clock):
 def test_a_transaction_completes_after_a_failed_marker(place, plant, caplog):
     plant(place)
     transactions.test_transaction_markers_reach_partition_leaders_on_other_nodes(12, True)
+    assert logged(caplog) == [place]
+
+
+@pytest.mark.parametrize(
+    "place",
+    [
+        "broker.coordinators.transaction.shard:TransactionShard.on_deadline",
+        "broker.coordinators.transaction.shard:TransactionShard.decide_fence",
+        "broker.coordinators.transaction.shard:TransactionShard.committed",
+        "broker.coordinators.transaction.shard:TransactionShard.decide_completion",
+        "broker.coordinators.transaction.marker_sender:MarkerSender.send",
+    ],
+)
+async def test_a_timed_out_transaction_ends_after_a_failure(place, plant, caplog, autojump_clock):
+    async with Machine().broker(TopicSpec("t", 1), clock=TrioClock()) as client:
+        producer = Producer(client, "slow", timeout_ms=1000)
+        await producer.init()
+        await producer.send("t", b"a")
+        plant(place)
+        await trio.sleep(25)
+        assert (await producer.state()).transaction_state == "CompleteAbort"
+        assert (await read_committed(client, "t")).last_stable_offset == 2
+    assert logged(caplog) == [place]
+
+
+async def test_a_job_that_keeps_failing_pauses_between_its_attempts(autojump_clock):
+    times = []
+
+    async def job():
+        times.append(trio.current_time())
+        if len(times) < 3:
+            raise Planted
+
+    await keep_running("a job", job)
+    assert times == [0, 1, 2]
+
+
+def test_a_failed_truncation_costs_only_that_replica(plant, caplog):
+    place = "storage.segment.log_segment:LogSegment.truncate_to"
+
+    async def story(cluster):
+        await cluster.ready()
+        await create_on(cluster, [1, 2, 3], [2, 1, 3])
+        await produce_in_the_end(cluster, 1, b"a")
+        cluster.network.cut([1], [2, 3])
+        await produce(cluster, 1, b"lost", acks=LEADER)
+        await led(cluster, 2, not_by=1)
+        await produce_in_the_end(cluster, 2, b"b")
+        await produce(cluster, 2, b"c", index=1, acks=LEADER)
+        plant(place, ValueError)
+        cluster.network.heal()
+        await trio.sleep(20)
+        replicas = {each.index: each for each in cluster.node(1).partitions}
+        assert replicas[0].offline
+        assert replicas[1].log_end_offset == 1
+
+    simulate(story, nodes=NODES, settings=settings, seed=1, limit_s=100)
+    assert logged(caplog) == [place]
+
+
+async def test_a_move_finishes_after_a_failed_directory_assignment(plant, caplog, autojump_clock):
+    machine, place = TwoDirs(), "broker.log_dirs.assignments:send_assignments"
+    async with machine.two(TopicSpec("t", 1)) as admin:
+        target = elsewhere(machine, "t")
+        calls = plant(place)
+        await admin.move(target, "t")
+        await pass_time(2)
+        await admin.moved(target, "t")
+    assert (len(calls), logged(caplog)) == (2, [place])
+
+
+def test_a_produce_can_be_retried_after_a_failed_verification(plant, caplog):
+    place = "broker.coordinators.transaction.gate:TransactionGate._answer_of"
+
+    async def story(cluster):
+        producer = await transactions.begin(cluster, 12)
+        where = await transactions.end(cluster, producer, 12, is_commit=True)
+        index, leader = (await transactions.led_by_others(cluster, where)).popitem()
+        await trio.sleep(1)
+        plant(place)
+        async with transactions.calling(cluster, leader) as producer.caller:
+            for code in (ErrorCode.NOT_ENOUGH_REPLICAS, ErrorCode.NONE):
+                response = await producer.send(transactions.TOPIC, b"a", index=index)
+                assert response.error_code == code
+
+    simulate(story, nodes=transactions.CONTROLLER, settings=transactions.settings, limit_s=100)
+    assert logged(caplog) == [place]
+
+
+async def test_a_share_partition_is_loaded_again_after_a_failure(plant, caplog, autojump_clock):
+    place = "broker.share_delivery.partition:SharePartition._expire_locks"
+    async with share_group.running() as rig:
+        session = await rig.session()
+        await rig.produce(2)
+        await session.fetch()
+        plant(place)
+        await trio.sleep(31)
+        assert [each[:2] for each in await session.fetch()] == [(0, 1)]
+    assert logged(caplog) == [place]
+
+
+async def test_a_failure_while_securing_closes_only_that_connection(plant, caplog, autojump_clock):
+    place = "broker.server.securing:Securing.secure"
+    async with secured_broker.running("SASL_PLAINTEXT", {"max.connections": "1"}) as rig:
+
+        async def ask_versions():
+            stream = await rig.machine.network.connect(*rig.machine.running.addresses[0])
+            await Client(stream).call(ApiVersionsRequest(), ApiVersionsResponse, 0)
+
+        await pass_time(1)
+        plant(place)
+        with pytest.raises(ConnectionEnded):
+            await ask_versions()
+        with trio.fail_after(10):
+            await ask_versions()
     assert logged(caplog) == [place]

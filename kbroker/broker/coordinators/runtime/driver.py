@@ -16,6 +16,7 @@ import trio
 from kbroker.broker.errors import code_of
 from kbroker.broker.log_once import LogOnce
 from kbroker.common.containment import contain, contained
+from kbroker.common.jobs import RESTART_S
 from kbroker.storage.errors import DiskError, StorageError
 from kbroker.wire.errors import EncodeError, ErrorCode, RequestError
 
@@ -212,29 +213,42 @@ class CoordinatorRuntime(Generic[ShardT]):
         Returns NONE, or the error if the write failed. The caller sends its own response once
         `partition.is_all_committed` (see `wait_committed`).
         """
-        error = ErrorCode.NONE
-        if result.records:
-            error = self._write(partition, result)
-        if result.answers:
-            _answer(result)
-        on_commit = result.on_commit
-        if on_commit is not None:
-            if error is not ErrorCode.NONE:
-                failed = partition.shard.failed(on_commit, error, result.now, is_appended=False)
-                self.apply(partition, failed)
-            elif partition.is_all_committed:
-                self.apply(partition, partition.shard.committed(on_commit, result.now))
-            else:
-                assert self._nursery is not None, "the runtime is not running"
-                self._nursery.start_soon(
-                    self._follow_up, partition, partition.last_written, on_commit
-                )
+        try:
+            error = self._write(partition, result) if result.records else ErrorCode.NONE
+        except Exception:
+            _answer(result)  # the shard no longer knows these requests
+            raise
+        try:
+            if result.answers:
+                _answer(result)
+            if result.on_commit is not None:
+                self._complete(partition, result, error)
+        except Exception:
+            # Nothing else would repeat these steps, such as sending a transaction's markers.
+            self._reload(partition)
+            raise
         self.deadlines_changed()
         if result.rest is not None and self._apply_part(partition, result.rest, result.now):
             assert self._nursery is not None, "the runtime is not running"
             self._unfinished += 1
             self._nursery.start_soon(self._apply_rest, partition, result.rest, result.now)
         return error
+
+    def _complete(
+        self,
+        partition: CoordinatedPartition[ShardT],
+        result: Result[Any, Any, Any],
+        error: ErrorCode,
+    ) -> None:
+        """Tell the shard the outcome of a write, as soon as it is known."""
+        shard, on_commit = partition.shard, result.on_commit
+        if error is not ErrorCode.NONE:
+            self.apply(partition, shard.failed(on_commit, error, result.now, is_appended=False))
+        elif partition.is_all_committed:
+            self.apply(partition, shard.committed(on_commit, result.now))
+        else:
+            assert self._nursery is not None, "the runtime is not running"
+            self._nursery.start_soon(self._follow_up, partition, partition.last_written, on_commit)
 
     async def _apply_rest(
         self, partition: CoordinatedPartition[ShardT], rest: Iterator[Sequence[Any]], now: Now
@@ -397,6 +411,8 @@ class CoordinatorRuntime(Generic[ShardT]):
                 self.apply(partition, partition.shard.on_deadline(deadline.event, now))
             except Exception as error:
                 contain(error, f"{partition}: the timer {deadline.event}", self._topic.log)
+                if deadline.due_ms == NEVER:  # a rebalance or a transaction would never end
+                    self._deadlines.set(deadline, now.timer_ms + round(RESTART_S * 1000))
 
     # --- background
 

@@ -101,6 +101,8 @@ async def test_keys_are_refreshed_and_kept_while_the_provider_fails(
     tmp_path, autojump_clock, monkeypatch, caplog
 ):
     async def read(endpoint, *_):
+        if published is None:
+            raise KeyError("an unexpected exception")
         return endpoint.read_blocking() if endpoint.is_file else published.encode()
 
     # Virtual time must not run ahead of the thread that reads a URL.
@@ -111,6 +113,9 @@ async def test_keys_are_refreshed_and_kept_while_the_provider_fails(
     async with running("SASL_PLAINTEXT", settings) as rig:
         content = claims(rig.clock.wall_ms() // 1000)
         old, new = signed(content), signed(content, "second", "second")
+        published = None
+        await trio.sleep(11)
+        assert caplog.messages.count("refreshing the JWKS failed") == 1
         published = "sesame"
         await trio.sleep(11)
         assert "keeping the previous keys" in caplog.text

@@ -9,6 +9,7 @@ import logging
 from collections import Counter
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeAlias
 
+import pytest
 import trio
 
 from kbroker.broker.coordinators.runtime.deadlines import Deadline, Deadlines
@@ -23,8 +24,6 @@ from tests.kbroker.broker.coordinators.shards import LOG_PATH, MemoryPartition
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
-
-    import pytest
 
     from kbroker.storage.record.batch import BatchHeader, KeyValue
 
@@ -335,3 +334,19 @@ async def test_an_operation_on_all_partitions_is_deferred_for_those_still_loadin
     assert [each.shard.of["a"] for each in runtime.loaded_partitions()] == [0, 0]
     assert len(full.stored) == 2
     nursery.cancel_scope.cancel()
+
+
+async def test_a_decision_whose_replay_fails_still_responds_to_its_parked_requests() -> None:
+    class Failing(Counts):
+        def replay(self, record: Added) -> None:
+            raise KeyError(record.name)
+
+    runtime = new_runtime(Failing)
+    runtime.on_elected(0, MemoryPartition(), 1)
+    (partition,) = runtime.loaded_partitions()
+    parked: Parked[int] = Parked()
+    result = partition.shard.decide_add("a", 1, runtime.now())
+    result.answer(parked, 7)
+    with pytest.raises(KeyError):
+        runtime.apply(partition, result)
+    assert parked.response == 7
