@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 import trio
 
+from kbroker.common.containment import contained
 from kbroker.storage.errors import DiskError
 
 from .flusher import FLUSH_THREADS_MAX
@@ -31,7 +32,7 @@ class Rolls:
     async def save_epochs(self, partitions: Sequence[Partition]) -> None:
         """Sync the leader epochs that these partitions need to roll.
 
-        A partition whose disk fails goes offline. On a full disk, its roll is postponed.
+        A partition whose disk fails goes offline. A full disk or a bug postpones its roll.
         """
         left = iter(partitions)
         async with trio.open_nursery() as nursery:
@@ -47,7 +48,8 @@ class Rolls:
         for partition in partitions:
             if partition.log.needs_epoch_save:
                 async with self._threads:
-                    await _save(partition)
+                    with contained(f"saving the leader epochs of {partition}"):
+                        await _save(partition)
 
 
 async def _save(partition: Partition) -> None:

@@ -1,6 +1,7 @@
 """Rolls leave the event loop free, and never come before the leader epochs are durable."""
 
 import errno
+from dataclasses import replace
 from pathlib import PurePosixPath
 from random import Random
 
@@ -57,6 +58,26 @@ def begin(path, *indexes, acks=1):
 async def outcomes(result):
     (topic,) = (await completed(result)).responses
     return [(each.error_code, each.base_offset) for each in topic.partition_responses]
+
+
+def transactional(sequence, timestamp):
+    return memoryview(
+        batches.batch(
+            b"v", timestamps=[timestamp], producer=(1, 0, sequence), is_transactional=True
+        )
+    )
+
+
+def abort(partition):
+    marker = batches.batch(
+        end_transaction_value(0),
+        key=control_key(ControlType.ABORT),
+        timestamps=[NOW_MS],
+        producer=(1, 0, -1),
+        is_transactional=True,
+        is_control=True,
+    )
+    partition.append_marker(bytearray(marker), NOW_MS, 0)
 
 
 def base_offsets(partition):
@@ -126,15 +147,56 @@ def test_a_follower_postpones_its_roll_until_a_flush_has_saved_the_epochs(path):
 def test_an_abort_marker_stays_with_its_index_entry_if_the_epochs_are_saved_meanwhile(path):
     partition = due_to_roll(path)
     partition.request_flush = lambda each: flush(each.log)
-    record = batches.batch(b"v", timestamps=[EARLIER_MS], producer=(1, 0, 0), is_transactional=True)
-    partition.append(memoryview(record), NOW_MS, Origin.CLIENT)
-    marker = batches.batch(
-        end_transaction_value(0),
-        key=control_key(ControlType.ABORT),
-        timestamps=[NOW_MS],
-        producer=(1, 0, -1),
-        is_transactional=True,
-        is_control=True,
-    )
-    partition.append_marker(bytearray(marker), NOW_MS, 0)
+    partition.append(transactional(0, EARLIER_MS), NOW_MS, Origin.CLIENT)
+    abort(partition)
     assert (base_offsets(partition), partition.log.recovery_point) == ([0], 3)
+
+
+async def test_a_batch_whose_transaction_ends_before_the_roll_is_refused(path):
+    partition = due_to_roll(path)
+    partition.append(transactional(0, EARLIER_MS), NOW_MS, Origin.CLIENT)
+    request = request_for.produce("t", transactional(1, NOW_MS), transactional_id="x")
+    waiting = produce.handle(request, path.context(0, 11))
+    abort(partition)
+    assert await outcomes(waiting) == [(ErrorCode.INVALID_TXN_STATE, -1)]
+
+
+async def test_a_retry_that_waits_for_the_same_roll_is_stored_once(path):
+    partition = due_to_roll(path)
+    requests = [request_for.produce("t", batch(b"v", producer=(1, 0, 0))) for _ in range(2)]
+    waiting = [produce.handle(each, path.context(0, 12)) for each in requests]
+    assert [await outcomes(each) for each in waiting] == [[(0, 2)], [(0, 2)]]
+    assert partition.log_end_offset == 3
+
+
+@pytest.mark.parametrize(
+    ("isr", "error"), [([1, 2], ErrorCode.REQUEST_TIMED_OUT), ([1], ErrorCode.NOT_ENOUGH_REPLICAS)]
+)
+async def test_a_batch_that_rolls_is_not_acknowledged_without_its_follower(
+    path, isr, error, autojump_clock
+):
+    partition = due_to_roll(path, min_insync_replicas=2)
+    state = partition_state(1, (1, 2), leader_epoch=7)
+    partition.apply(state)
+    waiting = begin(path, 0, acks=-1)
+    partition.apply(replace(state, isr=isr, partition_epoch=1))
+    assert await outcomes(waiting) == [(error, -1)]
+
+
+def test_a_follower_does_not_postpone_the_roll_for_an_offset_that_its_segment_cannot_index(path):
+    partition = due_to_roll(path)
+    partition.apply(partition_state(2, (1, 2), leader_epoch=7))
+    records = batches.batch(b"v", base_offset=2**40, leader_epoch=6)
+    append_fetched(partition, memoryview(records), 0, 0, NOW_MS)
+    assert base_offsets(partition) == [0, 2**40]
+    assert read_leader_epochs(path.disk, partition.log.epochs.path) == [(5, 0), (6, 1)]
+
+
+async def test_an_exception_while_epochs_are_saved_only_postpones_that_roll(path, monkeypatch):
+    def fail(end_offset):
+        raise KeyError(end_offset)
+
+    partitions = [due_to_roll(path, index) for index in (0, 1)]
+    monkeypatch.setattr(partitions[0].log.epochs, "begin_flush", fail)
+    assert await outcomes(begin(path, 0, 1)) == [(0, 2), (0, 2)]
+    assert list(map(base_offsets, partitions)) == [[0], [0, 2]]
