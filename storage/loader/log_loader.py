@@ -196,9 +196,9 @@ class _Opening:
         """Warn of the records that the log is known to have lost."""
         recorded, recovery = self._recorded, self._recovery
         closed = recorded.closed if recorded.closed and recorded.closed.changed else None
-        skipped = (
-            [] if recovery is None or is_compacted or recovery.is_compacted else recovery.skipped
-        )
+        skipped = []
+        if recovery is not None and not is_compacted:
+            skipped = [each for each in recovery.skipped if each[1] > recovery.compacted_to]
         has_lost_end = self._end_offset < recorded.reached_offset
         if not (closed or skipped or has_lost_end or self.has_gaps_file):
             return

@@ -50,7 +50,8 @@ class Recovery:
 
     `skipped` has the start and end of the offsets that are missing between two checked segments.
     Either the log was compacted, or a power loss took unsynced records and spared later ones.
-    `is_compacted` means that offsets are missing within a segment, which no power loss causes.
+    `compacted_to` is the end of the last segment within which offsets are missing. No power loss
+    causes that, so the log may have been compacted up to there.
     `discarded` lists the renamed files that the caller must delete, at any later time.
     """
 
@@ -88,7 +89,7 @@ class Recovery:
         self.epochs: LeaderEpochCache | None = None
         self.producers: ProducerState | None = None
         self.skipped: list[tuple[int, int]] = []
-        self.is_compacted = False
+        self.compacted_to = 0
         self.discarded: list[str] = []
 
     def recover(self, recovery_point: int, log_start_offset: int) -> int:
@@ -220,7 +221,8 @@ class Recovery:
                 self._check(segment, header, batch, end_offset, leader_epoch)
                 self._update_producers(segment, header, batch)
                 epoch_replay.add(header)
-                self.is_compacted |= header.magic == MAGIC and header.base_offset > end_offset
+                if header.magic == MAGIC and header.base_offset > end_offset:
+                    self.compacted_to = behind[0].base_offset if behind else header.base_offset
                 leader_epoch = max(leader_epoch, header.leader_epoch)
                 segment.reindex(position, header)
                 end_offset = header.next_offset

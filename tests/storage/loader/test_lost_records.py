@@ -429,6 +429,17 @@ def test_a_killed_copy_of_a_log_that_was_once_compacted_reports_no_loss(caplog):
     assert not caplog.text
 
 
+def test_a_copied_gap_does_not_hide_the_loss_of_a_later_segment(caplog):
+    disk = new_disk()
+    log = open_in(start(disk))
+    for offset in (0, 2, 3, 4, 5):
+        replicate(log, batch_of(base_offset=offset, leader_epoch=0))
+    disk.process_ended()
+    harm(disk, [3], "outdated")
+    assert readable(open_in(start(disk))) == [0, 2, 3, 5]
+    assert "has lost the records from offset 4 to 4" in caplog.text
+
+
 def test_a_future_log_reports_no_loss_if_a_kill_left_the_checkpoints_of_a_longer_one(caplog):
     disk = new_disk()
     start(disk).open_future("t", 0, PAIRS, now_ms=NOW_MS, topic_id=ID)
