@@ -25,7 +25,7 @@ from .broker_requests import one
 from .context import TrioClock, pass_time
 from .log_dirs.two_dirs import TwoDirs, elsewhere
 from .node import test_replicated_transactions as transactions
-from .node.replicated import LEADER, create_on, in_sync, led, produce, produce_in_the_end, values_of
+from .node.replicated import LEADER, create_on, in_sync, produce, produce_in_the_end, values_of
 from .node.several import NODES, settings
 from .share_delivery import share_group
 from .transactional import Producer, read_committed
@@ -293,7 +293,7 @@ async def test_a_job_that_keeps_failing_pauses_between_its_attempts(autojump_clo
 
 
 def test_a_failed_truncation_costs_only_that_replica(plant, caplog):
-    place = "storage.segment.log_segment:LogSegment.truncate_to"
+    place = "broker.replication.truncator:truncate"
 
     async def story(cluster):
         await cluster.ready()
@@ -301,13 +301,13 @@ def test_a_failed_truncation_costs_only_that_replica(plant, caplog):
         await produce_in_the_end(cluster, 1, b"a")
         cluster.network.cut([1], [2, 3])
         await produce(cluster, 1, b"lost", acks=LEADER)
-        await led(cluster, 2, not_by=1)
+        await trio.sleep(15)  # until broker 2 leads
         await produce_in_the_end(cluster, 2, b"b")
         await produce(cluster, 2, b"c", index=1, acks=LEADER)
-        plant(place, ValueError)
-        cluster.network.heal()
-        await trio.sleep(20)
         replicas = {each.index: each for each in cluster.node(1).partitions}
+        plant(place)
+        cluster.network.heal()
+        await trio.sleep(8)
         assert replicas[0].offline
         assert replicas[1].log_end_offset == 1
 
