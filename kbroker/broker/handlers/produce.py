@@ -175,12 +175,17 @@ async def _roll(
     """Append the batches that need a new segment. All checks are repeated after the wait."""
     rolls = ctx.services.partitions.rolls
     await rolls.save_epochs([each.partition for each in rolling])
-    for _, topic, wanted, answers, position in rolling:
-        await rolls.next_turn()
-        now_ms = ctx.services.clock.wall_ms()
-        answers[position] = _append_one(
-            topic, wanted, request, ctx, admitted, now_ms, response, waiting, None
-        )
+    try:
+        for _, topic, wanted, answers, position in rolling:
+            await rolls.next_turn()
+            now_ms = ctx.services.clock.wall_ms()
+            answers[position] = _append_one(
+                topic, wanted, request, ctx, admitted, now_ms, response, waiting, None
+            )
+    finally:
+        # Only now, because creating files is several times slower while threads sync others.
+        for each in rolling:
+            each.partition.request_flush(each.partition)
     outcome = _outcome(request, ctx, response, waiting)
     return await outcome.wait() if isinstance(outcome, _DelayedProduce) else outcome
 
@@ -228,7 +233,13 @@ def _append_one(
         records = _checked(wanted.records, partition, request, ctx, admitted)
         verification = None if admitted is None else admitted.verifications.get(partition)
         info, wait = partition.append(
-            records, now_ms, Origin.CLIENT, verification, request.acks, may_roll=rolling is None
+            records,
+            now_ms,
+            Origin.CLIENT,
+            verification,
+            request.acks,
+            may_roll=rolling is None,
+            flushes_rolled=False,
         )
         if ctx.on_appended is not None and not info.duplicate:
             ctx.on_appended(partition, info.first_offset)

@@ -262,11 +262,13 @@ class Partition:
         acks: int = ACKS_ALL,
         transaction_version: int = -1,
         may_roll: bool = True,
+        flushes_rolled: bool = True,
     ) -> tuple[AppendInfo, Wait | None]:
         """Append a batch as the leader.
 
         Returns its offsets and the wait for what `acks` demands, or None if that holds already.
-        Raises StorageError if nothing was written, such as RollDue without `may_roll`.
+        Raises StorageError if nothing was written, such as RollDue without `may_roll`. Without
+        `flushes_rolled`, the caller requests the flush of a finished segment.
         """
         log = self.log
         try:
@@ -297,7 +299,7 @@ class Partition:
                 self.settle()
             elif self.flushing is None:
                 self.advance(log.log_end_offset)
-            if info.rolled:
+            if info.rolled and flushes_rolled:
                 self.request_flush(self)  # the finished segment, in the background
             if self._end_waiters:
                 _tell(self._end_waiters, log.last_append_bytes)

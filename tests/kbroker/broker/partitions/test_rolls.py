@@ -110,6 +110,14 @@ async def test_other_tasks_run_between_the_rolls_of_many_partitions(path, reques
     assert counts == set(range(9))
 
 
+async def test_finished_segments_are_flushed_after_the_last_roll_of_their_request(path):
+    partitions, flushes = [due_to_roll(path, index) for index in (0, 1)], []
+    for each in partitions:
+        each.request_flush = lambda one: flushes.append((one.index, base_offsets(partitions[1])))
+    await begin(path, 0, 1)
+    assert flushes == [(0, [0, 2]), (1, [0, 2])]
+
+
 async def test_a_leader_that_is_replaced_before_the_roll_refuses_the_batch(path):
     partition = due_to_roll(path)
     acknowledged, silent = begin(path, 0), begin(path, 0, acks=0)
