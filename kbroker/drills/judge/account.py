@@ -48,8 +48,8 @@ EXPLANATIONS: Final[dict[str, str]] = {
     NOT_COMPARED: f"they were only extra load, or time ran out. {NO_ACTION}",
     IN_TABLE: "a compacted topic keeps only the last record of each key. To compare all records, "
     "do not make it compacted in the seed.",
-    NO_NEIGHBOUR: "their key has no other result that differs. Give each key of the seed several "
-    "records, with {{id}}.",
+    NO_NEIGHBOUR: "no other result is known to have their key. Show the key in each result, and "
+    "give each key several records, with {{id}}.",
     EXCUSED: "they belong to the warnings above. Read those.",
     NOT_ITS_REPEAT: f"a service without that promise has duplicated them. {NO_ACTION}",
     BAD_RECORD: f"an extra result may belong to a bad record that kbroker sent. {NO_ACTION}",
@@ -62,10 +62,11 @@ EXPLANATIONS: Final[dict[str, str]] = {
 }
 # With these reasons the judge has seen a difference, and no finding tells the user of it.
 _UNREPORTED: Final = (Exemption.INVARIANT, Exemption.FEED, BAD_RECORD, OTHER_VALUES, HIDDEN)
-_PROMISES: Final[dict[object, PromiseName]] = {
-    **dict.fromkeys((Kind.LOST, Kind.STUCK), "at-least-once"),
-    Kind.REPEATED: "exactly-once",
-    **dict.fromkeys((Kind.OVERTAKEN, Kind.SCATTERED), "ordered"),
+# By the harm that breaks them. A wrong result can break any promise.
+PROMISES: Final[dict[str, PromiseName]] = {
+    **dict.fromkeys(("lost", "stuck"), "at-least-once"),
+    "repeated": "exactly-once",
+    "reordered": "ordered",
 }
 
 
@@ -138,8 +139,8 @@ class Accountant:
                 if case.subject is Kind.WRONG:
                     for promise, output in self._broken_by_wrong(case, differences.missing):
                         note(promise, [output], state)
-                elif isinstance(case.subject, Kind) and case.subject in _PROMISES:
-                    note(_PROMISES[case.subject], case.outputs, state)
+                elif isinstance(case.subject, Kind) and case.rule in PROMISES:
+                    note(PROMISES[case.rule], case.outputs, state)
         return Counter((each.promise, str(state), each.place) for each, state in states.items())
 
     def _broken_by_wrong(

@@ -317,7 +317,7 @@ def _remarks(report: DrillReport) -> Iterator[Element]:
 
 def _untested(report: DrillReport) -> Iterator[Element]:
     """Yield the whole list of what was not tested, and the details that it only sums up."""
-    if items := untested(report, LIST_MAX):
+    if items := [*untested(report, LIST_MAX)]:
         yield element("h2", TITLE)
         yield element("section", _list(items[:LIST_MAX]), _rest(items), class_="card")
     if counts := promises_text(report):

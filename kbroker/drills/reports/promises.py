@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final, Literal, NamedTuple, TypeAlias, get_args
 
 from kbroker.common.text import count_text
+from kbroker.drills.judge.account import PROMISES
 from kbroker.drills.listing import harm_of, setup_problem
 from kbroker.drills.results import Harm, PromiseName
 from kbroker.drills.wording import CALM, OWN_RULES, errors_in, names_text
@@ -26,12 +27,6 @@ _MEANINGS: Final[dict[PromiseName, str]] = {
     "at-least-once": "no record was lost, stuck or given a wrong result",
     "exactly-once": "no duplicates where you have ruled them out",
     "ordered": "the results of each key kept their order",
-}
-_PROMISES: Final[dict[Harm, PromiseName]] = {
-    "lost": "at-least-once",
-    "stuck": "at-least-once",
-    "repeated": "exactly-once",
-    "reordered": "ordered",
 }
 _NOUNS: Final[dict[Harm, str]] = {
     "lost": "lost records",
@@ -84,14 +79,12 @@ def _by_promise(report: DrillReport, harms: Sequence[Harm]) -> dict[str, list[Ha
     made = promises_in(report)
     # A wrong total can come from a loss, a duplicate or a swap. The judge's counts tell which.
     counted = [each.name for each in report.promises if each.broken]
-    explained = {_PROMISES.get(each) for each in harms}
+    explained = {PROMISES.get(each) for each in harms}
     of_wrong = [each for each in counted if each not in explained] or [*counted, made[0]][:1]
     found: dict[str, list[Harm]] = {}
     for harm in harms:
-        own: Sequence[str] = [each for each in made if each == _PROMISES.get(harm)] or [
-            OTHER_CHECKS
-        ]
-        for name in of_wrong if harm == "wrong" else own:
+        own = PROMISES[harm] if PROMISES.get(harm) in made else OTHER_CHECKS
+        for name in of_wrong if harm == "wrong" else [own]:
             found.setdefault(name, []).append(harm)
     return found
 

@@ -18,7 +18,7 @@ from .promises import promise_lines
 from .untested import TITLE, untested
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Mapping
 
     from kbroker.drills.results import DrillReport
 
@@ -107,14 +107,15 @@ def _next_step(report: DrillReport) -> str:
     return "Next: nothing needs fixing." + (f" To test more, {how}." if untested(report) else "")
 
 
-def _listed(items: Sequence[str], lines_max: int) -> list[str]:
-    """Return the title and as many of the first items as fit, and count the others."""
+def _listed(items: Mapping[str, str], lines_max: int) -> list[str]:
+    """Return the title and as many of the first items as fit, and say what the others are."""
     item_lines_max = min(ITEM_LINES_MAX, lines_max - 2)  # so that the first item always fits
-    blocks = [_wrapped(each, "  - ", item_lines_max) for each in items[:lines_max]]
+    blocks = [_wrapped(each, "  - ", item_lines_max) for each in [*items][:lines_max]]
     for shown in range(len(blocks), 0, -1):
         lines = [f"{TITLE}:", *(line for each in blocks[:shown] for line in each)]
-        if rest := len(items) - shown:
-            lines.append(f"  - {count_text(rest, 'more gap')}. To see all, add --report FILE.")
+        if rest := names_text([*dict.fromkeys([*items.values()][shown:])], len(items)):
+            rest_lines_max = lines_max - len(lines) if shown == 1 else None
+            lines += _wrapped(f"--report FILE also lists {rest}.", "  - ", rest_lines_max)
         if len(lines) <= lines_max:
             return lines
     return []

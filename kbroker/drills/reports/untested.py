@@ -4,24 +4,23 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from kbroker.common.text import printable
+from kbroker.common.text import count_text, printable
 from kbroker.drills import wording
 from kbroker.drills.judge.account import EXPLANATIONS
-from kbroker.drills.troubles.remedies import REMEDIES
 from kbroker.drills.wording import NO_ACTION, names_text, one_line
 
 from .coverage import SCENARIO, essential_text, is_unplanned, scenarios_tried, services_without_own
 from .promises import promises_in
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
+    from collections.abc import Iterable, Iterator, Sequence
 
     from kbroker.drills.results import DrillReport, DrillResult
 
 TITLE: Final = "Not tested"
 NAMES_MAX: Final = 3
 _UNRESTRICTED: Final = "Run without --only and --skip."
-_ADD_OPTION: Final = ": add --"  # in a reason that says what makes its drill possible
+_ADVICE: Final = ": add "  # in a reason that goes on to say what makes its drill possible
 # The promises that the user can add, each with the harm that it forbids, a noun and the option.
 _OPTIONAL: Final = (
     ("exactly-once", "repeated", "duplicates", "--expect exactly-once"),
@@ -29,20 +28,22 @@ _OPTIONAL: Final = (
 )
 
 
-def untested(report: DrillReport, names_max: int = NAMES_MAX) -> list[str]:
-    """Return one or two sentences on each gap, which name at most `names_max` things."""
-    found = [
-        *_missed(report),
-        *_left_out(report, names_max),
-        *_not_hit(report, names_max),
-        *_not_reached(report, names_max),
-        *_with_remedy(report, names_max),
-        *_not_promised(report),
-        *map(one_line, wording.unchecked_in(report.drills)),
-        *_not_compared(report),
-        *_impossible(report, names_max),
-    ]
-    return [printable(each) for each in found]
+def untested(report: DrillReport, names_max: int = NAMES_MAX) -> dict[str, str]:
+    """Map the sentences on each gap, which name at most `names_max` things, to a noun for it."""
+    missed = [each for each in report.drills if each.outcome == "not reached"]
+    others = [each for each in missed if _ADVICE not in each.reason]
+    found = {
+        "required checks": _missed(report),
+        "scenarios that were left out": _left_out(report, names_max),
+        "clients that no failure hit": _not_hit(report, names_max),
+        "scenarios that did not happen": _not_reached(report, others),
+        "promises that you can add": _not_promised(report),
+        "scenarios that need another set-up": _by_reason(e for e in missed if _ADVICE in e.reason),
+        "harm that would go unnoticed": map(one_line, wording.unchecked_in(report.drills)),
+        "results that were not compared": _not_compared(report),
+        "scenarios that do not apply": _impossible(report, others, names_max),
+    }
+    return {printable(each): noun for noun, gaps in found.items() for each in gaps}
 
 
 def _missed(report: DrillReport) -> Iterator[str]:
@@ -83,31 +84,16 @@ def _not_hit(report: DrillReport, names_max: int) -> Iterator[str]:
         yield f"A failure that hits {names_text(report.never_hit, names_max)}. {advice}"
 
 
-def _not_reached(report: DrillReport, names_max: int) -> Iterator[str]:
+def _not_reached(report: DrillReport, missed: Sequence[DrillResult]) -> Iterator[str]:
     """Yield the drills that were due, but whose trouble did not happen."""
-    missed = [each for each in report.drills if each.outcome == "not reached"]
     if not report.is_service:
         partial = (e for e in report.drills if e.result == "ok" and e.reason.startswith("WARNING"))
-        yield from _by_reason([*missed, *partial], names_max)
+        yield from _by_reason([*missed, *partial])
         return
     told = {cell for each in report.missing_essentials for cell in each.cells}
-    tried = [each for each in missed if not told.issuperset(cell.name for cell in each.cells)]
-    if tried := [each for each in tried if not _has_remedy(each)]:
-        names = _names([each.name for each in tried], "drill", names_max)
+    if tried := [each for each in missed if not told.issuperset(cell.name for cell in each.cells)]:
         why = "kbroker could not carry them out" if tried[1:] else tried[0].reason
-        yield f"{names}: {_ended(why)} Try again with --only {tried[0].name}."
-
-
-def _with_remedy(report: DrillReport, names_max: int) -> Iterator[str]:
-    """Yield the drills that need another seed or option, so that a rerun would not help."""
-    missed = [each for each in report.drills if each.outcome == "not reached"]
-    for reason, advice in REMEDIES.items():
-        if names := [each.name for each in missed if each.reason.endswith(reason)]:
-            yield f"{_names(names, 'drill', names_max)}: {reason}. {advice}"
-
-
-def _has_remedy(drill: DrillResult) -> bool:
-    return drill.reason.endswith((*REMEDIES,))
+        yield f"{_scenarios(tried)}: {_ended(why)} Try again with --only {tried[0].name}."
 
 
 def _not_promised(report: DrillReport) -> Iterator[str]:
@@ -132,25 +118,28 @@ def _not_compared(report: DrillReport) -> Iterator[str]:
             yield f"{each.name} was not checked for {share}, {since} {EXPLANATIONS[reason]}"
 
 
-def _impossible(report: DrillReport, names_max: int) -> Iterator[str]:
+def _impossible(report: DrillReport, missed: Sequence[DrillResult], most: int) -> Iterator[str]:
     """Yield the drills of a service that the calm run has ruled out."""
-    drills = [each for each in report.drills if report.is_service and is_unplanned(each)]
-    with_advice = [each for each in drills if _ADD_OPTION in each.reason]
-    yield from _by_reason(with_advice, names_max)
-    others = [each for each in drills if not (each in with_advice or _has_remedy(each))]
+    drills = [each for each in missed if report.is_service and is_unplanned(each)]
     advice = NO_ACTION if scenarios_tried(report) else "Choose other scenarios."
-    if len(reasons := [*_by_reason(others, names_max)]) < names_max:
+    if len(reasons := [*_by_reason(drills)]) < most:
         yield from (f"{each} {advice}" for each in reasons)
     else:
-        yield f"Scenarios that do not apply here, such as {others[0].name}. {advice}"
+        yield f"{len(drills)} scenarios that do not apply here. {advice}"
 
 
-def _by_reason(drills: Sequence[DrillResult], names_max: int) -> Iterator[str]:
-    names: dict[str, list[str]] = {}
+def _by_reason(drills: Iterable[DrillResult]) -> Iterator[str]:
+    alike: dict[str, list[DrillResult]] = {}
     for each in drills:
-        names.setdefault(one_line(each.reason), []).append(each.name)
-    for reason, its_names in names.items():
-        yield f"{_names(its_names, 'drill', names_max)}: {_ended(reason)}"
+        alike.setdefault(one_line(each.reason), []).append(each)
+    return (f"{_scenarios(its)}: {_ended(reason)}" for reason, its in alike.items())
+
+
+def _scenarios(drills: Sequence[DrillResult]) -> str:
+    """Quote what the first drill does, since its name needs the manual, and count the others."""
+    sentence = one_line(drills[0].trouble).partition(". ")[0].removesuffix(".")
+    first = "The calm run" if drills[0].name == wording.CALM else f'"{sentence}"'
+    return f"{first} and {count_text(len(drills) - 1, 'other scenario')}" if drills[1:] else first
 
 
 def _names(names: Sequence[str], noun: str, names_max: int) -> str:

@@ -12,12 +12,12 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
 from kbroker.drills.judge.compare.ledger import Page
+from kbroker.drills.judge.compare.outputs import place_name
 from kbroker.drills.judge.compare.renderings import renderings_on, text_of
 from kbroker.drills.seed.inputs import NO_POSITION, Input, visible
 from kbroker.drills.seed.texts import CONTROL, Insertion, texts_of, with_insertion
 from kbroker.drills.troubles.context import Unreached
 from kbroker.drills.troubles.profile import TIMER_S
-from kbroker.drills.troubles.remedies import NOTHING_TO_COMPARE
 from kbroker.harness.control.batches import Batch, encode
 from kbroker.harness.control.errors import InvalidArgument
 
@@ -35,6 +35,8 @@ POSITIONS_MAX: Final = 50  # of the seed's first records, among which one is cho
 TEXTS_MAX: Final = 3  # of that record
 FITTINGS: Final = 4  # corrections of a size, since the varints of lengths grow with it
 FILLERS: Final = "abcdefghijklmnoprstuvwy"  # without the letters of the marks
+_ADD_FREE_TEXT: Final = "add one that may have any content, and that reaches the results"
+REFUSED_BY_SCHEMA: Final = f"the schema allows no such key or text: {_ADD_FREE_TEXT}"
 
 
 class AwkwardInput:
@@ -60,7 +62,7 @@ class AwkwardInput:
         self._partition = next((each.partition or 0 for each in later), 0)
         inputs = [e for text in texts for e in self.inputs_with(Insertion(text, CONTROL))]
         if not inputs:
-            raise Unreached(f"the schema allows no other text, so {NOTHING_TO_COMPARE}")
+            raise Unreached(REFUSED_BY_SCHEMA)
         live, controls = self._live, list(self._pages)
 
         def has_taken_all(state: State) -> bool:
@@ -77,7 +79,7 @@ class AwkwardInput:
         free = [e.insertion.place for e in controls if e.insertion and self._has_passed(e)]
         if not free:
             self._is_unanswered = True
-            raise Unreached(f"a change of {texts[0]} reached no result, so {NOTHING_TO_COMPARE}")
+            raise Unreached(f"a change of {texts[0]} reached no result: {_ADD_FREE_TEXT}")
         return free
 
     def inputs_with(self, insertion: Insertion) -> list[Input]:
@@ -129,14 +131,20 @@ class AwkwardInput:
         """Choose the first record of which the calm run has passed on a wanted text unchanged."""
         baseline, template = self._live.baseline, self._live.system.template
         positions = range(min(len(baseline.copy.records), POSITIONS_MAX))
+        wanted: list[Text] = []
         # A record with results of its own comes before one that is only a part of other results.
         for position in sorted(positions, key=lambda each: not baseline.results_of(each)):
             results = [*map(text_of, baseline.results_of(position) or baseline.expected.outputs)]
-            texts = filter(is_wanted, texts_of(template.unencoded(baseline.copy, position)))
+            texts = [*filter(is_wanted, texts_of(template.unencoded(baseline.copy, position)))]
+            wanted += texts
             if passed := [e for e in texts if any(e.text in each for each in results)]:
                 self._position, self.topic = position, baseline.copy.topics[position]
                 return sorted(passed, key=lambda each: each.has_id)[:TEXTS_MAX]
-        raise Unreached(f"no such text of the seed is in a result, so {NOTHING_TO_COMPARE}")
+        if wanted:
+            places = " or ".join(sorted(map(place_name, baseline.sources)))
+            raise Unreached(f"no result shows {wanted[0]} of its record: add that to {places}")
+        keys = "" if any(each.key for each in baseline.copy.records) else "keys and "
+        raise Unreached(f"the seed has no such text: add {keys}a field of words to its records")
 
     def _changed(self, copy: Copy, insertion: Insertion) -> GivenRecord | None:
         """Return the chosen record of a copy with an insertion, or None if its schema refuses."""

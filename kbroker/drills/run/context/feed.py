@@ -14,12 +14,11 @@ from kbroker.drills.seed.texts import Insertion
 from kbroker.drills.troubles.cells import Cell
 from kbroker.drills.troubles.context import Unreached
 from kbroker.drills.troubles.events import UnusualInputWritten
-from kbroker.drills.troubles.remedies import NOTHING_TO_COMPARE
 from kbroker.harness.control.entries import Gap, Transaction
 from kbroker.harness.control.link import plain_nursery
 from kbroker.harness.control.seed import records_of, with_records
 
-from .awkward import AwkwardInput
+from .awkward import REFUSED_BY_SCHEMA, AwkwardInput
 from .load import RoundLoad
 from .shaping import reshaped
 
@@ -212,7 +211,7 @@ class RoundFeed:
 
     def _begin_with(self, awkward: Sequence[Input]) -> None:
         if not awkward:
-            raise Unreached(f"the schema allows no such text, so {NOTHING_TO_COMPARE}")
+            raise Unreached(REFUSED_BY_SCHEMA)
         self.during, self.meanwhile = [*awkward, *self.during, *self.meanwhile], []
 
     def insert_gaps(self, offsets: int) -> None:

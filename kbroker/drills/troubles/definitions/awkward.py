@@ -6,10 +6,9 @@ from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from kbroker.drills.troubles.context import Unreached
-from kbroker.drills.troubles.remedies import NO_IDS, NO_SETUP
 from kbroker.drills.troubles.trouble import AFTER_FATAL, Exemption, Need, Start
 
-from .inputs import FROM_A_TOPIC, OF_BAD_RECORD, unusual_input
+from .inputs import FROM_A_TOPIC, OF_BAD_RECORD, WITH_IDS, unusual_input
 
 if TYPE_CHECKING:
     from kbroker.drills.troubles.context import Context
@@ -19,12 +18,13 @@ if TYPE_CHECKING:
 CHARACTERS: Final = ("é", "ü", "東", "京", "\U00020bb7", "\U0002000b", '"', "\\", "'")
 BYTES: Final = ("\udcfe", "\udcff")  # 0xFE and 0xFF, which UTF-8 never has
 RECORD_BYTES_MAX: Final = 8 << 20  # the drill keeps the record, and each of its results
+NO_SETUP: Final = "its results could break --results or --invariant: add a --setup to remove them"
 
 # A stored record outlives its round, and a command that fails at it would fail all later drills.
 # An invariant may miss a record that a service has rejected.
 _NEEDS: Final = (
     FROM_A_TOPIC,
-    Need(NO_IDS, lambda _, profile: profile.separates_copies),
+    WITH_IDS,
     Need(NO_SETUP, lambda _, profile: not profile.has_lasting_invariant),
 )
 # Any --results can print a name, but not every one can print a megabyte or binary data.

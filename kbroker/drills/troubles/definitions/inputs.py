@@ -32,6 +32,10 @@ FROM_A_TOPIC: Final = Need(
     "the input comes from --feed, or from another service",
     lambda _, profile: not (profile.is_fed or profile.is_downstream),
 )
+WITH_IDS: Final = Need(
+    "not every result has an id: add {{id}} to the seed where it reaches them all",
+    lambda _, profile: profile.separates_copies,
+)
 READS_COMMITTED: Final = Need(
     "the service also reads aborted records: isolation.level is read_uncommitted",
     # In a system, each service that takes the input must meet it.

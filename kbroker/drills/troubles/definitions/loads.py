@@ -21,7 +21,7 @@ from kbroker.drills.troubles.trouble import (
     applied,
 )
 
-from .inputs import BAD_RECORDS_MAX, FROM_A_TOPIC, LEADING_INPUTS, with_unusual_input
+from .inputs import BAD_RECORDS_MAX, FROM_A_TOPIC, LEADING_INPUTS, WITH_IDS, with_unusual_input
 from .processes import EVICTION, SECOND_INSTANCE, SIGKILL, SIGTERM
 
 if TYPE_CHECKING:
@@ -85,7 +85,7 @@ BACKLOG: Final = _load(
         FROM_A_TOPIC,
         Need(f"it would have more than {BACKLOG_RECORDS_MAX:,} records", _fits_memory),
         Need(
-            "the results have no ids that tell the copies of the seed file apart",
+            WITH_IDS.missing,
             lambda cell, profile: profile.separates_copies or cell.begins_with_backlog,
         ),
     ),
@@ -150,10 +150,7 @@ QUIET_TOPIC: Final = _load(
             "it skips all input topics",
             lambda cell, profile: cell.size(_SKIP) < profile.input_topics,
         ),
-        Need(
-            "the results have no ids that tell the copies of the seed file apart",
-            lambda _, profile: profile.separates_copies,
-        ),
+        WITH_IDS,
     ),
     exemptions=Exemption.RESTARTS,  # a service may exit until a record that it needs has come
     in_production="one of several input topics has no traffic",

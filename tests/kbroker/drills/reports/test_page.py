@@ -181,8 +181,8 @@ def test_warnings_and_gaps_have_sections_only_if_there_are_any():
         "Warnings and notes",
         "warning x harm of x Cause cause of x Fix fix of x Seen in crash, zombie",
         "Not tested",
-        "Reordering would not fail this run. To change that, add --ordered. a gap aborted: no "
-        "transaction was made. No action is needed.",
+        "Reordering would not fail this run. To change that, add --ordered. a gap "
+        '"Trouble of aborted": no transaction was made. No action is needed.',
     ]
     page = page_of(report(drill("calm"), drill("a")))
     assert [each.text for each in page.findall("body/h2")] == ["All drills"]

@@ -14,7 +14,8 @@ from kbroker.drills.reports.summary import summary_lines
 from kbroker.drills.reports.untested import untested
 from kbroker.drills.results import AcceptedResult, EssentialResult, PromiseResult
 from kbroker.drills.suite.outcome import NO_LAST_ACCOUNT, NOTHING_SEEN
-from kbroker.drills.troubles.remedies import NO_IDS, NO_SETUP
+from kbroker.drills.troubles.definitions.awkward import NO_SETUP
+from kbroker.drills.troubles.definitions.inputs import WITH_IDS
 
 from .outcomes import cells, drill, finding, missed, page_of, report, styled, words
 from .summaries import check_summary, states_in
@@ -33,6 +34,10 @@ def promise(name="at-least-once", held=100, broken=0, not_checked=None, **fields
 def run(*drills, **fields):
     usual = {"promises": [promise()], "essential": [CRASH]}
     return replace(report(drill("calm"), *drills, is_service=True), **usual | fields)
+
+
+def gaps_in(outcome):
+    return [*untested(outcome)]
 
 
 def entry(state):
@@ -155,7 +160,7 @@ def test_a_bug_breaks_only_the_promises_that_it_concerns(rules, counted, broken)
 def test_a_bug_that_breaks_no_promise_gets_its_own_line():
     outcome = run(drill("a", finding("stored-twice")))
     assert states_in(outcome) == {"at-least-once": "held", "other checks": "BROKEN"}
-    assert untested(outcome) == [
+    assert gaps_in(outcome) == [
         "Reordering would not fail this run. To change that, add --ordered."
     ]
 
@@ -163,7 +168,7 @@ def test_a_bug_that_breaks_no_promise_gets_its_own_line():
 def test_a_promise_without_a_checked_result_does_not_count_as_held():
     outcome = run(PASSED, promises=[promise(), promise("ordered", 0, 0, {NO_NEIGHBOUR: 5})])
     assert states_in(outcome) == {"at-least-once": "held", "ordered": "not checked"}
-    assert untested(outcome)[-1].startswith("ordered was not checked for 5 of 5 results, since")
+    assert gaps_in(outcome)[-1].startswith("ordered was not checked for 5 of 5 results, since")
 
 
 def test_each_reason_why_a_promise_was_not_checked_has_an_explanation():
@@ -177,9 +182,9 @@ def test_each_reason_why_a_promise_was_not_checked_has_an_explanation():
 )
 def test_a_scenario_that_does_not_apply_says_whether_the_user_can_do_anything(drills, advice):
     impossible = [missed("a"), drill("b", result="not reached", reason="no TLS: add --secure")]
-    assert untested(run(*drills, *impossible))[-2:] == [
-        "b: no TLS: add --secure.",
-        f"a: no transaction was made. {advice}",
+    assert gaps_in(run(*drills, *impossible))[-2:] == [
+        '"Trouble of b": no TLS: add --secure.',
+        f'"Trouble of a": no transaction was made. {advice}',
     ]
 
 
@@ -224,34 +229,31 @@ def test_the_verdict_counts_the_scenarios_without_the_calm_run(drills, verdict):
     ("result", "reason"), [("not reached", NOTHING_SEEN), ("ok", NO_LAST_ACCOUNT)]
 )
 def test_a_suite_is_told_if_kbroker_has_not_seen_its_requests(result, reason):
-    (item,) = untested(report(drill("calm"), drill("a", result=result, reason=reason)))
-    assert item.removesuffix(".") == f"a: {reason}"
+    (item,) = gaps_in(report(drill("calm"), drill("a", result=result, reason=reason)))
+    assert item.removesuffix(".") == f'"Trouble of a": {reason}'
     assert not item.endswith("?.")
 
 
 def test_a_trouble_that_did_not_happen_is_listed_once_with_what_to_do():
     crash = replace(CRASH, state="not reached", reason="no call came", to_skip="commit+sigkill")
     drills = [missed(each, cells=cells(not_reached=each)) for each in ("commit+sigkill", "a+b")]
-    assert untested(run(*drills, essential=[crash])) == [
+    assert gaps_in(run(*drills, essential=[crash])) == [
         "a crash: no call came. To pass without it, add --skip commit+sigkill.",
-        "a+b: no transaction was made. Try again with --only a+b.",
+        '"Trouble of a+b": no transaction was made. Try again with --only a+b.',
     ]
 
 
-def test_a_drill_that_had_nothing_to_compare_asks_for_another_seed_and_not_for_a_rerun():
-    reason = "no such text of the seed is in a result, so the check had nothing to compare"
+def test_a_drill_whose_reason_has_advice_does_not_ask_for_a_rerun():
+    reason = "no result shows the key of its record: add that to --results"
     drills = [replace(missed(each, cells=cells(not_reached=each)), reason=reason) for each in "ab"]
-    assert untested(run(*drills)) == [
-        "a and b: the check had nothing to compare. In the --seed file, add a key and a text "
-        "that the results contain."
-    ]
+    assert gaps_in(run(*drills)) == [f'"Trouble of a" and 1 other scenario: {reason}.']
 
 
-@pytest.mark.parametrize(("reason", "advice"), [(NO_IDS, "{{id}}"), (NO_SETUP, "Add a --setup")])
-def test_an_impossible_drill_with_a_remedy_is_not_hidden_among_the_others(reason, advice):
+@pytest.mark.parametrize("reason", [WITH_IDS.missing, NO_SETUP])
+def test_an_impossible_drill_with_a_remedy_is_not_hidden_among_the_others(reason):
     others = [drill(f"d{at}", result="not reached", reason=f"reason {at}") for at in range(9)]
-    first, _ = untested(run(*others, drill("a", result="not reached", reason=reason)))
-    assert (first.startswith(f"a: {reason}. "), advice in first) == (True, True)
+    first, _ = gaps_in(run(*others, drill("a", result="not reached", reason=reason)))
+    assert first == f'"Trouble of a": {reason}.'
 
 
 def test_the_page_has_all_that_the_summary_has_no_room_for():
@@ -266,11 +268,14 @@ def test_the_page_has_all_that_the_summary_has_no_room_for():
         untried=["write+freeze"],
         order=7,
     )
-    assert "  - 28 more gaps. To see all, add --report FILE." in summary_lines(outcome)
+    assert summary_lines(outcome)[-4:-2] == [
+        "  - --report FILE also lists harm that would go unnoticed, results that were not",
+        "    compared and scenarios that do not apply.",
+    ]
     page = words(page_of(outcome).find("body"))
     for each in (
         *gaps,
-        *(f"d{at}: reason {at}." for at in range(9)),
+        *(f'"Trouble of d{at}": reason {at}.' for at in range(9)),
         *outcome.never_hit,
         "at-least-once 100 held, 3 broken, 10 not checked. Broken also counts harm that",
         f"at-least-once was not checked 2 times, since {HIDDEN}.",

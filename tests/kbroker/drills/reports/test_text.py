@@ -250,7 +250,7 @@ def test_the_brief_form_sums_up_all_but_the_bugs():
 
 
 def test_the_brief_form_says_why_the_calm_run_has_shown_nothing():
-    assert "  - calm: no transaction was made.\n" in brief(report(missed("calm")))
+    assert "  - The calm run: no transaction was made.\n" in brief(report(missed("calm")))
 
 
 @pytest.mark.parametrize("form", [brief, details, html_text, junit_text])

@@ -104,19 +104,22 @@ async def test_only_damage_that_nobody_intends_is_an_error(
 
 @pytest.mark.parametrize(
     ("change", "reason"),
-    [(lambda name: str(len(name)), "no such text"), (lambda name: name[:3], "a change of")],
+    [(lambda name: str(len(name)), "no result shows"), (lambda name: name[:3], "a change of")],
 )
 @pytest.mark.parametrize("tried", [TEXT, KEY, SIZE], ids=str)
 async def test_a_round_says_so_if_no_text_is_passed_on(
     autojump_clock, monkeypatch, change, reason, tried
 ):
-    key_of = (lambda _: None) if reason == "no such text" else lambda key: key[:1]
+    key_of = (lambda _: None) if reason == "no result shows" else lambda key: key[:1]
     verdict = await serving(monkeypatch, serializing(change), key_of=key_of).verdict_on(tried)
     assert verdict.observed.unreached.startswith(reason)
-    assert (verdict.observed.unreached.endswith("nothing to compare"), levels(verdict)) == (
-        True,
-        [],
-    )
+    assert (": add " in verdict.observed.unreached, levels(verdict)) == (True, [])
+
+
+async def test_a_key_that_only_the_results_lack_is_asked_of_them(autojump_clock, monkeypatch):
+    world = serving(monkeypatch, lambda _, order: str(order), LINES, key_of=lambda _: None)
+    reason = (await world.verdict_on(KEY)).observed.unreached
+    assert reason == "no result shows the key of its record: add that to --results"
 
 
 async def test_a_text_is_left_alone_if_its_control_is_only_logged(autojump_clock, monkeypatch):
