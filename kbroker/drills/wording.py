@@ -36,7 +36,7 @@ TO_KEEP: Final = "To try it in every run, append these lines to the options file
 SETUP_TITLE: Final = "A problem of the set-up: nothing can be tested until it is fixed"
 UNVERIFIED: Final = (
     "could not be checked for any record of a place: they had other results than in the calm run. "
-    "Name the fields that stay the same with --identify, or leave that promise to --invariant."
+    "Name all fields that must not differ with --identify, or leave that promise to --invariant."
 )
 SUSPECTED: Final = "Suspected in"  # begins the sentences that stay on the terminal during a search
 _HARMS: Final = {

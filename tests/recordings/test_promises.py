@@ -267,6 +267,16 @@ def test_a_wrong_value_breaks_the_promises_that_explain_it(name, change, options
     assert {promise for promise, (_, count, _) in promises.items() if count} == broken
 
 
+@pytest.mark.parametrize(("change", "fix"), [(-4, "replace only an older"), (-1, "look for an")])
+def test_a_wrong_upsert_gets_no_advice_that_would_hide_it(change, fix):
+    ((finding,),) = (
+        each.example.findings
+        for each in replay(with_changed_cents("upserts", change)).report().bugs
+    )
+    assert (fix in finding.fix, "--identify" in finding.fix) == (True, False)
+    assert finding.id.startswith("harm-after:")  # as in the entries of [[accept]] that users have
+
+
 def test_the_last_values_of_a_compacted_topic_show_the_order():
     recording = load("billing-crashes")._replace(starts=[])
     recording = recording._replace(calm=replace(recording.calm, compacted_topics={"invoices"}))

@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from kbroker.drills.catalogue import drill_of
+from kbroker.drills.troubles.definitions.processes import FREEZE, SECOND_INSTANCE
 from kbroker.drills.troubles.trouble import Target
 
 from .drawing import drawn_cells
@@ -49,7 +50,15 @@ def schedule_of(options: Options, profile: Profile, drawn: int) -> Schedule:
     drills = plan(profile, only, options.skip, has_cluster=has_cluster, more=more)
     chosen = dict.fromkeys(cell for each in drills for cell in each.drill.cells)
     fixed = [each._replace(cells=_of_shard(each, options)) for each in whole]
-    essential = dict.fromkeys(cell for each in fixed for cell in each.cells if cell in chosen)
+    # A service whose rebalance is skipped may be unable to run twice, which a takeover needs too.
+    single = {e.service for e in more if SECOND_INSTANCE in e.troubles and e not in chosen}
+    essential = dict.fromkeys(
+        cell
+        for each in fixed
+        for cell in each.cells
+        if cell in chosen
+        if only or each.is_kept or not (FREEZE in cell.troubles and cell.service in single)
+    )
     own = [each for each in chosen if each in essential or _is_in_shard(each, options.shard)]
     is_sequence, search_s = options.is_sequence, options.search_s
     others = [each for each in own if each not in essential]

@@ -82,5 +82,7 @@ ESSENTIALS: Final = (
     _essential(
         "a rebalance", "write+second-instance", "db+second-instance", "work.30+second-instance"
     ),
+    # The former owner wakes, and may overwrite what its successor has stored.
+    _essential("a takeover during a freeze", "db+freeze"),
     _essential("a rolling restart", "idle+rolling-restart"),
 )

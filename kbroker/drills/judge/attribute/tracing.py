@@ -99,6 +99,10 @@ class Traces:
             for each in self._handled.get(location.where, ())
         )
 
+    def is_outdated(self, output: Output) -> bool:
+        page = self._ledger.page_of(output)
+        return page is not None and self._baseline.is_outdated(page, output)
+
     def has_line(self, output: Output, service: str) -> bool:
         """Return True if the input of a result also has a line in a service's --results."""
         page = self._ledger.page_of(output)

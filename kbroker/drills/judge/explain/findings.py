@@ -120,7 +120,8 @@ def _wrong(part: Part, wrong: Sequence[Output]) -> DrillFinding:
             field = difference_text(wrong[0], right, part.traces.identify)
             pair = f"{field} in {pair}" if field else pair
         message = f"{_are(wrong)} wrong: {pair}{more}"
-    mistake = why_wrong(evidence, is_too_high=is_too_high(wrong, missing))
+    is_outdated = part.traces is not None and part.traces.is_outdated(wrong[0])
+    mistake = why_wrong(evidence, is_too_high=is_too_high(wrong, missing), is_outdated=is_outdated)
     story = story_fields(evidence, "has a wrong result", [])
     return finding_of("wrong", message, mistake, wrong, **story, **_of([*wrong, *missing]))
 

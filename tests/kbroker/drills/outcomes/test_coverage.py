@@ -21,12 +21,18 @@ from tests.kbroker.drills.samples import cell, observed
 
 
 @pytest.mark.parametrize(
-    ("skip", "name"),
-    [("deployment", "a deployment"), ("db.2+sigterm", "a deployment"), ("zombie", None)],
+    ("skip", "names"),
+    [
+        ("deployment", ["a deployment"]),
+        ("db.2+sigterm", ["a deployment"]),
+        ("slow-write", []),
+        ("zombie", ["a takeover during a freeze"]),
+        ("write+second-instance", ["a rebalance", "a takeover during a freeze"]),
+    ],
 )
-def test_an_essential_trouble_is_skipped_if_any_of_its_cells_is(skip, name):
+def test_an_essential_trouble_is_skipped_if_any_cell_that_it_needs_is(skip, names):
     found = states(scheduled(skip=[skip]))
-    assert [each for each in found if found[each] == "skipped"] == [name] * bool(name)
+    assert [each for each in found if found[each] == "skipped"] == names
 
 
 def test_essential_troubles_that_happened_or_were_impossible_or_missed_have_different_states():

@@ -248,7 +248,7 @@ def test_a_static_member_gets_the_troubles_of_its_kind_of_group(fields, cells):
     [
         ("", {"input_topics": 1}, "only one input topic"),
         ("", {"is_fed": True}, "--feed"),
-        ("", {"separates_copies": False}, "no ids"),
+        ("", {"separates_copies": False}, "add {{id}}"),
         (":skip=2", {}, "skips all"),
     ],
 )

@@ -21,6 +21,7 @@ from kbroker.drills.troubles.moments import Site
 from .libraries import unless_of_library
 from .mistakes import (
     ENDS,
+    SYMPTOM,
     UNKNOWN,
     Mistake,
     failed_offset_fetch,
@@ -49,10 +50,21 @@ _UNIQUE: Final = (
 _IDEMPOTENT: Final = (
     f"{_UNIQUE}, or store the offset in the same database transaction as the result"
 )
+_OUTDATED: Final = Mistake(
+    SYMPTOM,
+    "A key is left with the value of an earlier record. That has overwritten the newer value, as "
+    "when a frozen instance wakes, or the later record was lost.",
+    "store the offset or a version with each value, and replace only an older one. Commit an "
+    "offset only after its value is stored",
+)
+_OTHER_VALUE: Final = UNKNOWN._replace(
+    fix="look for an update that was lost, repeated or overwritten by an older one. Leave a field "
+    "out of the comparison only if it does not depend on the input, like the name of a host"
+)
 
 
-def why_wrong(evidence: Evidence, *, is_too_high: bool) -> Mistake:
-    """Name the mistake behind a wrong result. Only a total that is too high can be explained."""
+def why_wrong(evidence: Evidence, *, is_too_high: bool, is_outdated: bool = False) -> Mistake:
+    """Name the mistake behind a wrong result, if it is too high or is a key's earlier value."""
     trace = evidence.trace
     if is_too_high and evidence.service.has_new_group:
         return new_group("counts", "so every restart and every instance counts the whole topic")
@@ -62,7 +74,7 @@ def why_wrong(evidence: Evidence, *, is_too_high: bool) -> Mistake:
         trace.until_redelivery() if trace.subject.name else evidence.service.summary.rewinds
     )
     if not (is_too_high and has_come_again):
-        return UNKNOWN._replace(fix="if that field may differ, name the others with --identify")
+        return _OUTDATED if is_outdated else _OTHER_VALUE
     fix = (
         "store state and offset in one transaction, and skip records up to that offset. Store the "
         "topic's id with the offset, since offsets begin anew if the topic is created again"
