@@ -15,7 +15,7 @@ from .coverage import accepted_state_text, accepted_title, coverage, essential_t
 if TYPE_CHECKING:
     from xml.etree.ElementTree import Element
 
-    from kbroker.drills.results import AcceptedResult, DrillReport, DrillResult, EssentialResult
+    from kbroker.drills.results import AcceptedResult, DrillReport, DrillResult
 
 SUITE: Final = "kbroker drill"
 OUTPUT_LINES_MAX: Final = 200
@@ -49,8 +49,11 @@ def junit_text(report: DrillReport) -> str:
     told = [each.example.name for each in report.bugs]
     drills = sorted(report.drills, key=lambda e: [*told, e.name].index(e.name))
     cases = [*map(_test_case, drills), *map(_accepted_case, report.accepted)]
-    cases += map(_missed_case, report.failed_essentials)
-    cases += map(_unverified_case, report.unverified_promises)
+    for each in report.failed_essentials:
+        reason = f"It did not happen: {essential_text(each)}"
+        cases.append(_undone_case("essential", each.name, "not reached", reason))
+    for name in report.unverified_promises:
+        cases.append(_undone_case("promise", name, "not checked", wording.unverified_text(name)))
     suite = element("testsuite", *cases, name=SUITE, time=seconds)
     blocks = [*map("\n".join, text.bug_blocks(report))] or [coverage(report)]
     blocks.append(wording.never_hit_text(report, LIST_MAX))
@@ -59,16 +62,9 @@ def junit_text(report: DrillReport) -> str:
     return junit_document(element("testsuites", suite, name=SUITE, time=seconds))
 
 
-def _missed_case(trouble: EssentialResult) -> Element:
-    reason = f"It did not happen: {essential_text(trouble)}"
-    failure = element("failure", reason, message=reason, type="not reached")
-    return element("testcase", failure, classname=f"{SUITE} essential", name=trouble.name, time="0")
-
-
-def _unverified_case(promise: str) -> Element:
-    reason = wording.unverified_text(promise)
-    failure = element("failure", reason, message=reason, type="not checked")
-    return element("testcase", failure, classname=f"{SUITE} promise", name=promise, time="0")
+def _undone_case(kind: str, name: str, state: str, reason: str) -> Element:
+    failure = element("failure", reason, message=reason, type=state)
+    return element("testcase", failure, classname=f"{SUITE} {kind}", name=name, time="0")
 
 
 def _accepted_case(entry: AcceptedResult) -> Element:

@@ -6,6 +6,7 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Final, Literal, TypeAlias
 
 from kbroker.common.text import count_text
+from kbroker.drills.listing import RULES
 from kbroker.drills.wording import CALM, OWN_RULES, errors_in, names_text
 
 if TYPE_CHECKING:
@@ -28,34 +29,14 @@ QUESTIONS: Final[dict[Question, tuple[str, str, str]]] = {
 # The harm that each rule shows, and then those that it only risks. `command-failed` has none,
 # since an exit status does not say what went wrong.
 HARMS: Final[dict[str, tuple[Question, ...]]] = {
-    "lost": ("loss",),
-    "wrong": ("duplicates", "loss"),
-    "uncommitted": ("duplicates",),
-    "repeated": ("duplicates",),
-    "reordered": ("order",),
-    "stuck": ("availability",),
-    "stored-twice": ("duplicates",),
-    "retry-overtaken": ("order",),
-    "write-abandoned": ("loss",),
-    "key-in-two-partitions": ("order",),
-    "producer-per-record": ("speed",),
-    "record-without-schema": ("availability",),
-    "risky-setting": ("duplicates", "order"),
-    "foreign-commit": ("duplicates", "loss"),
-    "commit-goes-back": ("duplicates", "loss"),
-    "commit-past-end": ("loss",),
-    "commit-one-short": ("duplicates",),
-    "commit-before-output": ("loss",),
-    "reset-skips-records": ("loss",),
-    "partition-without-owner": ("availability",),
+    **{each: ("loss",) for each in RULES["lost"] if each != "set-aside"},
+    **dict.fromkeys((*RULES["repeated"], "aborted-records-read"), ("duplicates",)),
+    **dict.fromkeys(RULES["reordered"], ("order",)),
+    **dict.fromkeys((*RULES["stuck"], "record-without-schema"), ("availability",)),
+    **dict.fromkeys(("wrong", "foreign-commit", "commit-goes-back"), ("duplicates", "loss")),
     "eviction-loop": ("availability", "duplicates", "backlog"),
-    "restart-loop": ("availability",),
-    "stalled-member": ("availability",),
-    "aborted-records-read": ("duplicates",),
-    "no-rewind-after-abort": ("loss",),
-    "offsets-outside-transaction": ("loss",),
-    "input-outside-transaction": ("duplicates",),
-    "producers-fence-each-other": ("availability",),
+    "risky-setting": ("duplicates", "order"),
+    "producer-per-record": ("speed",),
 }
 # These rules show harm that was really done. They are no errors only if the options allow it.
 _ALLOWED: Final = {
