@@ -19,7 +19,7 @@ Harm: TypeAlias = Literal["lost", "wrong", "stuck", "repeated", "reordered", "ot
 PromiseName: TypeAlias = Literal["at-least-once", "exactly-once", "ordered"]
 EssentialState: TypeAlias = Literal[
     "happened",  # whatever harm it did
-    "not applicable",  # the calm run has shown that it cannot happen to this service
+    "not applicable",  # the run has shown that it cannot happen to this service
     "other shard",  # another job of --shard runs it
     "skipped",  # by --only or --skip
     "not reached",  # it was tried, but failed to happen

@@ -15,6 +15,7 @@ from kbroker.drills.results import (
     PromiseResult,
     ServiceResult,
 )
+from kbroker.drills.troubles.definitions.processes import FREEZE
 from kbroker.drills.troubles.moments import Party
 from kbroker.drills.troubles.profile import Profile
 from kbroker.drills.troubles.trouble import Target
@@ -137,7 +138,9 @@ def _state(
         if (verdict := verdicts.get(cell)) is None:
             return "untried", f"{cell} was not tried"
         if cell in missed:
-            return "not reached", verdict.observed.unreached or ""
+            # A correct service may be unable to start while its frozen instance holds a lock.
+            is_due = fixed.is_kept or FREEZE not in cell.troubles
+            return "not reached" if is_due else "not applicable", verdict.observed.unreached or ""
     return "happened", ""
 
 

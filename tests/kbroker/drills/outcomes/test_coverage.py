@@ -50,6 +50,11 @@ def test_essential_troubles_that_happened_or_were_impossible_or_missed_have_diff
     ]
 
 
+def test_a_takeover_that_the_service_prevents_does_not_fail_the_run():
+    verdicts = {cell("db.2+freeze"): Verdict(observed(unreached="the second instance ended"))}
+    assert states(scheduled(), verdicts)["a takeover during a freeze"] == "not applicable"
+
+
 def test_a_kept_history_that_was_not_run_to_its_end_on_one_start_is_not_reached():
     schedule = scheduled(kept=["db.2+long-down,commit+refused"])
     verdicts = {each: Verdict(observed()) for each in schedule.essential}

@@ -20,7 +20,8 @@ def test_the_essential_cells_come_first_and_only_several_jobs_begin_with_the_clu
         *("first.commit+eviction", "commit+sigkill", "commit+reset+sigkill"),
         *("write+delayed+sigkill", "db.2+sigkill", "write+sigterm", "db.2+sigterm"),
         *("write+lost-response", "db.2+lost-response", "db.2+down", "write+down"),
-        *("write+rejection", "commit+eviction", "write+second-instance db.2+freeze", "idle+rolling-restart"),
+        *("write+rejection", "commit+eviction", "write+second-instance", "db.2+freeze"),
+        "idle+rolling-restart",
     ]
     schedule = scheduled()
     assert names(schedule.essential) == names(schedule.cells[: len(expected)]) == expected

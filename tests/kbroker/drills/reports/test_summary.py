@@ -157,6 +157,11 @@ def test_a_bug_breaks_only_the_promises_that_it_concerns(rules, counted, broken)
     assert [name for name, state in states.items() if state == "BROKEN"] == broken.split()
 
 
+def test_a_loss_in_the_calm_run_breaks_at_least_once_and_nothing_else():
+    outcome = report(drill("calm", finding("lost")), is_service=True)
+    assert states_in(outcome) == {"at-least-once": "BROKEN"}
+
+
 def test_a_bug_that_breaks_no_promise_gets_its_own_line():
     outcome = run(drill("a", finding("stored-twice")))
     assert states_in(outcome) == {"at-least-once": "held", "other checks": "BROKEN"}

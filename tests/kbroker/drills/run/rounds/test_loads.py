@@ -132,7 +132,7 @@ async def test_a_backlog_that_outlasts_the_budget_is_not_reached_and_no_failure(
     ("name", "seen", "reason"),
     [
         ("idle+backlog:copies=10000", {"seed_records": 30}, "more than 100,000 records"),
-        ("write+down+backlog", {"separates_copies": False}, "no ids"),
+        ("write+down+backlog", {"separates_copies": False}, "add {{id}}"),
         ("write+down+large", {"is_fed": True}, "--feed"),
     ],
 )
