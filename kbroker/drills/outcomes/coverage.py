@@ -15,10 +15,9 @@ from kbroker.drills.results import (
     PromiseResult,
     ServiceResult,
 )
-from kbroker.drills.troubles.definitions.processes import FREEZE
 from kbroker.drills.troubles.moments import Party
 from kbroker.drills.troubles.profile import Profile
-from kbroker.drills.troubles.trouble import Target
+from kbroker.drills.troubles.trouble import Does, Target
 from kbroker.drills.verdicts import BROKEN, HELD
 from kbroker.drills.wording import names_text
 
@@ -139,7 +138,7 @@ def _state(
             return "untried", f"{cell} was not tried"
         if cell in missed:
             # A correct service may be unable to start while its frozen instance holds a lock.
-            is_due = fixed.is_kept or FREEZE not in cell.troubles
+            is_due = fixed.is_kept or not cell.does(Does.TAKE_OVER)
             return "not reached" if is_due else "not applicable", verdict.observed.unreached or ""
     return "happened", ""
 

@@ -7,8 +7,7 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from kbroker.drills.catalogue import drill_of
-from kbroker.drills.troubles.definitions.processes import FREEZE, SECOND_INSTANCE
-from kbroker.drills.troubles.trouble import Target
+from kbroker.drills.troubles.trouble import Does, Target
 
 from .drawing import drawn_cells
 from .fixed import fixed_part
@@ -51,13 +50,14 @@ def schedule_of(options: Options, profile: Profile, drawn: int) -> Schedule:
     chosen = dict.fromkeys(cell for each in drills for cell in each.drill.cells)
     fixed = [each._replace(cells=_of_shard(each, options)) for each in whole]
     # A service whose rebalance is skipped may be unable to run twice, which a takeover needs too.
-    single = {e.service for e in more if SECOND_INSTANCE in e.troubles and e not in chosen}
+    rebalances = (e for e in more if e.does(Does.START_SECOND) and not e.does(Does.TAKE_OVER))
+    single = {each.service for each in rebalances if each not in chosen}
     essential = dict.fromkeys(
         cell
         for each in fixed
         for cell in each.cells
         if cell in chosen
-        if only or each.is_kept or not (FREEZE in cell.troubles and cell.service in single)
+        if only or each.is_kept or not (cell.does(Does.TAKE_OVER) and cell.service in single)
     )
     own = [each for each in chosen if each in essential or _is_in_shard(each, options.shard)]
     is_sequence, search_s = options.is_sequence, options.search_s

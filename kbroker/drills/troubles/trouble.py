@@ -80,6 +80,7 @@ class Does(Flag):
     KILL = auto()  # so that the held call has no process to return to
     STOP_GRACEFULLY = auto()  # an instance
     START_SECOND = auto()  # instance
+    TAKE_OVER = auto()  # the second instance does, while the first is frozen
     FAIL_WRITES_FOR_GOOD = auto()
     ABORT_INPUT = auto()
     KEEP_TRANSACTION_OPEN = auto()  # of the input, from one write to a later one

@@ -394,7 +394,7 @@ def test_a_drill_that_cannot_apply_to_a_service_has_a_line_only_if_it_was_chosen
     main(["drill", "--service", *only, "--", "true"])
     lines = capsys.readouterr().out.splitlines()
     assert sum(each.startswith("zombie") for each in lines) == count
-    assert "  - zombie: no transaction was made. Choose other scenarios." in lines
+    assert '  - "Trouble of zombie": no transaction was made. Choose other scenarios.' in lines
 
 
 @pytest.mark.parametrize("is_terminal", [False, True])

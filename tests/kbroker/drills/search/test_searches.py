@@ -92,7 +92,7 @@ def test_a_sink_that_drops_a_record_whose_call_always_fails_has_lost_it(searched
 
 @pytest.mark.slow
 def test_a_spent_budget_leaves_only_the_cells_untried_that_are_not_essential(searched):
-    report = searched("failed-insert", "fixed", only=["eviction", "zombie"], budget=0.1)
+    report = searched("failed-insert", "fixed", only=["eviction", "work.30+freeze"], budget=0.1)
     assert [(each.outcome, each.is_essential) for each in report.drills[1:]] == [
         ("ok", True),
         ("untried", False),
