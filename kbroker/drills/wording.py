@@ -263,7 +263,8 @@ def bug_title(report: DrillReport, number: int) -> str:
         is_command = rules[0] == COMMAND_FAILED
         subject = "service" if service else subject_of(report)
         own = f"the {subject} does not work" if report.is_service else "the tests fail"
-        harm = own if is_command else one_line(rules[0])
+        seen = bug.example.findings[0].headline.lower().removesuffix(".")
+        harm = (seen or own) if is_command else one_line(rules[0])
     count = f"Bug {number} of {total}" + (f", in {one_line(service)}" if service else "")
     if bug.example.name != CALM:
         return f"{count}: {harm}"

@@ -1,4 +1,4 @@
-"""Charges each order, in one of three ways that a comparison with the calm run can miss."""
+"""Charges each order, in one of several ways that a comparison with the calm run can miss."""
 
 import json
 import os
@@ -6,11 +6,14 @@ import random
 import signal
 import sys
 import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
 
 from confluent_kafka import Consumer, Producer
 
 SERVERS = {"bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"]}
 READING = {"group.id": "payments", "auto.offset.reset": "earliest", "enable.auto.commit": False}
+RELOADS_S = []  # when each reload of the prices began
 
 
 def names_its_pod(orders):
@@ -27,6 +30,20 @@ def reuses_a_buffer(orders):
 def declines_at_random(orders):
     """Is correct, but puts about every third order into another topic."""
     return [("retries" if random.random() < 1 / 3 else "invoices", each) for each in orders]
+
+
+def charges_in_each_thread(orders):
+    """Gives the whole batch to each of three threads."""
+    with ThreadPoolExecutor(3) as pool:
+        return [("invoices", each) for own in pool.map(list, [orders] * 3) for each in own]
+
+
+def skips_while_reloading(orders):
+    """Drops the batches that it polls within half a second after an order with new prices."""
+    if RELOADS_S and time.monotonic() < RELOADS_S[-1] + 0.5:
+        return []
+    RELOADS_S.extend(time.monotonic() for each in orders if each["reload"])
+    return [("invoices", each) for each in orders]
 
 
 def main():

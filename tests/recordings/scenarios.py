@@ -35,6 +35,7 @@ def orders(value, count=12):
 
 WITH_IDS = orders(lambda _: '{"id": {{id}}}')
 MORE_THAN_A_QUEUE = orders(lambda _: '{"id": {{id}}}', count=42)
+WITH_A_RELOAD = orders(lambda n: json.dumps({"id": "o{{id}}", "reload": n == 1}), count=30)
 WITHOUT_IDS = orders(lambda number: json.dumps({"id": number}))
 # The order of lines can be checked only if they name their keys.
 KEYS_IN_IDS = orders(lambda number: json.dumps({"id": f"c{number % 6}-{{{{id}}}}"}))
@@ -305,6 +306,8 @@ SCENARIOS: dict[str, Scenario] = {
     "calm-no-results": service("billing file", "calm"),
     "calm-results-differ": shop("full-queue", "calm", seed=MORE_THAN_A_QUEUE),
     "calm-buffer-reused": service([*PAYMENTS, "reuses-a-buffer"], "calm"),
+    "calm-three-threads": service([*PAYMENTS, "charges-in-each-thread"], "calm", **ONCE),
+    "calm-skips-polls": service([*PAYMENTS, "skips-while-reloading"], "calm", seed=WITH_A_RELOAD),
     "calm-declines-at-random": service([*PAYMENTS, "declines-at-random"], "calm"),
     "calm-key-missing": mistake("key-missing", "calm"),
     "calm-audit-exits-at-start": beside_billing(EXITS, "calm"),

@@ -235,8 +235,10 @@ VERDICTS = {
     # Calm runs that fail
     "calm-exits-at-start": {"calm": ["error command-failed"]},
     "calm-no-results": {"calm": ["error command-failed"]},
-    "calm-results-differ": {"calm": ["error command-failed"]},
+    "calm-results-differ": {"calm": ["error lost"]},
     "calm-buffer-reused": {"calm": ["error lost", "error repeated"]},
+    "calm-three-threads": {"calm": ["error repeated"]},
+    "calm-skips-polls": {"calm": ["error lost"]},
     "calm-declines-at-random": {"calm": ["error command-failed"]},
     "calm-key-missing": {"calm": ["error reordered: no-key"]},
     "calm-audit-exits-at-start": {"calm": ["error command-failed in audit"]},
@@ -459,8 +461,9 @@ def test_the_story_and_the_timeline_of_a_system_follow_a_record_through_its_serv
     ("name", "reason", "output"),
     [
         ("calm-exits-at-start", "never read orders. It exited with status 3", "no database"),
-        ("calm-no-results", "read orders but had no result", ""),
-        ("calm-results-differ", "calm runs had different results", ""),
+        ("calm-no-results", "read and committed 12 records of orders but had no result", ""),
+        ("calm-results-differ", "12 results are missing", ""),
+        ("calm-declines-at-random", "calm runs had different results", ""),
         ("calm-audit-exits-at-start", "audit does not start", "no database"),
         ("calm-audit-exits-at-record", "audit does not keep running", "last words"),
         ("calm-audit-without-kafka", "audit never used Kafka", "last words"),

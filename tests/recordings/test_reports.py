@@ -76,6 +76,25 @@ def test_a_field_that_only_a_further_calm_round_has_masked_is_listed_as_not_chec
     assert "What differs even when nothing fails" in details(report_of("pod-name-with-invariant"))
 
 
+@pytest.mark.parametrize(
+    ("name", "texts"),
+    [
+        ("calm-three-threads", ["1: records are duplicated", "24 results", "a result too many."]),
+        ("calm-skips-polls", ["1: records are lost", "was lost.", "fetched from", "was committed"]),
+        ("calm-no-results", ["set-up: records are read and committed, but have no result"]),
+    ],
+)
+def test_the_report_of_a_failed_calm_run_names_the_harm_and_its_evidence(name, texts):
+    shown = details(report_of(name))
+    assert [each for each in texts if each not in shown] == []
+    assert "--setup" not in shown
+
+
+def test_copies_in_the_calm_run_are_a_warning_unless_exactly_once_is_expected():
+    calm = replay(load("calm-three-threads").with_options(expect="at-least-once")).calm
+    assert [(each.level, each.rule) for each in calm.findings] == [("warning", "repeated")]
+
+
 def test_a_calm_run_lists_each_lost_result_once_although_the_other_round_repeats_it():
     lost, _ = replay(load("calm-buffer-reused")).calm.errors
     assert len(lost.results) == len({*lost.results})

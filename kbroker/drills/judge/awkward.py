@@ -115,7 +115,9 @@ def _usual_results(sent: _Sent) -> list[Output]:
 
 def _harms_of(sent: _Sent) -> Iterator[_Harm]:
     characters, outputs = sent.characters, sent.page.outputs
-    if len(outputs) > RETRIES_MAX * len(sent.control.outputs):
+    # Results that differ, and are each too short to hold the text, are its chunks and no retries.
+    chunks = {each for each in outputs if len(each.value or b"") < len(characters)}
+    if len(outputs) - len(chunks) > RETRIES_MAX * len(sent.control.outputs):
         yield _Harm(ENDLESS, f"One record has {len(outputs)} results", outputs[-1])
     has_json = {each.source for each in sent.control.outputs if _is_json(each)}
     for output, made in sent.renderings:

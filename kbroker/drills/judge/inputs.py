@@ -7,6 +7,8 @@ from typing import TYPE_CHECKING
 
 from kbroker.drills.events.log import Steps
 
+from .compare.ledger import Ledger
+
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
 
@@ -15,7 +17,7 @@ if TYPE_CHECKING:
     from kbroker.drills.troubles.profile import Profile
 
     from .compare.baseline import Baseline
-    from .compare.ledger import Ledger, Page
+    from .compare.ledger import Page
     from .compare.outputs import Output
     from .topology import Topology
 
@@ -35,10 +37,18 @@ class CalmRound:
     have_left: Collection[str] = ()  # the services whose group had a member, and has none now
     silent: Sequence[str] = ()  # the services of a system that have shown no sign of work
     unstarted: Collection[str] = ()  # the services that have never worked, on this start or before
+    steps: Mapping[str, Steps] = field(default_factory=dict)  # by the name of the service
 
     @property
     def outputs(self) -> list[Output]:
         return self.page.outputs
+
+    def as_start(self) -> Start:
+        """Return a start with only this round, so that it can be judged like any other."""
+        ledger, observed = Ledger(None), self.observed
+        ledger.open_page(self.page)
+        steps = {name: self.steps.get(name, Steps()) for name in observed.services}
+        return Start(rounds=[observed], ledger=ledger, steps=steps, observed_s=observed.ended_s)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

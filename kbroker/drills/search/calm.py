@@ -321,6 +321,7 @@ async def _finish(live: LiveSystem, page: Page, start_s: float, silence_s: float
         have_left=[n for n, e in readings.by_service.items() if e.is_rebalancing and not e.members],
         silent=[e.name for e in live.services if e.is_in_system and is_silent(live, e)],
         unstarted=[each.name for each in live.services if not has_started(live, each)],
+        steps={each.name: each.log.kept() for each in live.services},
     )
 
 

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from kbroker.drills.commands import history_command
+from kbroker.drills.judge.explain.findings import with_cause
 from kbroker.drills.judge.grade.facts import Fact
 from kbroker.drills.judge.grade.levels import regraded
 from kbroker.drills.outcomes.drills import calm_result
@@ -188,16 +189,12 @@ def _needless_repeats(live: LiveSystem, verdicts: list[Verdict]) -> DrillFinding
 
 def _failed(observed: Observations, finding: DrillFinding) -> Verdict:
     """Return a verdict whose only error is `finding`, reworded to say that it needs no trouble."""
-    cause = "A timer or a counter of the service does this, since kbroker did nothing to it."
-    error = replace(
-        regraded(finding, Fact.NEEDS_NO_TROUBLE),
-        message=f"The service {_VERBS[finding.rule]} records without any trouble, once it has run "
-        f"for a while. {finding.message}",
-        cause=cause,
-        id="",
-        causes=[cause],
-        diagnoses=[],
-        fix="look at what it does periodically, such as a seek, a new consumer or a flush. If it "
+    opening = f"The service {_VERBS[finding.rule]} records without any trouble"
+    message = f"{opening}, once it has run for a while. {finding.message}"
+    error = with_cause(
+        replace(regraded(finding, Fact.NEEDS_NO_TROUBLE), message=message),
+        "A timer or a counter of the service does this, since kbroker did nothing to it.",
+        "look at what it does periodically, such as a seek, a new consumer or a flush. If it "
         "is meant to write results again, declare their topic as compacted in the seed",
     )
     return Verdict(observed, [error], failures=1, repeats=1)

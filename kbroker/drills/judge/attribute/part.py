@@ -34,7 +34,7 @@ class Part:
     habits: Habits = field(default_factory=Habits)
     promise: Promise = field(default_factory=Promise)
     differences: Differences = field(default_factory=Differences)
-    traces: Traces | None = None  # the calm run has none, so its findings have no story
+    traces: Traces | None = None  # without them, findings have no story
     allowed_repeats: Sequence[Output] = ()  # repeats for which the service is not to blame
     repeated_in: Sequence[str] = ()  # the topics in which earlier services have repeated records
     # The missing results whose records were never seen to reach the service.

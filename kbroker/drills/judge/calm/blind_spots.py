@@ -9,14 +9,12 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
 
-from kbroker.drills.events.log import Steps
 from kbroker.drills.events.observations import Observations, ServiceRound
 from kbroker.drills.findings import own_finding
 from kbroker.drills.judge.account import promised_places
 from kbroker.drills.judge.attribute.blame import Blame
-from kbroker.drills.judge.compare.ledger import Ledger
 from kbroker.drills.judge.compare.outputs import place_name
-from kbroker.drills.judge.inputs import Start
+from kbroker.drills.judge.inputs import CalmRound
 from kbroker.drills.judge.rounds import judge_round
 from kbroker.drills.wording import COMMAND_FAILED, names_text
 
@@ -71,15 +69,12 @@ def unnoticed_harm(options: Options, run: CalmRun, reference: Reference) -> Unno
 
 def _fails(options: Options, run: CalmRun, reference: Reference, page: Page) -> bool:
     """Return True if a round without any trouble would have an error with this page's results."""
-    ledger, first = Ledger(run.ids if run.is_on_one_start else None), run.rounds[0].observed
-    ledger.pages[page.copy.number] = page
+    first = run.rounds[0].observed
     services = {name: ServiceRound(name=name) for name in first.services}
     observed = Observations(services=services, target=first.target)
-    start = Start(rounds=[observed], ledger=ledger, steps=dict.fromkeys(services, Steps()))
+    blame = Blame(options, reference, CalmRound(observed=observed, page=page).as_start())
     differences = reference.baseline.differences_in(page, page.outputs)
-    return bool(
-        judge_round(options, observed, differences, Blame(options, reference, start)).errors
-    )
+    return bool(judge_round(options, observed, differences, blame).errors)
 
 
 def blind_spots(options: Options, reference: Reference, unnoticed: Unnoticed) -> Iterator[str]:

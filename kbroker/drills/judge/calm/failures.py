@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import re
 from dataclasses import replace
-from typing import TYPE_CHECKING, Final
+from functools import partial
+from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.common.text import count_text, suggestion
 from kbroker.drills.findings import own_finding
 from kbroker.drills.judge.attribute.part import Part
-from kbroker.drills.judge.compare.expected import without
 from kbroker.drills.judge.compare.outputs import (
     fields_of,
     is_named,
@@ -37,7 +37,7 @@ if TYPE_CHECKING:
 
 OTHER_OUTCOMES: Final = "The outcome of a record depends on chance, on timing or on the run before."
 JOINS_LATE: Final = "A consumer starts at the latest offset, and joins after the input has begun."
-_SETUP_FIX: Final = "give a --setup that removes the results and the state of the run before"
+_SETUP_FIX: Final = "make sure that --setup removes the results and the state of the run before"
 # How a shell and the usual interpreters say that a command has not run at all.
 _NOT_RUN: Final = re.compile(
     r"^exited with status 12[67]\b|No module named|can't open file|Cannot find module"
@@ -214,42 +214,6 @@ def _has_other_outcomes(baseline: Baseline, second: CalmRound) -> bool:
     return same and None not in owners and bool(baseline.compare(second.page).missing)
 
 
-def lost_and_repeated(
-    baseline: Baseline, first: CalmRound, second: CalmRound
-) -> list[DrillFinding]:
-    """Return errors if a calm round has no result for some records, and repeats that of others.
-
-    Neither round can then be the reference, but the ids of the records show the harm without one.
-    A record counts as lost only if it has a result in the other round.
-    """
-    for one, other in ((first, second), (second, first)):
-        results = baseline.expected.judged(baseline.translated(one.page, one.outputs))
-        present = {baseline.owner_in(one.page, each) for each in one.outputs} | {None}
-        distinct = dict.fromkeys(each._replace(partition=0) for each in other.outputs)
-        lost = [each for each in distinct if baseline.owner_in(other.page, each) not in present]
-        named = (each for each in results if baseline.owner_in(first.page, each) is not None)
-        usual = baseline.expected.repeats_among(baseline.translated(other.page, other.outputs))
-        repeated = without(baseline.expected.repeats_among(named), usual)
-        if lost and repeated:
-            return [
-                _calm_harm("lost", "has no result, although the other calm round has one", lost),
-                _calm_harm("repeated", "has the same result several times", repeated),
-            ]
-    return []
-
-
-def _calm_harm(rule: str, what: str, outputs: Sequence[Output]) -> DrillFinding:
-    return own_finding(
-        rule,
-        f"Without any trouble, a record {what}: {outputs[0]}",
-        cause="One record's result takes the place of another's, as when a buffer is reused before "
-        "its record is sent.",
-        fix="give each result its own copy of the record's data",
-        results=[str(each) for each in outputs[:RESULTS_MAX]],
-        count=len(outputs),
-    )
-
-
 def _has_harm(baseline: Baseline, page: Page) -> bool:
     differences = baseline.differences_in(page, page.outputs)
     # Without any trouble, equal results of a record with another outcome belong to that outcome.
@@ -279,21 +243,25 @@ def _never_read(calm: CalmRound, topic: str) -> DrillFinding:
 
 def _no_result(options: Options, calm: CalmRound, topic: str, *, has_command: bool) -> DrillFinding:
     took = f"read {topic}" if options.feed is None else "acknowledged its input"
+    failure = _failure
+    if calm.is_committed and options.feed is None:
+        failure = partial(_failure, headline="Records are read and committed, but have no result.")
+        took = f"read and committed {count_text(len(calm.page.copy.records), 'record')} of {topic}"
     message = f"The service {took} but had no result: it wrote no committed record"
     if not has_command:
-        return _failure(
+        return failure(
             f"{message}.",
             "Its results are elsewhere, or it ignores the records of the seed.",
             "give --results a command that prints them, such as a query of its database",
         )
-    opening = "The service wrote records, but" if calm.outputs else f"{message}, and"
+    opening = f"The service {took} and wrote records, but" if calm.outputs else f"{message}, and"
     if calm.lines_before:
         return _failure(
             f"{opening} {_lines_before(calm)} and no others after.",
             "Results of an earlier run are still there.",
             _SETUP_FIX,
         )
-    return _failure(
+    return failure(
         f"{opening} --results printed nothing.",
         "The command looks in another place, or the service ignores the records of the seed.",
         "check --results, and that the seed has the format that the service reads",
@@ -318,5 +286,5 @@ def _lines_before(calm: CalmRound) -> str:
     return f"--results printed {count_text(calm.lines_before, 'line')} before the service started"
 
 
-def _failure(message: str, cause: str, fix: str) -> DrillFinding:
-    return own_finding(COMMAND_FAILED, message, cause=cause, fix=fix)
+def _failure(message: str, cause: str, fix: str, **fields: Any) -> DrillFinding:
+    return own_finding(COMMAND_FAILED, message, cause=cause, fix=fix, **fields)

@@ -11,6 +11,7 @@ from kbroker.drills.judge.attribute.harms import checker_cases, disorder
 from kbroker.drills.judge.attribute.part import Part
 from kbroker.drills.judge.awkward import garbled_without_trouble
 from kbroker.drills.judge.compare.baseline import Baseline
+from kbroker.drills.judge.compare.differences import Differences
 from kbroker.drills.judge.compare.outputs import is_of_lines
 from kbroker.drills.judge.explain.findings import explain
 from kbroker.drills.judge.grade.cases import graded
@@ -19,14 +20,14 @@ from kbroker.drills.options.services import UNNAMED
 from kbroker.drills.verdicts import Verdict
 
 from .blind_spots import blind_spots, unnoticed_harm, unverifiable
-from .failures import calm_difference, calm_failure, lost_after_start, lost_and_repeated
+from .failures import calm_difference, calm_failure, lost_after_start
+from .harms import duplicates, losses
 from .services import exits_in
 from .unchecked import promise_without_results, unchecked_by
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from kbroker.drills.judge.compare.differences import Differences
     from kbroker.drills.judge.inputs import CalmRound, CalmRun
     from kbroker.drills.judge.topology import Promise
     from kbroker.drills.options import Options
@@ -42,8 +43,9 @@ def judge_calm(options: Options, run: CalmRun) -> tuple[Verdict, Reference | Non
     found = (f for e in run.rounds for f in (*_of_checker(options, run, e), *exits_in(e.observed)))
     findings = [*garbled_without_trouble(first.page), *_each_once([*found])]
     if difference := calm_difference(baseline, second):
-        harms = lost_and_repeated(baseline, first, second) or [difference]
-        return Verdict(second.observed, [*harms, *findings]), None
+        verdict = losses(options, run, _reference_of(options, run, baseline, Differences()))
+        verdict = verdict or Verdict(second.observed, [difference])
+        return replace(verdict, findings=[*verdict.findings, *findings]), None
 
     differences = baseline.differences_in(second.page, second.outputs)
     # The second round can have the results of each key in one partition by chance.
@@ -59,7 +61,8 @@ def judge_calm(options: Options, run: CalmRun) -> tuple[Verdict, Reference | Non
     unfit = [] if disordered else [*filter(None, errors)][:1]
     reference = replace(reference, blind_spots=[*blind_spots(options, reference, unnoticed)])
     observed = first.observed.with_unchecked([*reference.blind_spots, *unchecked_by(reference)])
-    return Verdict(observed, [*disordered, *unfit, *findings]), reference
+    copies = duplicates(options, run, reference)
+    return Verdict(observed, [*copies, *disordered, *unfit, *findings]), reference
 
 
 def failed_round(options: Options, run: CalmRun) -> Verdict | None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections import Counter, defaultdict
 from dataclasses import replace
+from functools import partial
 from typing import TYPE_CHECKING, Final
 from weakref import WeakKeyDictionary
 
@@ -74,7 +75,7 @@ class Baseline:
         self.sources = {each.source for each in expected.outputs}
         self._results: dict[int | None, list[Output]] = {}
         for each in expected.outputs:
-            self._results.setdefault(self._owner(each), []).append(each)
+            self._results.setdefault(self.owner(each), []).append(each)
         owners = [each for each in self._results if each is not None]
         self._first_owner, self._last_owner = min(owners, default=None), max(owners, default=None)
         judged = expected.judged(expected.outputs)
@@ -83,7 +84,7 @@ class Baseline:
             judged, self._marks_by_key, self.ordering.key_of, self._compared_marks
         )
         # Each input record's position with each place in which it has a result.
-        self.expected_places = [*dict.fromkeys((self._owner(e), e.source) for e in judged)]
+        self.expected_places = [*dict.fromkeys((self.owner(e), e.source) for e in judged)]
 
     @property
     def has_order(self) -> bool:
@@ -111,12 +112,16 @@ class Baseline:
         """Rewrite the ids in a page's results to the calm round's, so both can be compared."""
         return self._translate(outputs, page.copy.number, self.copy.number)
 
+    def as_in(self, page: Page, outputs: Iterable[Output]) -> list[Output]:
+        """Rewrite the calm round's ids in results to those of a page."""
+        return self._translate(outputs, self.copy.number, page.copy.number)
+
     def owner_in(self, page: Page, output: Output) -> int | None:
         """Return the position in the seed of the input record that a result was made from.
 
         Returns None if the result has the ids or words of no input record, or of several.
         """
-        return self._owner(self.translated(page, [output])[0])
+        return self.owner(self.translated(page, [output])[0])
 
     def results_of(self, position: int) -> Sequence[Output]:
         """Return the expected results of the input record at a position in the seed."""
@@ -133,7 +138,7 @@ class Baseline:
     def neighbours_in(self, page: Page) -> list[tuple[Output, Output]]:
         """Return each two successive results of one key in a page, whose order can be checked."""
         pairs = self.ordering.neighbours(self.translated(page, page.outputs))
-        own = (self._translate(each, self.copy.number, page.copy.number) for each in pairs)
+        own = (self.as_in(page, each) for each in pairs)
         return [(first, second) for first, second in own]
 
     def last_values_in(self, page: Page, outputs: Iterable[Output]) -> list[Output]:
@@ -177,32 +182,28 @@ class Baseline:
         dead = [e for e in others if e.source not in read or _DEAD_LETTERS.search(e.source)]
         unusual = without(found.unexpected, dead) if self.may_differ else []
         # A result that names no single record, such as a total, may depend on any of them.
-        free = {*map(self._owner, unusual), None} if unusual else set()
-        given_up = {*map(self._owner, dead)} - {None, *page.unacknowledged, *free}
-        optional: set[int | None] = {*page.unacknowledged, *map(self._owner, dead)}
+        free = {*map(self.owner, unusual), None} if unusual else set()
+        given_up = {*map(self.owner, dead)} - {None, *page.unacknowledged, *free}
+        optional: set[int | None] = {*page.unacknowledged, *map(self.owner, dead)}
         optional |= ({None} if optional else set()) | free
         doubtful = {*page.doubtful, None} if page.doubtful else set()
-        missing = [each for each in found.missing if self._owner(each) not in optional]
+        missing = [each for each in found.missing if self.owner(each) not in optional]
         new = [each for each in found.unexpected if each.source in self.sources]
-        new = [each for each in new if self._owner(each) not in optional | doubtful]
+        new = [each for each in new if self.owner(each) not in optional | doubtful]
         replaced = {each.source for each in missing}
         # Another outcome is allowed, but the very same result twice is still a duplicate.
         own_places = (each for each in unusual if each.source in self.sources)
         again = self.expected.repeats_among(own_places, self._usual_copies)
         uncounted = doubtful | (free & {None})
-        repeated = [
-            each for each in (*found.repeated, *again) if self._owner(each) not in uncounted
-        ]
+        repeated = [each for each in (*found.repeated, *again) if self.owner(each) not in uncounted]
         surplus = [*found.repeated, *(e for e in found.unexpected if e.source in self.sources)]
         # A request that was never acknowledged can take effect at any later time.
         unplaced = {*page.unacknowledged, None} if page.unacknowledged else set()
-        placed = [e for e in translated if not unplaced or self._owner(e) not in unplaced]
-
-        def own(results: Iterable[Output]) -> list[Output]:
-            return self._translate(results, self.copy.number, page.copy.number)
+        placed = [e for e in translated if not unplaced or self.owner(e) not in unplaced]
+        own = partial(self.as_in, page)
 
         def exempt(results: Sequence[Output], *, is_missing: bool) -> Iterator[Exempt]:
-            for output, owner in zip(own(results), map(self._owner, results), strict=True):
+            for output, owner in zip(own(results), map(self.owner, results), strict=True):
                 reason = Exemption.FEED if owner in doubtful else Exemption.SET_ASIDE
                 yield Exempt(output, is_missing, Exemption.INVARIANT if owner in free else reason)
 
@@ -216,21 +217,21 @@ class Baseline:
             repeated=own(repeated),
             additional=own(each for each in new if each.source not in replaced),
             set_aside=own(dead),
-            given_up=own(each for each in found.missing if self._owner(each) in given_up),
-            other_missing=own(each for each in found.missing if self._owner(each) in free),
+            given_up=own(each for each in found.missing if self.owner(each) in given_up),
+            other_missing=own(each for each in found.missing if self.owner(each) in free),
             other_extra=own(without(unusual, repeated)),
             overtakings=[Overtaking(*own(e)) for e in self.ordering.overtakings(placed)],
             scattered=own(self.ordering.scattered(translated)),
             lacks_end=not page.is_extra
-            and any(self._owner(each) in (self._last_owner, None) for each in missing),
+            and any(self.owner(each) in (self._last_owner, None) for each in missing),
             sets_end_aside=bool(dead)
-            and all(self._last_owner in map(self._owner, each) for each in (dead, found.missing)),
-            repeats_start=any(self._owner(each) == self._first_owner for each in found.repeated),
+            and all(self._last_owner in map(self.owner, each) for each in (dead, found.missing)),
+            repeats_start=any(self.owner(each) == self._first_owner for each in found.repeated),
         )
 
     def _usual_copies(self, output: Output) -> int:
         """Return the most equal results that the calm run has for a result's record and place."""
-        usual = (e for e in self._results.get(self._owner(output), ()) if e.source == output.source)
+        usual = (e for e in self._results.get(self.owner(output), ()) if e.source == output.source)
         return max(Counter(map(self.expected.identify, usual)).values(), default=1)
 
     def differences_by_round(
@@ -258,7 +259,7 @@ class Baseline:
             return list(outputs)
         return [each.changed(lambda c: self._ids.translate(c, source, target)) for each in outputs]
 
-    def _owner(self, output: Output) -> int | None:
+    def owner(self, output: Output) -> int | None:
         """Return the position of the one input record whose id, or else word, is in a result."""
         marks = self._marks(output.contents) & self._owners.keys()
         marks = {each for each in marks if isinstance(each, int)} or marks
@@ -266,7 +267,7 @@ class Baseline:
         return owners.pop() if len(owners) == 1 else None
 
     def _origin(self, output: Output) -> Origin | None:
-        at = self._owner(output)
+        at = self.owner(output)
         return None if at is None else Origin(at, self._record_keys[at])
 
     def _compared_marks(self, output: Output) -> Marks:

@@ -67,6 +67,11 @@ def explain(part: Part, case: Case, level: Level) -> DrillFinding:
     return with_id(part.observed, replace(found, level=level, service=part.service.name))
 
 
+def with_cause(finding: DrillFinding, cause: str, fix: str) -> DrillFinding:
+    """Replace the diagnosis of a harm that needs no trouble, since diagnoses assume one."""
+    return replace(finding, cause=cause, fix=fix, id="", causes=[cause], diagnoses=[])
+
+
 def results_failed(failures: Mapping[str, str]) -> DrillFinding:
     """Return the error for the first --results command that has failed.
 

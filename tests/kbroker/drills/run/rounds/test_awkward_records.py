@@ -185,14 +185,26 @@ async def test_a_stall_is_an_error_unless_the_control_has_caused_it(
     assert [(each.rule, each.level) for each in verdict.findings] == [("stuck", level)]
 
 
-async def test_a_record_that_is_retried_without_end_is_a_warning(autojump_clock, monkeypatch):
+@pytest.mark.parametrize(
+    ("value_of", "is_warned"),
+    [
+        (lambda whole, _: whole, True),
+        (lambda whole, attempt: b"%d %s" % (attempt, whole), True),
+        (lambda whole, _: whole[-30:], True),
+        (lambda whole, chunk: b"%d %s" % (chunk, whole[-30:]), False),
+    ],
+)
+async def test_endless_retries_are_a_warning_but_numbered_chunks_are_not(
+    autojump_clock, monkeypatch, value_of, is_warned
+):
     def add(output):
-        for each in [output._replace(source="retry")] * 51 if len(output.value) > 99 else [output]:
+        many = (output._replace(source="more", value=value_of(output.value, n)) for n in range(60))
+        for each in many if len(output.value) > 99 else [output]:
             real(each)
 
     world = World(monkeypatch)
     real, world.live.ledger.add = world.live.ledger.add, add
-    assert levels(await world.verdict_on(SIZE)) == ["warning retried-without-end"]
+    assert levels(await world.verdict_on(SIZE)) == ["warning retried-without-end"] * is_warned
 
 
 async def test_the_largest_record_has_exactly_the_limit_of_its_topic(autojump_clock, monkeypatch):

@@ -1,0 +1,98 @@
+"""Finds lost and duplicated results in the calm run, by the input record of each result."""
+
+from __future__ import annotations
+
+from collections import Counter
+from math import gcd
+from typing import TYPE_CHECKING, Final
+
+from kbroker.drills.judge.attribute.blame import Blame
+from kbroker.drills.judge.compare.differences import Differences
+from kbroker.drills.judge.compare.expected import without
+from kbroker.drills.judge.explain.findings import explain, with_cause
+from kbroker.drills.judge.grade.cases import Case, Kind, graded
+from kbroker.drills.judge.grade.facts import Fact
+from kbroker.drills.verdicts import Verdict
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from kbroker.drills.judge.compare.baseline import Baseline
+    from kbroker.drills.judge.compare.outputs import Output
+    from kbroker.drills.judge.inputs import CalmRound, CalmRun, Reference
+    from kbroker.drills.options import Options
+    from kbroker.drills.results import DrillFinding
+
+# Each is a cause and its fix.
+_SKIPS: Final = (
+    "The service commits records without a result, although they have one in the other calm round.",
+    "handle every polled record before its commit. If only the last result of each key counts, "
+    "give its topic cleanup.policy=compact in the seed",
+)
+_OVERWRITES: Final = (
+    "One record's result takes the place of another's, as when a buffer is reused before its "
+    "record is sent.",
+    "give each result its own copy of the record's data",
+)
+_MULTIPLIES: Final = (
+    "Every record is handled several times, as by threads or groups that each get all the input.",
+    "give each record to one handler. If the copies are intended, let their keys or values differ",
+)
+
+
+def losses(options: Options, run: CalmRun, reference: Reference) -> Verdict | None:
+    """Return the verdict on a calm round in which records lack the results of the other round."""
+    baseline, (first, second) = reference.baseline, run.rounds
+    expected = baseline.expected
+    for one, other in ((first, second), (second, first)):
+        own, usual = (expected.judged(baseline.translated(e.page, e.outputs)) for e in (one, other))
+        present = {baseline.owner_in(one.page, each) for each in one.outputs} | {None}
+        distinct = dict.fromkeys(each._replace(partition=0) for each in usual)
+        lost = [each for each in distinct if baseline.owner(each) not in present]
+        named = [each for each in own if baseline.owner(each) is not None]
+        repeated = without(expected.repeats_among(named), expected.repeats_among(usual))
+        # A record may be part of a batch's result, or be known to the service from the run before.
+        may_be_merged = {e.source for e in lost} <= {e.source for e in without(own, named)}
+        may_be_known = one.lines_before > other.lines_before
+        if lost and (repeated or (one.is_committed and not (may_be_merged or may_be_known))):
+            harm = Differences(
+                missing=baseline.as_in(one.page, lost), repeated=baseline.as_in(one.page, repeated)
+            )
+            why = _OVERWRITES if repeated else _SKIPS
+            return Verdict(one.observed, [*_findings(options, reference, one, harm, why)])
+    return None
+
+
+def duplicates(options: Options, run: CalmRun, reference: Reference) -> list[DrillFinding]:
+    """Return findings for the places in which two equal calm rounds have each result repeatedly."""
+    harm = Differences(repeated=[*_copies(reference.baseline, run)])
+    return [*_findings(options, reference, run.rounds[0], harm, _MULTIPLIES)]
+
+
+def _copies(baseline: Baseline, run: CalmRun) -> Iterator[Output]:
+    """Yield the surplus copies, comparing all fields: a random id may tell two results apart."""
+    for source in sorted(baseline.sources):
+        first, second = (
+            baseline.expected.judged(e for e in each.outputs if e.source == source)
+            for each in run.rounds
+        )
+        counts = Counter(each._replace(partition=0) for each in first)
+        if (
+            gcd(*counts.values()) > 1  # not just some records, such as orders with two equal items
+            and None not in map(baseline.owner, counts)
+            and len(first) > len(baseline.copy.records)  # no aggregate that stays the same
+            and any(len({*e}) < len(e) for e in (first, second))  # no broadcast to all partitions
+        ):
+            yield from without(counts.elements(), counts.keys())
+
+
+def _findings(
+    options: Options, reference: Reference, calm: CalmRound, harm: Differences, why: tuple[str, str]
+) -> Iterator[DrillFinding]:
+    """Blame, grade and explain a harm as in any round. No trouble can excuse it or be its cause."""
+    for part in Blame(options, reference, calm.as_start()).parts(calm.observed, harm):
+        own, is_once = part.differences, part.promise.is_exactly_once
+        facts = Fact.of({Fact.EXACTLY_ONCE: is_once, Fact.NEEDS_NO_TROUBLE: harm.missing})
+        cases = Case(Kind.LOST, own.missing, facts), Case(Kind.REPEATED, own.repeated, facts)
+        for case, level in graded(options, (each for each in cases if each.outputs)):
+            yield with_cause(explain(part, case, level), *why)

@@ -1,0 +1,57 @@
+import pytest
+
+from kbroker.drills.judge.calm.run import judge_calm
+from kbroker.drills.judge.inputs import CalmRun
+from kbroker.drills.judge.topology import Topology
+from kbroker.drills.seed.ids import Ids
+from tests.kbroker.drills.judge.calm.calm_rounds import CALM, outcome
+from tests.kbroker.drills.samples import FIRST_ID, lines, options, profile, records
+
+
+def rules_of(*rounds):
+    run = CalmRun(
+        rounds=rounds,
+        is_on_one_start=False,
+        profile=profile(),
+        topology=Topology(),
+        ids=Ids(FIRST_ID, 3),
+        input_topics=["in"],
+        compacted_topics=["table"],
+    )
+    verdict, _ = judge_calm(options(expect="exactly-once"), run)
+    return [each.rule for each in verdict.findings]
+
+
+@pytest.mark.parametrize("outputs", [CALM * 2, CALM[:2] * 3, CALM + lines("1", "2", "3") * 2])
+def test_identical_copies_of_every_result_in_a_place_are_duplicates(outputs):
+    assert rules_of(outcome(outputs), outcome(outputs)) == ["repeated"]
+
+
+@pytest.mark.parametrize(
+    "outputs",
+    [
+        pytest.param(CALM[:1], id="filter"),
+        pytest.param(CALM + records("1 tax", "2 tax", "3 tax"), id="fan-out"),
+        pytest.param(CALM + records("1", "2", "3", topic="audit"), id="two topics"),
+        pytest.param(CALM + [each._replace(partition=1) for each in CALM], id="broadcast"),
+        pytest.param(CALM * 2 + CALM[:1], id="one for each item"),
+        pytest.param(CALM[:1] * 3, id="minimum so far"),
+        pytest.param(records("ok") * 6, id="no id"),
+        pytest.param(CALM + records("1", "2", "3", topic="table") * 2, id="upserts"),
+    ],
+)
+def test_results_that_a_correct_service_can_have_are_no_duplicates(outputs):
+    assert rules_of(outcome(outputs), outcome(outputs)) == []
+
+
+@pytest.mark.parametrize(
+    ("short", "rule"),
+    [
+        (outcome(CALM[:1], is_committed=True), "lost"),
+        (outcome(CALM[:1]), "command-failed"),
+        (outcome(CALM[:1], is_committed=True, lines_before=2), "command-failed"),
+        (outcome(records("1", "2 3"), is_committed=True), "command-failed"),
+    ],
+)
+def test_a_record_without_a_result_in_one_round_is_lost_unless_something_explains_it(short, rule):
+    assert rules_of(outcome(CALM), short) == rules_of(short, outcome(CALM)) == [rule]
