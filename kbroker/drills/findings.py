@@ -22,6 +22,11 @@ def own_finding(rule: str, message: str, **fields: Any) -> DrillFinding:
     return DrillFinding(rule=rule, message=message, **{**texts, **place, **rest, **fields})
 
 
+def setup_error(message: str, fix: str, service: str = "") -> DrillFinding:
+    """Create the error for a command or an option that keeps the drills from testing anything."""
+    return own_finding(COMMAND_FAILED, message, fix=fix, service=service, is_of_setup=True)
+
+
 def worst_first(finding: DrillFinding) -> tuple[int, int, int]:
     """Return a sort key: errors first, then actual harm before a risk, then the worst harm."""
     is_risk = finding.rule not in OWN_RULES

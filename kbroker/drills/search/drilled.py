@@ -67,29 +67,20 @@ async def drill_service(
     for entry in options.kept:
         kept_cells(entry, options.link_names, services)
     template = Template(options.seed, options.encode_seed, options.inputs)
+    report = DrillReport(
+        command=options.command, is_service=True, drills=[], promised=promised_by(options)
+    )
     slowdown = slowdown_meter()
     with interruption.scope() as scope:
         verdict, system = await calm_run(options, template)
     if scope.cancelled_caught:
         calm = interruption.calm_result(options)
-        return DrillReport(
-            command=options.command,
-            is_service=True,
-            drills=[calm],
-            promised=promised_by(options),
-            interrupted_by=interruption.by,
-        )
+        return replace(report, drills=[calm], interrupted_by=interruption.by)
     system = replace(system, slowdown=slowdown())
     reference = None if system.baseline is None else system.reference
     calm = with_advice(calm_result(system.options, reference, verdict))
     on_result(calm)
-    report = DrillReport(
-        command=options.command,
-        is_service=True,
-        drills=[calm],
-        promised=promised_by(options),
-        services=service_results(options, system.profile),
-    )
+    report = replace(report, drills=[calm], services=service_results(options, system.profile))
     if verdict.errors:
         return replace(report, bugs=bugs_in([calm]))
     # The user's tests may have seeded the shared generator.

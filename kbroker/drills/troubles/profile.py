@@ -126,6 +126,11 @@ class Profile:
         return self.services[service] if service else self
 
     @property
+    def commits_all(self) -> bool:
+        """True if the service committed its input to the end, so that commits show its progress."""
+        return self.pace.commit_s is not None
+
+    @property
     def never_commits(self) -> bool:
         """True if the calm run shows that the service never commits offsets.
 
@@ -133,7 +138,7 @@ class Profile:
         timer commits when it is stopped, so a member that left its group without a commit has no
         timer.
         """
-        if self.pace.commit_s is not None or self.has_slow_timer:
+        if self.commits_all or self.has_slow_timer:
             return False
         if any(callee is Site.COMMIT for _, callee in self.calls):
             return False

@@ -10,7 +10,6 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
-from .habits import habits_of
 from .handovers import Handovers
 from .part import Part
 from .system_tracing import SystemTraces
@@ -53,7 +52,7 @@ class Blame:
         return Part(
             observed=observed,
             service=observed.hit,
-            habits=habits_of(self._reference.profile),
+            profile=self._reference.profile,
             differences=differences,
             traces=self._traces[observed.target],
         )
@@ -79,7 +78,7 @@ class Blame:
         return Part(
             observed=observed,
             service=observed.of(service),
-            habits=habits_of(self._reference.profile.of(service)),
+            profile=self._reference.profile.of(service),
             differences=own,
             traces=self._traces[service],
             repeated_in=[each for each in dict.fromkeys(topics) if each in self._baseline.sources],

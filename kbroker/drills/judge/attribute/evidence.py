@@ -12,15 +12,14 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from kbroker.drills.events.observations import Observations, ServiceRound
-
-    from .habits import Habits
+    from kbroker.drills.troubles.profile import Profile
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Evidence:
     observed: Observations
     service: ServiceRound
-    habits: Habits
+    profile: Profile
     trace: Trace = field(default_factory=Trace)
     topic: str | None = None  # of the harmed results; None for lines of --results
     rereads_all: bool = False  # the service has processed its partitions from offset 0 again
@@ -41,7 +40,7 @@ class Evidence:
 
     @property
     def never_commits(self) -> bool:
-        return self.habits.never_commits and not self.habits.is_fed
+        return self.profile.never_commits and not self.profile.is_fed
 
     @property
     def has_failed_offset_fetch(self) -> bool:

@@ -37,7 +37,7 @@ _FACTS: Final = {
 
 def exemptions_in(part: Part) -> Fact:
     """Return the `MAY_*` facts: the kinds of harm that the round's troubles excuse."""
-    cell, habits = part.observed.cell, part.habits
+    cell, profile = part.observed.cell, part.profile
     found = Fact.of({fact: cell.exempts(exemption) for exemption, fact in _FACTS.items()})
     # A backlog can cause evictions without any bad record, and they are no orderly stop at one.
     stoppers = (each for each in cell.troubles if Exemption.STOPS in each.exemptions)
@@ -45,11 +45,11 @@ def exemptions_in(part: Part) -> Fact:
         found &= ~Fact.MAY_STOP
     # The text may be a code, and a service may stop at an unknown one as at any bad record.
     found |= Fact.of({Fact.MAY_STOP: part.observed.has_failed_control})
-    shows_progress = habits.commits_all or habits.is_fed or part.service.has_skipped
+    shows_progress = profile.commits_all or profile.is_fed or part.service.has_skipped
     return found | Fact.of(
         {
             # If two copies had the same results on one start, no result depends on an offset.
-            Fact.MAY_SHIFT: cell.exempts(Exemption.SHIFTS) and not habits.separates_copies,
+            Fact.MAY_SHIFT: cell.exempts(Exemption.SHIFTS) and not profile.separates_copies,
             Fact.MAY_STOP_UNSEEN: Fact.MAY_STOP in found and not shows_progress,
         }
     )
@@ -101,7 +101,7 @@ def _was_dropped(part: Part, output: Output) -> bool:
     trace, got_s = evidence.trace, evidence.trace.delivered_s
     if got_s is None or trace.release is None or not evidence.is_of_one_input:
         return False
-    if part.habits.has_state or trace.is_in_share_group or trace.of(Skipped):
+    if part.profile.has_state or trace.is_in_share_group or trace.of(Skipped):
         return False
     if any((trace.of(ProcessChanged, got_s), trace.of(Joined, got_s))):
         return False

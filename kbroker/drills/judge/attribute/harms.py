@@ -81,8 +81,8 @@ def _facts_of_service(part: Part) -> Fact:
     facts = {
         Fact.EXACTLY_ONCE: part.promise.is_exactly_once,
         Fact.ORDERED: part.promise.is_ordered,
-        Fact.COMMITS_ALL: part.habits.commits_all,
-        Fact.MAY_RESEND: part.habits.has_refusable_writes,
+        Fact.COMMITS_ALL: part.profile.commits_all,
+        Fact.MAY_RESEND: part.profile.has_refusable_writes,
     }
     return Fact.of(facts)
 
@@ -109,9 +109,9 @@ def _is_unavoidable(part: Part) -> bool:
     if service.has_new_group or service.shares_no_group:
         return False
     # Without ids, a result for an aborted record looks like a repeat of its committed twin.
-    if cell.aborts_input and not part.habits.separates_copies:
+    if cell.aborts_input and not part.profile.separates_copies:
         return False
-    if part.habits.never_commits and part.rereads_all:
+    if part.profile.never_commits and part.rereads_all:
         return False
     if service.errors and part.evidence(differences.repeated).has_started_over:
         return False

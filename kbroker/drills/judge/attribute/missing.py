@@ -36,7 +36,7 @@ def unfinished_work(part: Part) -> list[Case]:
         is_uncounted = observed.cell.backlog_copies or observed.feed_failure is not None
         return [Case(Kind.STUCK)] if is_waiting and is_uncounted else []
     # Without commits, only the results of the last records show that the service is not hanging.
-    may_hang = differences.lacks_end and not (part.habits.commits_all or part.service.has_skipped)
+    may_hang = differences.lacks_end and not (part.profile.commits_all or part.service.has_skipped)
     if is_waiting or (may_hang and not differences.wrong):
         return _stuck_or_lost(part, is_waiting=is_waiting)
     if differences.wrong:
@@ -86,10 +86,10 @@ def _is_passed(part: Part, output: Output) -> bool:
 
     Returns False if the input may still wait somewhere, such as in a state store or an outbox.
     """
-    observed, habits, trace = part.observed, part.habits, part.evidence([output]).trace
+    observed, profile, trace = part.observed, part.profile, part.evidence([output]).trace
     if not (trace.subject.is_exact and trace.locations) or trace.is_shared:
         return False
-    if habits.has_state:  # the input may wait in a store, as for the end of its window
+    if profile.has_state:  # the input may wait in a store, as for the end of its window
         return False
     # It may wait in a topic to which it cannot be followed, such as one for repartitioning.
     if any(topic != trace.locations[-1].where[0] for _, (topic, _), _ in part.service.behind):
@@ -98,8 +98,8 @@ def _is_passed(part: Part, output: Output) -> bool:
         return False  # it may wait in an outbox
     if trace.release is not None and trace.release.time_s <= observed.ended_s:
         return True
-    is_in_order = observed.end == "finished" and not habits.is_parallel
-    return is_in_order and not habits.commits_all and part.is_overtaken(output)
+    is_in_order = observed.end == "finished" and not profile.is_parallel
+    return is_in_order and not profile.commits_all and part.is_overtaken(output)
 
 
 def _unreplaced(differences: Differences) -> list[Output]:

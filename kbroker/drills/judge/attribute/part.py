@@ -9,9 +9,9 @@ from kbroker.drills.events.trace import EVER, Trace
 from kbroker.drills.judge.compare.differences import Differences
 from kbroker.drills.judge.compare.outputs import is_of_lines
 from kbroker.drills.judge.topology import Promise
+from kbroker.drills.troubles.profile import Profile
 
 from .evidence import Evidence
-from .habits import Habits
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
@@ -31,7 +31,7 @@ class Part:
 
     observed: Observations
     service: ServiceRound
-    habits: Habits = field(default_factory=Habits)
+    profile: Profile = field(default_factory=Profile)
     promise: Promise = field(default_factory=Promise)
     differences: Differences = field(default_factory=Differences)
     traces: Traces | None = None  # without them, findings have no story
@@ -80,7 +80,7 @@ class Part:
         return Evidence(
             observed=self.observed,
             service=self.service,
-            habits=self.habits,
+            profile=self.profile,
             trace=trace,
             topic=topic,
             rereads_all=self.rereads_all,

@@ -10,13 +10,13 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
 
 from kbroker.drills.events.observations import Observations, ServiceRound
-from kbroker.drills.findings import own_finding
+from kbroker.drills.findings import setup_error
 from kbroker.drills.judge.account import promised_places
 from kbroker.drills.judge.attribute.blame import Blame
 from kbroker.drills.judge.compare.outputs import place_name
 from kbroker.drills.judge.inputs import CalmRound
 from kbroker.drills.judge.rounds import judge_round
-from kbroker.drills.wording import COMMAND_FAILED, names_text
+from kbroker.drills.wording import names_text
 
 from .planting import planted
 
@@ -115,14 +115,12 @@ def unverifiable(
     hides_repeats = unnoticed["duplicate"] - (tables - unnoticed["changed value"])
     for promise, places, service in _stated(options, reference):
         if promise == "ordered" and unnoticed["swap"].issuperset(places):
-            yield own_finding(
-                COMMAND_FAILED,
+            yield setup_error(
                 "--ordered cannot be checked: no two results in one partition, or lines of "
                 "--results, belong to the same key of the seed, and none shows which record of "
                 "its key came last.",
-                fix=f"{_ORDER_FIX}. Or leave out --ordered",
-                service=service,
-                is_of_setup=True,
+                f"{_ORDER_FIX}. Or leave out --ordered",
+                service,
             )
         elif promise == "exactly-once" and hides_repeats.issuperset(places):
             why = "another service reads each topic with results"
@@ -133,7 +131,7 @@ def unverifiable(
                 fix = "compare results that show each record, or leave that check to --invariant "
                 fix += "and do not expect exactly-once"
             message = f"exactly-once cannot be checked: {why}."
-            yield own_finding(COMMAND_FAILED, message, fix=fix, service=service, is_of_setup=True)
+            yield setup_error(message, fix, service)
 
 
 def _stated(options: Options, reference: Reference) -> Iterator[_Stated]:

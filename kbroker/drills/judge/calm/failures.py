@@ -8,7 +8,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.common.text import count_text, suggestion
-from kbroker.drills.findings import own_finding
+from kbroker.drills.findings import own_finding, setup_error
 from kbroker.drills.judge.attribute.part import Part
 from kbroker.drills.judge.compare.outputs import (
     fields_of,
@@ -60,7 +60,7 @@ def calm_failure(options: Options, calm: CalmRound, topic: str) -> DrillFinding 
     if found is None and observed.violation is not None:
         if _NOT_RUN.search(observed.violation.failure):
             message = f"The command of --invariant {observed.violation.failure}"
-            return replace(_failure(message, "", "correct that command"), is_of_setup=True)
+            return setup_error(message, "correct that command")
         return replace(
             violation_finding(observed.violation),
             cause="It does not hold even without any trouble.",
@@ -273,11 +273,9 @@ def _unknown_field(names: Sequence[str], outputs: Sequence[Output]) -> DrillFind
     for name in names:
         if not any(is_named(field, name) for field in fields):
             hint = suggestion(name, [short_name(each) for each in fields])
-            return own_finding(
-                COMMAND_FAILED,
+            return setup_error(
                 f"No result has the field {name!r} of --identify.{hint}",
-                fix="name a member of the JSON value, the number of a column, key or value",
-                is_of_setup=True,
+                "name a member of the JSON value, the number of a column, key or value",
             )
     return None
 

@@ -6,7 +6,6 @@ from collections import Counter
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from kbroker.drills.judge.attribute.habits import habits_of
 from kbroker.drills.judge.attribute.harms import checker_cases, disorder
 from kbroker.drills.judge.attribute.part import Part
 from kbroker.drills.judge.awkward import garbled_without_trouble
@@ -32,6 +31,7 @@ if TYPE_CHECKING:
     from kbroker.drills.judge.topology import Promise
     from kbroker.drills.options import Options
     from kbroker.drills.results import DrillFinding
+    from kbroker.drills.troubles.profile import Profile
 
 
 def judge_calm(options: Options, run: CalmRun) -> tuple[Verdict, Reference | None]:
@@ -128,15 +128,15 @@ def _promise_of(options: Options, run: CalmRun, service: str, calm: CalmRound) -
     return run.topology.promise_of(options, service, sources)
 
 
+def _parts(options: Options, run: CalmRun, calm: CalmRound, profile: Profile) -> Iterator[Part]:
+    for name, own in calm.observed.services.items():
+        promise = _promise_of(options, run, name, calm)
+        yield Part(observed=calm.observed, service=own, profile=profile.of(name), promise=promise)
+
+
 def _of_checker(options: Options, run: CalmRun, calm: CalmRound) -> Iterator[DrillFinding]:
     """Yield the checker's findings in a calm round, graded by what each service promises."""
-    for name, service in calm.observed.services.items():
-        part = Part(
-            observed=calm.observed,
-            service=service,
-            habits=habits_of(run.profile.of(name)),
-            promise=_promise_of(options, run, name, calm),
-        )
+    for part in _parts(options, run, calm, run.profile):
         yield from (explain(part, *each) for each in graded(options, checker_cases(part)))
 
 
@@ -144,22 +144,11 @@ def _disorder(
     options: Options, run: CalmRun, reference: Reference, differences: Differences
 ) -> Iterator[DrillFinding]:
     """Yield a finding for each service that promises order but broke it in the calm run."""
-    first, second = run.rounds
-    for name, service in second.observed.services.items():
-        promise = _promise_of(options, run, name, first)
-        own = replace(
-            differences,
-            overtakings=[e for e in differences.overtakings if e.late.source in promise.ordered_in],
-            scattered=[e for e in differences.scattered if e.source in promise.ordered_in],
-        )
-        habits = habits_of(reference.profile.of(name))
-        part = Part(
-            observed=second.observed,
-            service=service,
-            habits=habits,
-            promise=promise,
-            differences=own,
-        )
+    for whole in _parts(options, run, run.rounds[1], reference.profile):
+        places = whole.promise.ordered_in
+        overtakings = [each for each in differences.overtakings if each.late.source in places]
+        scattered = [each for each in differences.scattered if each.source in places]
+        part = replace(whole, differences=Differences(overtakings=overtakings, scattered=scattered))
         yield from (explain(part, *each) for each in graded(options, disorder(part)))
 
 

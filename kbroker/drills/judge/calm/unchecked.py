@@ -6,11 +6,11 @@ from collections import Counter
 from typing import TYPE_CHECKING, Final
 
 from kbroker.common.text import count_text, printable, suggestion
-from kbroker.drills.findings import own_finding
+from kbroker.drills.findings import setup_error
 from kbroker.drills.judge.compare.outputs import fields_of, lines_of, short_name
 from kbroker.drills.judge.compare.varying import field_text
 from kbroker.drills.troubles.moments import Link, Phase, Site
-from kbroker.drills.wording import COMMAND_FAILED, NAMES_MAX, names_text
+from kbroker.drills.wording import NAMES_MAX, names_text
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -46,11 +46,8 @@ def promise_without_results(options: Options, reference: Reference) -> DrillFind
     topology, sources = reference.topology, reference.baseline.sources
     for topic in (each for each in options.exactly_once if each not in sources):
         message = f"--exactly-once {topic}: the calm run wrote no result there."
-        return own_finding(
-            COMMAND_FAILED,
-            message + suggestion(topic, sources),
-            fix="name a topic that a service writes",
-            is_of_setup=True,
+        return setup_error(
+            message + suggestion(topic, sources), "name a topic that a service writes"
         )
     if not topology.is_system:
         return None
@@ -58,9 +55,7 @@ def promise_without_results(options: Options, reference: Reference) -> DrillFind
     for each in options.services:
         if (each.expect or each.is_ordered) and not topology.sources_of(each.name, sources):
             message = f"The promise of {each.name} cannot be checked, since it has no results."
-            return own_finding(
-                COMMAND_FAILED, message, fix=fix, service=each.name, is_of_setup=True
-            )
+            return setup_error(message, fix, each.name)
     return None
 
 

@@ -168,9 +168,9 @@ def stuck(part: Part, missing: Sequence[Output]) -> DrillFinding:
         message += f" {_are(missing)} missing."
     if observed.end == "exits":
         remarks.append("the service keeps exiting")
-    elif part.habits.has_group and not service.has_members:
+    elif part.profile.has_group and not service.has_members:
         remarks.append("its group has no member any more")
-    elif not (service.is_polling or part.habits.is_fed):
+    elif not (service.is_polling or part.profile.is_fed):
         remarks.append("the service sends no fetch any more")
     story = story_fields(evidence, "is stuck", remarks)
     if not story and (errors := errors_text(service.errors)):

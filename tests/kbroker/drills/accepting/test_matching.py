@@ -11,7 +11,6 @@ from kbroker.drills.accepting.matching import entries_covering, entries_for
 from kbroker.drills.accepting.tables import REASON, accept_text, read_accepted
 from kbroker.drills.events.observations import Observations
 from kbroker.drills.findings import own_finding
-from kbroker.drills.judge.attribute.habits import habits_of
 from kbroker.drills.judge.attribute.part import Part
 from kbroker.drills.judge.compare.differences import Differences
 from kbroker.drills.judge.explain import findings
@@ -131,7 +130,7 @@ def test_the_last_cell_of_a_history_is_covered_only_after_the_others(earlier, nu
 
 def test_a_cause_that_is_only_a_symptom_counts_as_unnamed():
     stalled = observed("db.2+reset", has_members=False, **STALLED)
-    part = Part(observed=stalled, service=stalled.hit, habits=habits_of(profile()))
+    part = Part(observed=stalled, service=stalled.hit, profile=profile())
     assert why_stuck(part.evidence([])).cause
     assert findings.stuck(part, []).causes == [""]
 

@@ -14,7 +14,6 @@ from kbroker.drills.events.log import EventLog
 from kbroker.drills.events.reading import IDLE_POLLS, Reading
 from kbroker.drills.events.readings import Readings
 from kbroker.drills.judge.attribute.evidence import Evidence
-from kbroker.drills.judge.attribute.habits import habits_of
 from kbroker.drills.judge.compare.ledger import Ledger
 from kbroker.drills.judge.explain.diagnosis.losses import why_lost
 from kbroker.drills.judge.explain.diagnosis.order import why_reordered
@@ -241,8 +240,8 @@ def test_the_heartbeat_with_which_a_member_joins_is_a_moment():
     ],
 )
 def test_a_mistake_is_named_only_if_the_acknowledgements_show_it(why, words, cause):
-    round_, habits = observed(), habits_of(SHARED)
-    found = why(Evidence(observed=round_, service=round_.hit, habits=habits, trace=trace(words)))
+    round_ = observed()
+    found = why(Evidence(observed=round_, service=round_.hit, profile=SHARED, trace=trace(words)))
     assert (cause in found.cause, bool(found.cause)) == (True, bool(cause))
     assert "offset" not in found.fix
 

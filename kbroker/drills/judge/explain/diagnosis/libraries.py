@@ -69,15 +69,15 @@ def _met(evidence: Evidence, bug: KnownBug) -> Mistake | None:
 
 
 def _uses(evidence: Evidence, product: Product, sign: Sign) -> bool:
-    habits = evidence.habits
+    profile = evidence.profile
     if product.row in FRAMEWORKS:
-        return habits.framework == product.row
-    return product.row == (habits.reader if sign.side == "reader" else habits.writer)
+        return profile.framework == product.row
+    return product.row == (profile.reader if sign.side == "reader" else profile.writer)
 
 
 def _versions_of(evidence: Evidence, product: Product) -> list[str]:
     """Return the versions of a library that the service's software names or client ids reveal."""
-    names = evidence.habits.software | evidence.service.summary.software
+    names = evidence.profile.software | evidence.service.summary.software
     found = (re.search(product.version, each) for each in names if product.version)
     return sorted({each[1] for each in found if each})
 
@@ -163,7 +163,7 @@ def _is_committed_twice(evidence: Evidence) -> bool:
     """
     sent_s = sorted(each.sent_s for each in evidence.stored)  # a held write may be stored last
     return (
-        evidence.habits.has_transactional_offsets
+        evidence.profile.has_transactional_offsets
         and len(sent_s) > 1
         and _was_open_at_rebalance(evidence.trace, sent_s[1])
         and not (evidence.service.has_new_group or evidence.service.shares_no_group)

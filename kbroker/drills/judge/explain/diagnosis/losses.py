@@ -103,7 +103,7 @@ def _why_lost(evidence: Evidence) -> Mistake:
     if writes := [each for each in evidence.writes if each.sent_s > got_s]:
         return _why_unwritten(evidence, writes[-1], got_s)
     is_running = not trace.changes(*ENDS, ProcessChange.SIGTERM, after_s=got_s)
-    if evidence.topic is not None and evidence.habits.acks == {0} and is_running:
+    if evidence.topic is not None and evidence.profile.acks == {0} and is_running:
         # A write to a broker that has just stopped leaves no trace.
         return UNKNOWN if trace.failed_calls(got_s, EVER) else _unacknowledged(evidence)
     released_s = trace.released_s
@@ -336,7 +336,7 @@ def _released_early(evidence: Evidence, got_s: float) -> Mistake:
         fix = f"{fix}; first {fix_for(evidence, 'flush')}"
     elif evidence.topic is not None:
         fix = f"{fix}; the output must be acknowledged, so any flush belongs before the commit"
-    elif evidence.habits.is_parallel:
+    elif evidence.profile.is_parallel:
         return Mistake(
             "commit-past-parallel-work",
             f"Records are handled in parallel, and the offset of one is committed before {done}.",
@@ -358,7 +358,7 @@ def _has_gone_on(evidence: Evidence) -> bool:
     the checker saw other commits overtake their writes, this one was probably queued in the
     producer.
     """
-    if LIBRARIES[evidence.habits.reader].commits_during_waits and not evidence.is_acknowledged:
+    if LIBRARIES[evidence.profile.reader].commits_during_waits and not evidence.is_acknowledged:
         return False
     # The checker advises this only if it has seen a record that was sent before the commit.
     has_passed_others = any(

@@ -65,14 +65,14 @@ def bad_record_name(evidence: Evidence) -> str:
 
 def fix_for(evidence: Evidence, change: Change) -> str:
     """Return the advice to make a change, using the settings and calls of the service's library."""
-    habits = evidence.habits
-    library = habits.writer if change in _OF_WRITERS else habits.reader
-    return spelled(change, habits.framework, library or habits.writer)
+    profile = evidence.profile
+    library = profile.writer if change in _OF_WRITERS else profile.reader
+    return spelled(change, profile.framework, library or profile.writer)
 
 
 def fix_of_no_commits(evidence: Evidence) -> str:
     # Requests that the broker cannot read leave no trace, so the service may try to commit.
-    if evidence.habits.has_group:
+    if evidence.profile.has_group:
         return "commit after the work. If the service already tries to, check its log for errors"
     return f"{fix_for(evidence, 'group')} and commit after the work"
 

@@ -46,7 +46,7 @@ def why_reordered(evidence: Evidence) -> Mistake:
         )
     if trace.is_in_share_group:
         return UNORDERED
-    if evidence.habits.is_parallel:
+    if evidence.profile.is_parallel:
         return Mistake(
             "key-in-parallel",
             "Records of one key are handled in parallel, even without any trouble.",

@@ -79,11 +79,11 @@ def why_wrong(evidence: Evidence, *, is_too_high: bool, is_outdated: bool = Fals
         "store state and offset in one transaction, and skip records up to that offset. Store the "
         "topic's id with the offset, since offsets begin anew if the topic is created again"
     )
-    if evidence.habits.has_share_group:  # a share group has no order and no transactions
+    if evidence.profile.has_share_group:  # a share group has no order and no transactions
         fix = "store the id of each record together with the state, and skip a known one"
     elif evidence.topic is not None and _has_aborted(evidence):
         fix = "after an aborted transaction, restore the state to that of the last committed one"
-    elif evidence.habits.is_fed and not trace.locations:  # its input has no offset
+    elif evidence.profile.is_fed and not trace.locations:  # its input has no offset
         fix = "store the id of each input together with the state, and skip a known one"
     elif evidence.topic is not None:
         fix = _transactional(evidence)
@@ -96,7 +96,7 @@ def _has_aborted(evidence: Evidence) -> bool:
     If the result cannot be traced to a write, any error of a transactional request counts.
     """
     has_error = any(api in _OF_TRANSACTIONS for api, _ in evidence.service.errors)
-    is_untraced = evidence.habits.has_transactional_offsets and not evidence.writes
+    is_untraced = evidence.profile.has_transactional_offsets and not evidence.writes
     return any(each.is_void for each in evidence.writes) or (is_untraced and has_error)
 
 
@@ -113,7 +113,7 @@ def why_repeated(evidence: Evidence) -> Mistake:
             "subscribe with a group id, which divides the partitions, or never run two instances",
         )
     if trace.subject.is_aborted or (trace.subject.has_aborted_twin and len(trace.deliveries) == 1):
-        if evidence.habits.lacks_read_committed:
+        if evidence.profile.lacks_read_committed:
             return Mistake(
                 "aborted-records-read",
                 "The consumer reads with read_uncommitted, so it handles records of aborted "
@@ -249,7 +249,7 @@ def _why_redelivered(evidence: Evidence) -> Mistake:
     if evidence.never_commits or trace.released_s < last_s:  # no commit was overdue
         return UNKNOWN
     # Without a restart, a rebalance has let two owners commit the record in two transactions.
-    is_unfenced = evidence.habits.has_transactional_offsets and len(evidence.stored) > 1
+    is_unfenced = evidence.profile.has_transactional_offsets and len(evidence.stored) > 1
     is_unfenced &= bool(trace.of(Joined, first_s, last_s))
     is_unfenced &= not trace.changes(*ENDS, ProcessChange.SIGTERM, after_s=first_s, before_s=last_s)
     if is_unfenced or trace.changes(ProcessChange.SIGSTOP, after_s=first_s, before_s=last_s):
@@ -283,6 +283,8 @@ def _why_redelivered(evidence: Evidence) -> Mistake:
 
 def _transactional(evidence: Evidence) -> str:
     """Return the next step that the service must take to reach exactly-once with transactions."""
-    if evidence.habits.has_transactional_offsets:
+    if evidence.profile.has_transactional_offsets:
         return fix_for(evidence, "fence_owner")
-    return fix_for(evidence, "send_offsets" if evidence.habits.has_transactions else "exactly_once")
+    return fix_for(
+        evidence, "send_offsets" if evidence.profile.has_transactions else "exactly_once"
+    )

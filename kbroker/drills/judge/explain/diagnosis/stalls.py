@@ -93,7 +93,7 @@ def _why_stuck(evidence: Evidence) -> Mistake:
         )
     if trace.changes(ProcessChange.EXIT)[1:]:  # it keeps exiting, although slowly
         return UNKNOWN
-    if evidence.habits.has_group and not evidence.service.has_members:
+    if evidence.profile.has_group and not evidence.service.has_members:
         return Mistake(
             SYMPTOM,
             "The consumer has stopped, but the process lives on, so nothing restarts it.",
@@ -106,7 +106,7 @@ def _why_stuck(evidence: Evidence) -> Mistake:
             "them. The process lives on, so nothing restarts it.",
             "exit or subscribe again when a poll returns that error, even if it is not fatal",
         )
-    if not (evidence.service.is_polling or evidence.habits.is_fed):
+    if not (evidence.service.is_polling or evidence.profile.is_fed):
         return Mistake(
             SYMPTOM,
             "The service has stopped fetching, but the process lives on, so nothing restarts it.",

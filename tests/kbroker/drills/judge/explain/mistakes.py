@@ -4,7 +4,6 @@ from dataclasses import fields
 
 from kbroker.drills.events.observations import Observations, ServiceRound
 from kbroker.drills.judge.attribute.evidence import Evidence
-from kbroker.drills.judge.attribute.habits import habits_of
 from kbroker.drills.troubles.profile import Profile
 from tests.kbroker.drills.samples import cell, checked, profile, round_with
 from tests.kbroker.drills.traces import trace
@@ -26,12 +25,12 @@ def at(name):
 def mistake(why, words, facts):
     left = dict(facts)
     of_trace = {key: left.pop(key) for key in OF_TRACE if key in left}
-    of_habits, of_round = (
+    of_profile, of_round = (
         {each.name: left.pop(each.name) for each in its_fields if each.name in left}
         for its_fields in (fields(Profile), fields(Observations) + fields(ServiceRound))
     )
-    observed, habits = round_with(**of_round), habits_of(profile(**of_habits))
+    observed, seen = round_with(**of_round), profile(**of_profile)
     its_trace = trace(words, **of_trace)
     return why(
-        Evidence(observed=observed, service=observed.hit, habits=habits, trace=its_trace, **left)
+        Evidence(observed=observed, service=observed.hit, profile=seen, trace=its_trace, **left)
     )
