@@ -22,6 +22,10 @@ def own_finding(rule: str, message: str, **fields: Any) -> DrillFinding:
     return DrillFinding(rule=rule, message=message, **{**texts, **place, **rest, **fields})
 
 
+def command_error(message: str, cause: str, fix: str, **fields: Any) -> DrillFinding:
+    return own_finding(COMMAND_FAILED, message, cause=cause, fix=fix, **fields)
+
+
 def setup_error(message: str, fix: str, service: str = "") -> DrillFinding:
     """Create the error for a command or an option that keeps the drills from testing anything."""
     return own_finding(COMMAND_FAILED, message, fix=fix, service=service, is_of_setup=True)

@@ -5,10 +5,10 @@ from __future__ import annotations
 import re
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Final
 
 from kbroker.common.text import count_text, suggestion
-from kbroker.drills.findings import own_finding, setup_error
+from kbroker.drills.findings import command_error, own_finding, setup_error
 from kbroker.drills.judge.attribute.part import Part
 from kbroker.drills.judge.compare.outputs import (
     fields_of,
@@ -20,7 +20,6 @@ from kbroker.drills.judge.compare.outputs import (
 from kbroker.drills.judge.compare.varying import find_varying
 from kbroker.drills.judge.explain.findings import RESULTS_MAX, results_failed, stuck
 from kbroker.drills.judge.explain.invariant import violation_finding
-from kbroker.drills.wording import COMMAND_FAILED
 
 from .services import absent_service, exit_finding, failed_start
 
@@ -37,6 +36,7 @@ if TYPE_CHECKING:
 
 OTHER_OUTCOMES: Final = "The outcome of a record depends on chance, on timing or on the run before."
 JOINS_LATE: Final = "A consumer starts at the latest offset, and joins after the input has begun."
+_NO_RESULT: Final = "Records are read and committed, but have no result."
 _SETUP_FIX: Final = "make sure that --setup removes the results and the state of the run before"
 # How a shell and the usual interpreters say that a command has not run at all.
 _NOT_RUN: Final = re.compile(
@@ -84,7 +84,7 @@ def _own_failure(options: Options, calm: CalmRound, topic: str) -> DrillFinding 
     if observed.results_failures:
         return replace(results_failed(observed.results_failures), is_of_setup=True)
     if calm.skipped_topics:
-        return _failure(
+        return command_error(
             f"The service began to read {', '.join(calm.skipped_topics)} at its end, and so "
             "skipped records that were written before.",
             JOINS_LATE,
@@ -93,7 +93,7 @@ def _own_failure(options: Options, calm: CalmRound, topic: str) -> DrillFinding 
         )
     is_done = observed.end == "finished" or (observed.end == "exits" and observed.is_consumed)
     if not is_done and observed.is_consumed and calm.is_writing:
-        return _failure(
+        return command_error(
             f"The service was still writing results after {observed.limit_s:.0f} s, although it "
             "had consumed the seed.",
             "It writes by a timer, or reads its own output in a circle.",
@@ -179,16 +179,16 @@ def calm_difference(baseline: Baseline, second: CalmRound) -> DrillFinding | Non
     varying = next(find_varying(ones, others, expected.identify), None)
     if second.lines_before and any(map(is_of_lines, sources)) and varying is None:
         message = f"Two calm runs had different results, and {_lines_before(second)}."
-        found = _failure(message, "The second run saw what the first had left.", _SETUP_FIX)
+        found = command_error(message, "The second run saw what the first had left.", _SETUP_FIX)
     elif varying is not None:
-        found = _failure(
+        found = command_error(
             f"Two calm runs had different results: {varying}.",
             "All that could identify a result is a time, a random id or a counter.",
             "put {{id}} into the seed where it reaches the results, or name another field with "
             "--identify",
         )
     elif not baseline.may_differ and _has_other_outcomes(baseline, second):
-        found = _failure(
+        found = command_error(
             "Two calm runs had different results: each record has a result in both, but some have "
             f"another one, such as {odd[0]}.",
             OTHER_OUTCOMES,
@@ -196,7 +196,7 @@ def calm_difference(baseline: Baseline, second: CalmRound) -> DrillFinding | Non
             f"--invariant. Otherwise {_SETUP_FIX}",
         )
     else:
-        found = _failure(
+        found = command_error(
             f"Two calm runs had different results: {len(ones)} with the seed written at once, and "
             f"{len(others)} with it written in portions.",
             "The results depend on timing or on the run before, or the service loses or duplicates "
@@ -229,12 +229,12 @@ def _never_read(calm: CalmRound, topic: str) -> DrillFinding:
         f"The service did not read all partitions of {topic} within {calm.observed.limit_s:.0f} s."
     )
     if others := [each for each in calm.fetched_topics if each != topic]:
-        return _failure(
+        return command_error(
             f"{message} It read {', '.join(others)}.",
             "The topic with the most records in the seed is taken for the service's input.",
             "name its input with --input",
         )
-    return _failure(
+    return command_error(
         message,
         "It uses another broker or topic, or takes longer to start.",
         "make it connect to KAFKA_BOOTSTRAP_SERVERS and read that topic, or raise --patience",
@@ -243,9 +243,9 @@ def _never_read(calm: CalmRound, topic: str) -> DrillFinding:
 
 def _no_result(options: Options, calm: CalmRound, topic: str, *, has_command: bool) -> DrillFinding:
     took = f"read {topic}" if options.feed is None else "acknowledged its input"
-    failure = _failure
+    failure = command_error
     if calm.is_committed and options.feed is None:
-        failure = partial(_failure, headline="Records are read and committed, but have no result.")
+        failure = partial(command_error, headline=_NO_RESULT)
         took = f"read and committed {count_text(len(calm.page.copy.records), 'record')} of {topic}"
     message = f"The service {took} but had no result: it wrote no committed record"
     if not has_command:
@@ -256,7 +256,7 @@ def _no_result(options: Options, calm: CalmRound, topic: str, *, has_command: bo
         )
     opening = f"The service {took} and wrote records, but" if calm.outputs else f"{message}, and"
     if calm.lines_before:
-        return _failure(
+        return command_error(
             f"{opening} {_lines_before(calm)} and no others after.",
             "Results of an earlier run are still there.",
             _SETUP_FIX,
@@ -282,7 +282,3 @@ def _unknown_field(names: Sequence[str], outputs: Sequence[Output]) -> DrillFind
 
 def _lines_before(calm: CalmRound) -> str:
     return f"--results printed {count_text(calm.lines_before, 'line')} before the service started"
-
-
-def _failure(message: str, cause: str, fix: str, **fields: Any) -> DrillFinding:
-    return own_finding(COMMAND_FAILED, message, cause=cause, fix=fix, **fields)

@@ -71,6 +71,7 @@ def duplicates(options: Options, run: CalmRun, reference: Reference) -> list[Dri
 
 def _copies(baseline: Baseline, run: CalmRun) -> Iterator[Output]:
     """Yield the surplus copies, comparing all fields: a random id may tell two results apart."""
+    header_counts = Counter(each for each, _ in run.rounds[0].page.with_headers)
     for source in sorted(baseline.sources):
         first, second = (
             baseline.expected.judged(e for e in each.outputs if e.source == source)
@@ -79,6 +80,7 @@ def _copies(baseline: Baseline, run: CalmRun) -> Iterator[Output]:
         counts = Counter(each._replace(partition=0) for each in first)
         if (
             gcd(*counts.values()) > 1  # not just some records, such as orders with two equal items
+            and all(header_counts[each] <= 1 for each in counts)  # a header may name the event
             and None not in map(baseline.owner, counts)
             and len(first) > len(baseline.copy.records)  # no aggregate that stays the same
             and any(len({*e}) < len(e) for e in (first, second))  # no broadcast to all partitions

@@ -4,10 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.drills.findings import own_finding
+from kbroker.drills.findings import command_error
 from kbroker.drills.judge.grade.facts import Fact
 from kbroker.drills.judge.grade.levels import regraded
-from kbroker.drills.wording import COMMAND_FAILED
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Sequence
@@ -26,14 +25,8 @@ def exit_finding(message: str, service: ServiceRound, *, has_started: bool) -> D
     else:
         cause = "It cannot start: a program, a module or a setting may be missing."
         fix = "see its output, and try its command with `kbroker run -- COMMAND`"
-    return own_finding(
-        COMMAND_FAILED,
-        f"{message} It {service.exit}",
-        cause=cause,
-        fix=fix,
-        service=service.name,
-        is_of_setup=not has_started,
-    )
+    message += f" It {service.exit}"
+    return command_error(message, cause, fix, service=service.name, is_of_setup=not has_started)
 
 
 def failed_start(
@@ -62,8 +55,7 @@ def absent_service(observed: Observations, silent: Sequence[str]) -> DrillFindin
         if own.exit is not None and (observed.end != "finished" or own.name in silent):
             return exit_finding(f"{own.name} does not keep running.", own, has_started=True)
     for name in silent:
-        return own_finding(
-            COMMAND_FAILED,
+        return command_error(
             f"{name} never used Kafka, and no other service called it through a link.",
             cause="It uses another broker, or takes longer to start.",
             fix="make it connect to its own KAFKA_BOOTSTRAP_SERVERS, or raise --patience. If it "
@@ -78,5 +70,5 @@ def exits_in(observed: Observations) -> Iterator[DrillFinding]:
     for name, each in observed.services.items():
         if observed.is_system and each.exit is not None:
             message = f"{name} was started again without any trouble. It {each.exit}"
-            found = own_finding(COMMAND_FAILED, message, fix="see its output", service=name)
+            found = command_error(message, cause="", fix="see its output", service=name)
             yield regraded(found, Fact.WORKED_AFTER_RESTART)

@@ -11,7 +11,7 @@ from kbroker.drills.seed.inputs import NO_POSITION
 from .outputs import LINES, is_of_lines
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator, Sequence
+    from collections.abc import Hashable, Iterable, Iterator, Sequence
 
     from kbroker.drills.events.trace import Location
     from kbroker.drills.seed.ids import Ids
@@ -41,6 +41,8 @@ class Page:
     locations: dict[int, Location] = field(default_factory=dict)
     records: list[Output] = field(default_factory=list)
     lines: list[Output] = field(default_factory=list)
+    # The records that have headers, each with a hash of them. Rounds are compared without these.
+    with_headers: set[tuple[Output, int]] = field(default_factory=set)
     version: int = 0  # rises whenever the page must be compared again
     # The results at the end of each round that has changed them.
     history: dict[int, list[Output]] = field(default_factory=dict)
@@ -67,9 +69,6 @@ class Page:
 
     def note_location(self, position: int, location: Location) -> None:
         self.locations[position] = location
-
-    def note_retry(self, position: int) -> None:
-        self.doubtful.add(position)
 
     def note_fed(self, position: int, *, is_acknowledged: bool) -> None:
         """Record whether the last attempt of --feed for an input record has succeeded."""
@@ -108,7 +107,7 @@ class Ledger:
             self.add(each)
         return page
 
-    def add(self, output: Output) -> None:
+    def add(self, output: Output, headers: Sequence[Hashable] = ()) -> None:
         if self.is_closed:
             return
         self.version += 1
@@ -116,6 +115,8 @@ class Ledger:
             self._early.append(output)
         elif (page := self.page_of(output)) is not None:
             (page.lines if is_of_lines(output.source) else page.records).append(output)
+            if headers:
+                page.with_headers.add((output._replace(partition=0), hash(tuple(headers))))
             self._note_change(page)
 
     def replace_lines(self, lines: Iterable[Output], source: str = LINES) -> None:
@@ -139,9 +140,6 @@ class Ledger:
         self.last_changed, self._changed = list(self._changed), {}
         for each in self.last_changed:
             each.history[number] = each.outputs
-
-    def close(self) -> None:
-        self.is_closed = True
 
     def leave_round_unjudged(self) -> None:
         """Exclude the pages that were opened in the current round from all comparisons."""

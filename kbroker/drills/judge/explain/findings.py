@@ -9,14 +9,13 @@ from kbroker.common.text import count_text
 from kbroker.drills.accepting.former import former_text
 from kbroker.drills.bug_keys import with_id
 from kbroker.drills.events.observations import Waited
-from kbroker.drills.findings import own_finding
+from kbroker.drills.findings import command_error, own_finding
 from kbroker.drills.judge.compare.expected import replaced_by
 from kbroker.drills.judge.compare.outputs import ARCHIVED, SHOWN_MAX, is_too_high, place_name
 from kbroker.drills.judge.compare.varying import difference_text
 from kbroker.drills.judge.grade.cases import Kind
 from kbroker.drills.judge.grade.facts import Fact
 from kbroker.drills.results import Diagnosis
-from kbroker.drills.wording import COMMAND_FAILED
 
 from .diagnosis.losses import lost_on_the_way, why_lost
 from .diagnosis.mistakes import Mistake
@@ -78,12 +77,9 @@ def results_failed(failures: Mapping[str, str]) -> DrillFinding:
     `failures` maps the source of each such command, such as "orders:results", to how it failed.
     """
     source, failure = next(iter(failures.items()))
-    return own_finding(
-        COMMAND_FAILED,
-        f"The command of --results {failure}",
-        service=source.partition(":")[0],
-        fix="make it print one line for each result, and exit with status 0",
-    )
+    message, service = f"The command of --results {failure}", source.partition(":")[0]
+    fix = "make it print one line for each result, and exit with status 0"
+    return command_error(message, cause="", fix=fix, service=service)
 
 
 def _lost(part: Part, missing: Sequence[Output]) -> DrillFinding:

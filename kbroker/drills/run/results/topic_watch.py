@@ -207,5 +207,6 @@ class Watch:
         texts = (each if isinstance(each, str) else None for each in outcomes)
         for each in new:
             decoded = next(texts), next(texts)
-            self._ledger.add(Output(each.topic, each.key, each.value, each.partition, *decoded))
+            output = Output(each.topic, each.key, each.value, each.partition, *decoded)
+            self._ledger.add(output, each.headers)
         del self._new[: len(new)]

@@ -274,7 +274,7 @@ async def _feed_unjudged(live: LiveSystem) -> None:
     """Write a further copy of the seed, whose results the judge will ignore."""
     live.progress.resume()
     if not live.ledger.separates_copies:
-        live.ledger.close()  # the results of this copy would look like repeats
+        live.ledger.is_closed = True  # the results of this copy would look like repeats
     page = live.open_page(is_judged=False)
     await live.feed(page, page.copy.inputs, insists=True)
 

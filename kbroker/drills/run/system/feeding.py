@@ -132,7 +132,7 @@ class CommandFeeder:
         if ran.failure is None:
             self.acknowledged += 1
         elif insists:
-            page.note_retry(position)
+            page.doubtful.add(position)
             await trio.sleep(RETRY_S)
             return
         page.note_fed(position, is_acknowledged=ran.failure is None)

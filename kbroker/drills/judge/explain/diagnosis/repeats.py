@@ -285,6 +285,5 @@ def _transactional(evidence: Evidence) -> str:
     """Return the next step that the service must take to reach exactly-once with transactions."""
     if evidence.profile.has_transactional_offsets:
         return fix_for(evidence, "fence_owner")
-    return fix_for(
-        evidence, "send_offsets" if evidence.profile.has_transactions else "exactly_once"
-    )
+    has_transactions = evidence.profile.has_transactions
+    return fix_for(evidence, "send_offsets" if has_transactions else "exactly_once")

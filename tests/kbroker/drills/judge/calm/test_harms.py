@@ -1,6 +1,7 @@
 import pytest
 
 from kbroker.drills.judge.calm.run import judge_calm
+from kbroker.drills.judge.compare.ledger import Ledger
 from kbroker.drills.judge.inputs import CalmRun
 from kbroker.drills.judge.topology import Topology
 from kbroker.drills.seed.ids import Ids
@@ -55,3 +56,13 @@ def test_results_that_a_correct_service_can_have_are_no_duplicates(outputs):
 )
 def test_a_record_without_a_result_in_one_round_is_lost_unless_something_explains_it(short, rule):
     assert rules_of(outcome(CALM), short) == rules_of(short, outcome(CALM)) == [rule]
+
+
+@pytest.mark.parametrize(("second", "rules"), [(b"placed", ["repeated"]), (b"paid", [])])
+def test_equal_results_are_duplicates_only_if_their_headers_are_equal_too(second, rules):
+    calm, ledger = outcome([]), Ledger(None)
+    ledger.open_page(calm.page)
+    for each in CALM:
+        ledger.add(each, [("type", b"placed")])
+        ledger.add(each, [("type", second)])
+    assert rules_of(calm, calm) == rules
