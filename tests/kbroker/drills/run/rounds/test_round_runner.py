@@ -62,6 +62,19 @@ def rules(verdict):
     return [each.rule for each in verdict.findings]
 
 
+@pytest.mark.parametrize("is_table", [True, False])
+@pytest.mark.parametrize("name", ["db.1+freeze", "db.1+sigkill", "write+freeze"])
+async def test_no_later_record_repairs_a_table_after_a_freeze_at_a_link(
+    autojump_clock, name, is_table
+):
+    system = Scripted()
+    baseline = system.live.baseline
+    baseline.last_values.results = set(baseline.expected.outputs if is_table else ())
+    _, feed = await round_runner._lead_up(system.live, cell(name))
+    assert (feed.after == []) == (is_table and name == "db.1+freeze")
+    assert len([*system.orders, *feed.during, *feed.meanwhile, *feed.after]) == ORDERS
+
+
 async def test_input_comes_while_a_killed_service_is_down(autojump_clock):
     system = Scripted()
     verdict = await verdict_on(system, "idle+sigkill")
