@@ -80,6 +80,7 @@ def test_a_field_that_only_a_further_calm_round_has_masked_is_listed_as_not_chec
     ("name", "texts"),
     [
         ("calm-three-threads", ["1: records are duplicated", "24 results", "a result too many."]),
+        ("calm-three-threads", ["a column of --results", "A generated id would only hide"]),
         ("calm-skips-polls", ["1: records are lost", "was lost.", "fetched from", "was committed"]),
         ("calm-no-results", ["set-up: records are read and committed, but have no result"]),
     ],

@@ -26,8 +26,8 @@ if TYPE_CHECKING:
 # Each is a cause and its fix.
 _SKIPS: Final = (
     "The service commits records without a result, although they have one in the other calm round.",
-    "handle every polled record before its commit. If only the last result of each key counts, "
-    "give its topic cleanup.policy=compact in the seed",
+    "handle every polled record before its commit. If the service samples or merges records on "
+    "purpose, turn that off for drills, or declare its topic of last values compacted in the seed",
 )
 _OVERWRITES: Final = (
     "One record's result takes the place of another's, as when a buffer is reused before its "
@@ -36,7 +36,8 @@ _OVERWRITES: Final = (
 )
 _MULTIPLIES: Final = (
     "Every record is handled several times, as by threads or groups that each get all the input.",
-    "give each record to one handler. If the copies are intended, let their keys or values differ",
+    "give each record to one handler. If the copies are intended, show what each is for in its "
+    "key, its value or a column of --results. A generated id would only hide duplicates",
 )
 
 
@@ -71,7 +72,7 @@ def duplicates(options: Options, run: CalmRun, reference: Reference) -> list[Dri
 
 def _copies(baseline: Baseline, run: CalmRun) -> Iterator[Output]:
     """Yield the surplus copies, comparing all fields: a random id may tell two results apart."""
-    header_counts = Counter(each for each, _ in run.rounds[0].page.with_headers)
+    header_counts = Counter(run.rounds[0].page.with_headers)
     for source in sorted(baseline.sources):
         first, second = (
             baseline.expected.judged(e for e in each.outputs if e.source == source)
@@ -80,7 +81,8 @@ def _copies(baseline: Baseline, run: CalmRun) -> Iterator[Output]:
         counts = Counter(each._replace(partition=0) for each in first)
         if (
             gcd(*counts.values()) > 1  # not just some records, such as orders with two equal items
-            and all(header_counts[each] <= 1 for each in counts)  # a header may name the event
+            # A header may name the event, so all copies must have the same ones.
+            and all(count >= counts[each] for (each, _), count in header_counts.items())
             and None not in map(baseline.owner, counts)
             and len(first) > len(baseline.copy.records)  # no aggregate that stays the same
             and any(len({*e}) < len(e) for e in (first, second))  # no broadcast to all partitions

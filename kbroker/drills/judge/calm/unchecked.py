@@ -120,7 +120,7 @@ def alike(expected: Expected) -> list[str]:
         if (count := counts[expected.identify(each)]) > 1:
             return [
                 f"A loss that a duplicate hides: {count} results have the same identity as {each}. "
-                "Give each result an id, and name it if you use --identify."
+                "If that is intended, tell them apart by a field, and name it in any --identify."
             ]
     return []
 

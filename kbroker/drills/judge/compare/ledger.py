@@ -42,7 +42,7 @@ class Page:
     records: list[Output] = field(default_factory=list)
     lines: list[Output] = field(default_factory=list)
     # The records that have headers, each with a hash of them. Rounds are compared without these.
-    with_headers: set[tuple[Output, int]] = field(default_factory=set)
+    with_headers: list[tuple[Output, int]] = field(default_factory=list)
     version: int = 0  # rises whenever the page must be compared again
     # The results at the end of each round that has changed them.
     history: dict[int, list[Output]] = field(default_factory=dict)
@@ -116,7 +116,7 @@ class Ledger:
         elif (page := self.page_of(output)) is not None:
             (page.lines if is_of_lines(output.source) else page.records).append(output)
             if headers:
-                page.with_headers.add((output._replace(partition=0), hash(tuple(headers))))
+                page.with_headers.append((output._replace(partition=0), hash(tuple(headers))))
             self._note_change(page)
 
     def replace_lines(self, lines: Iterable[Output], source: str = LINES) -> None:

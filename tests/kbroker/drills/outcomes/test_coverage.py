@@ -55,6 +55,13 @@ def test_a_takeover_that_the_service_prevents_does_not_fail_the_run():
     assert states(scheduled(), verdicts)["a takeover during a freeze"] == "not applicable"
 
 
+def test_a_kept_takeover_is_due_even_if_the_rebalance_is_skipped():
+    schedule = scheduled(kept=["db.2+freeze"], skip=["write+second-instance"])
+    verdicts = {cell("db.2+freeze"): Verdict(observed(unreached="the second instance ended"))}
+    assert cell("db.2+freeze") in schedule.essential
+    assert states(schedule, verdicts)["db.2+freeze"] == "not reached"
+
+
 def test_a_kept_history_that_was_not_run_to_its_end_on_one_start_is_not_reached():
     schedule = scheduled(kept=["db.2+long-down,commit+refused"])
     verdicts = {each: Verdict(observed()) for each in schedule.essential}

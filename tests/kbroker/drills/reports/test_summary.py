@@ -261,6 +261,14 @@ def test_an_impossible_drill_with_a_remedy_is_not_hidden_among_the_others(reason
     assert first == f'"Trouble of a": {reason}.'
 
 
+def test_a_gap_without_room_is_named_even_if_it_is_the_only_one():
+    impossible = drill("a", result="not reached", reason="a long reason " * 9)
+    for count in range(20):
+        outcome = run(replace(PASSED, unchecked=[f"Gap {at}." for at in range(count)]), impossible)
+        shown = " ".join(" ".join(summary_lines(outcome)).split())
+        assert ("Trouble of a" in shown) != ("scenarios that do not apply" in shown)
+
+
 def test_the_page_has_all_that_the_summary_has_no_room_for():
     gaps = [f"Gap {at}." for at in range(30)]
     impossible = [drill(f"d{at}", result="not reached", reason=f"reason {at}") for at in range(9)]

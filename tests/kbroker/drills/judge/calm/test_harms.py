@@ -1,3 +1,5 @@
+from dataclasses import replace
+
 import pytest
 
 from kbroker.drills.judge.calm.run import judge_calm
@@ -6,21 +8,25 @@ from kbroker.drills.judge.inputs import CalmRun
 from kbroker.drills.judge.topology import Topology
 from kbroker.drills.seed.ids import Ids
 from tests.kbroker.drills.judge.calm.calm_rounds import CALM, outcome
-from tests.kbroker.drills.samples import FIRST_ID, lines, options, profile, records
+from tests.kbroker.drills.samples import FIRST_ID, Books, invoice, lines, options, profile, records
 
 
-def rules_of(*rounds):
+def findings_of(rounds, ids):
     run = CalmRun(
         rounds=rounds,
         is_on_one_start=False,
         profile=profile(),
         topology=Topology(),
-        ids=Ids(FIRST_ID, 3),
+        ids=ids,
         input_topics=["in"],
         compacted_topics=["table"],
     )
     verdict, _ = judge_calm(options(expect="exactly-once"), run)
-    return [each.rule for each in verdict.findings]
+    return verdict.findings
+
+
+def rules_of(*rounds):
+    return [each.rule for each in findings_of(rounds, Ids(FIRST_ID, 3))]
 
 
 @pytest.mark.parametrize("outputs", [CALM * 2, CALM[:2] * 3, CALM + lines("1", "2", "3") * 2])
@@ -45,6 +51,11 @@ def test_results_that_a_correct_service_can_have_are_no_duplicates(outputs):
     assert rules_of(outcome(outputs), outcome(outputs)) == []
 
 
+def test_copies_that_only_one_round_has_in_different_partitions_are_duplicates():
+    spread = CALM + [each._replace(partition=1) for each in CALM]
+    assert rules_of(outcome(spread), outcome(CALM * 2)) == ["repeated"]
+
+
 @pytest.mark.parametrize(
     ("short", "rule"),
     [
@@ -58,11 +69,22 @@ def test_a_record_without_a_result_in_one_round_is_lost_unless_something_explain
     assert rules_of(outcome(CALM), short) == rules_of(short, outcome(CALM)) == [rule]
 
 
-@pytest.mark.parametrize(("second", "rules"), [(b"placed", ["repeated"]), (b"paid", [])])
+@pytest.mark.parametrize(
+    ("second", "rules"), [(b"placed", ["repeated"]), (b"paid", []), (None, [])]
+)
 def test_equal_results_are_duplicates_only_if_their_headers_are_equal_too(second, rules):
     calm, ledger = outcome([]), Ledger(None)
     ledger.open_page(calm.page)
     for each in CALM:
         ledger.add(each, [("type", b"placed")])
-        ledger.add(each, [("type", second)])
+        ledger.add(each, [("type", second)] if second else [])
     assert rules_of(calm, calm) == rules
+
+
+def test_a_record_that_the_second_round_has_lost_is_named_by_its_id_in_that_round():
+    books = Books()
+    _, (*handled, skipped) = books.open()
+    books.add(*map(invoice, handled))
+    calm = outcome([], is_committed=True)
+    (lost,) = findings_of([replace(calm, page=e) for e in books.ledger.pages.values()], books.ids)
+    assert (lost.rule, lost.results) == ("lost", [str(invoice(skipped))])
