@@ -6,6 +6,7 @@ import shlex
 import sys
 import time
 from statistics import mean, median
+from threading import Timer
 from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.compat.brokers import CommandBroker
@@ -35,6 +36,7 @@ KEYS = 100_000
 RECORDS_A_MS = 500  # in timestamps that the benchmark sets
 HOUR_MS = 3_600_000
 LIST_OFFSETS = 5  # version
+SEND_AFTER_S = 0.005
 TINY_RECORDS = 48_000  # with a key of ten bytes and no value, they take 1 MB
 # The cleaner's work is not to be measured.
 COMPACTED = {"cleanup.policy": "compact", "min.compaction.lag.ms": "1000000000"}
@@ -175,7 +177,10 @@ def _ping_beside_a_batch(broker: BrokerProcess) -> float:
     frame = produce_frame(topic, 0, batch(TINY_RECORDS, 0, first_key=0))
     pings_ms = []
     for _ in range(WARM_UPS + MEASURED):
-        ping_ms, _, response = longest_ping(broker, lambda client: client.send_frame(frame))
+        # The pings begin first, since the broker can be done before the sending returns.
+        ping_ms, _, response = longest_ping(
+            broker, lambda client: Timer(SEND_AFTER_S, client.send_frame, [frame]).start()
+        )
         check_produced(topic, response)
         pings_ms.append(ping_ms)
     return median(pings_ms[WARM_UPS:])

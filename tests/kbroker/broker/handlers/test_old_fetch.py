@@ -147,8 +147,9 @@ async def test_a_follower_gets_converted_records_even_if_that_is_disabled(path):
 
 
 async def test_a_batch_that_decompresses_beyond_the_limit_is_reported_as_corrupt(path):
-    partition = path.add("t", config=LogConfig(max_decompressed_batch_bytes=100))
+    partition = path.add("t")
     append(partition, batches.batch(bytes(200), codec=Codec.GZIP, timestamps=[NOW_MS]))
+    partition.log.update_config(LogConfig(max_decompressed_batch_bytes=100))
     assert only(await send(path, request(wanted()))).error_code == ErrorCode.CORRUPT_MESSAGE
 
 

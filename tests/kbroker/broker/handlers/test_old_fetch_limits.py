@@ -60,7 +60,9 @@ async def test_a_response_ends_after_enough_work_although_it_is_small(path, monk
 async def test_work_on_a_batch_that_fails_counts_for_the_response(path, monkeypatch):
     monkeypatch.setattr(old_fetch, "CONVERSION_COST_MAX", 1)
     for index in range(3):
-        append(path.add("t", index, config=LogConfig(max_decompressed_batch_bytes=99)), zipped(99))
+        partition = path.add("t", index)
+        append(partition, zipped(99))
+        partition.log.update_config(LogConfig(max_decompressed_batch_bytes=99))
     codes = sorted(each.error_code for each in await fetch_three(path))
     assert codes == [0, 0, ErrorCode.CORRUPT_MESSAGE]
 
