@@ -252,7 +252,7 @@ MUTANTS = [
         "a produce with acks=all is acknowledged before its record is on disk",
         "kbroker/broker/handlers/produce.py",
         "if wait is not None:",
-        "if wait is not None and acks != ACKS_ALL:",
+        "if wait is not None and request.acks != ACKS_ALL:",
     ),
     Mutant(
         "the high watermark is above what is flushed",

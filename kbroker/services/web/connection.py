@@ -39,7 +39,13 @@ async def serve_connection(app: ASGIApp, client: trio.SocketStream) -> None:
         listening.listen()
         await connecting.connect(listening.getsockname())
         connection = _Connection(app, client, trio.SocketStream(connecting))
-        await connection.run(_config(listening.detach()))
+        try:
+            await connection.run(_config(listening.detach()))
+        except BaseExceptionGroup as group:
+            # Hypercorn switches to HTTP/2 with an exception that quotes the request and its token.
+            for error in leaves(group):
+                error.__suppress_context__ = True
+            raise
 
 
 def _config(descriptor: int) -> Config:
@@ -81,11 +87,6 @@ class _Connection:
                 await serve(app, config, mode="asgi", shutdown_trigger=self._ended.wait)
         except* trio.BusyResourceError:
             log.debug("Hypercorn has closed a connection while it was writing to it")
-        except* Exception as group:
-            # Hypercorn switches to HTTP/2 with an exception that quotes the request and its token.
-            for error in leaves(group):
-                error.__suppress_context__ = True
-            raise
 
     async def _forward_requests(self) -> None:
         try:

@@ -24,7 +24,7 @@ from tests.sim.cluster import simulate
 from .broker_requests import one
 from .context import TrioClock, pass_time
 from .log_dirs.two_dirs import TwoDirs, elsewhere
-from .node import test_replicated_transactions as transactions
+from .node import spread_transactions as transactions
 from .node.replicated import LEADER, create_on, in_sync, produce, produce_in_the_end, values_of
 from .node.several import NODES, settings
 from .share_delivery import share_group
@@ -254,7 +254,7 @@ async def test_a_failed_flush_costs_only_its_replica(plant, autojump_clock):
 )
 def test_a_transaction_completes_after_a_failed_marker(place, plant, caplog):
     plant(place)
-    transactions.test_transaction_markers_reach_partition_leaders_on_other_nodes(12, True)
+    transactions.assert_markers_arrive(12, is_commit=True)
     assert logged(caplog) == [place]
 
 

@@ -36,7 +36,7 @@ def test_the_marker_table_of_the_manual_names_every_argument():
     table = manual.split("| argument | meaning |\n")[1].split("\n\n")[0]
     named = [name for row in table.splitlines() for name in re.findall(r"\w+", row.split("|")[1])]
     assert sorted(named) == sorted(inspect.signature(cluster).parameters)
-    assert {"nodes", *inspect.signature(broker).parameters} == set(named)
+    assert {"nodes", "node_ids", *inspect.signature(broker).parameters} == set(named)
 
 
 def test_a_broker_takes_a_fixed_port_and_a_mapping_of_topics():

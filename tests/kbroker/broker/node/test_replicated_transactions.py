@@ -17,80 +17,25 @@ from kbroker.wire.messages.list_transactions import (
     ListTransactionsResponse,
 )
 from tests.kbroker.broker.transactional import EXPLICIT, Producer, read_committed
-from tests.sim.broker import Caller, ConnectionEnded
+from tests.sim.broker import Caller
 from tests.sim.cluster import DATA, PORT, simulate
 
 from .fencing import fence_together
 from .replicated import BROKERS, CONTROLLER, TOPIC, create_on, in_sync, others, reassign
+from .spread_transactions import (
+    assert_markers_arrive,
+    begin,
+    committed,
+    end,
+    is_whole,
+    led_by_others,
+)
 from .transacting import LIMIT_S, NAME, calling, coordinator, settings
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Awaitable, Callable
 
-    from kbroker.wire.messages.fetch import PartitionData
     from tests.sim.cluster import SimCluster
-
-
-async def led_by_others(cluster: SimCluster, node_id: int) -> dict[int, int]:
-    """Return the leader of each partition that another node leads."""
-    async with cluster.client(node_id) as client:
-        await client.refresh([TOPIC])
-        partitions = client.topics[TOPIC].partitions
-    return {each.index: each.leader for each in partitions if each.leader != node_id}
-
-
-async def committed(
-    cluster: SimCluster, through: int, index: int, wanted: Callable[[PartitionData], bool]
-) -> PartitionData:
-    """Fetch from the leader with read_committed until the result satisfies `wanted`."""
-    while True:
-        async with cluster.client(through) as client:
-            await client.refresh([TOPIC])
-            leader = client.topics[TOPIC].partitions[index].leader
-        if leader > 0:
-            try:
-                async with calling(cluster, leader) as caller:
-                    found = await read_committed(caller, TOPIC, index=index)
-            except (ConnectionEnded, OSError):
-                found = None
-            if found is not None and not found.error_code and wanted(found):
-                return found
-        await trio.sleep(0.1)
-
-
-def is_whole(found: PartitionData) -> bool:
-    """Return True if the partition has records and no open transaction."""
-    return found.last_stable_offset == found.high_watermark > 0
-
-
-async def begin(cluster: SimCluster, version: int, timeout_ms: int = 60_000) -> Producer:
-    """Return a producer that has written to all partitions that its coordinator does not lead."""
-    await cluster.ready()
-    await create_on(cluster, *([i, *others(i)] for i in BROKERS))
-    where = await coordinator(cluster, 1)
-    async with calling(cluster, where) as caller:
-        producer = Producer(caller, NAME, timeout_ms=timeout_ms)
-        assert await producer.init() is ErrorCode.NONE
-        led = await led_by_others(cluster, where)
-        assert len(led) == len(BROKERS) - 1
-        if version < 12:
-            assert await producer.add(TOPIC, *led) == [ErrorCode.NONE] * len(led)
-    for index, leader in led.items():
-        async with calling(cluster, leader) as caller:
-            producer.caller = caller
-            answer = await producer.send(TOPIC, b"value", index=index, version=version)
-            assert answer.error_code == 0, ErrorCode(answer.error_code)
-    return producer
-
-
-async def end(cluster: SimCluster, producer: Producer, version: int, *, is_commit: bool) -> int:
-    """End the transaction and return its coordinator's id."""
-    where = await coordinator(cluster, 1)
-    async with calling(cluster, where) as caller:
-        producer.caller = caller
-        code = await producer.end(is_commit=is_commit, version=5 if version >= 12 else EXPLICIT)
-    assert code is ErrorCode.NONE
-    return where
 
 
 @pytest.mark.parametrize("version", [11, 12])
@@ -98,15 +43,7 @@ async def end(cluster: SimCluster, producer: Producer, version: int, *, is_commi
 def test_transaction_markers_reach_partition_leaders_on_other_nodes(
     version: int, is_commit: bool
 ) -> None:
-    async def story(cluster: SimCluster) -> None:
-        producer = await begin(cluster, version)
-        where = await end(cluster, producer, version, is_commit=is_commit)
-        for index in await led_by_others(cluster, where):
-            found = await committed(cluster, where, index, is_whole)
-            assert found.last_stable_offset == 2
-            assert len(found.aborted_transactions or ()) == (not is_commit)
-
-    simulate(story, nodes=CONTROLLER, settings=settings, limit_s=LIMIT_S)
+    assert_markers_arrive(version, is_commit=is_commit)
 
 
 def test_a_record_outside_a_transaction_fails_verification_at_a_remote_coordinator() -> None:
