@@ -35,8 +35,8 @@ _RESUMED: Final = CO_COROUTINE | CO_GENERATOR | CO_ASYNC_GENERATOR
 _DISPATCH: Final = os.path.join(_PACKAGE, "broker", "server", "dispatch.py")
 NO_SEAMS: Final = {
     "FetchPartition.__init__": "holds values",
-    "Partition.add_waiter": "puts into a set",
-    "Partition.remove_waiter": "takes out of a set",
+    "Partition.add_listener": "puts into a set",
+    "Partition.remove_listener": "takes out of a set",
     "_path": "is what an answer calls its directory by",
     "ClassicGroup._count": "is the middle of a change of a group's members",
     "ClassicGroup.park_join": "is the middle of a change of a group's members",

@@ -68,7 +68,7 @@ from .world import (
 if TYPE_CHECKING:
     from collections.abc import Callable, Container, Iterator
 
-    from kbroker.broker.partitions.commit_queue import Wait
+    from kbroker.broker.partitions.commit_queue import CommitFuture
     from kbroker.config import TopicConfig
     from kbroker.config.describe import DescribedConfig
     from kbroker.wire.message import Message, Struct
@@ -344,7 +344,7 @@ async def test_a_failed_wait_for_a_commit_fails_only_the_affected_group(
         async def fail_for_one(
             runtime: CoordinatorRuntime[GroupShard],
             partition: CoordinatedPartition[GroupShard],
-            last_written: Wait,
+            last_written: CommitFuture,
             deadline_s: float | None = None,
         ) -> ErrorCode:
             await trio.lowlevel.checkpoint()

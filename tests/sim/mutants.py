@@ -470,7 +470,7 @@ OF_DIRECTED_TESTS = [
     Mutant(
         "share state is pruned before the snapshot that replaces it is committed",
         "kbroker/broker/coordinators/share/coordinator.py",
-        "if await self._runtime.wait_committed(partition, partition.replica.log_end_wait()):",
+        "if await self._runtime.wait_committed(partition, partition.replica.log_end_future()):",
         "if False:",
         scenario="tests/kbroker/broker/share_delivery/test_cluster.py",
     ),

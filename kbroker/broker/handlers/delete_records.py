@@ -25,12 +25,12 @@ from kbroker.wire.messages.delete_records import (
 if TYPE_CHECKING:
     from collections.abc import Coroutine
 
-    from kbroker.broker.partitions.commit_queue import Wait
+    from kbroker.broker.partitions.commit_queue import CommitFuture
     from kbroker.broker.partitions.partition import Partition
     from kbroker.broker.requests.services import RequestContext
     from kbroker.wire.messages.delete_records import DeleteRecordsRequest
 
-    Waiting = list[tuple[Wait, DeleteRecordsPartitionResult]]
+    Waiting = list[tuple[CommitFuture, DeleteRecordsPartitionResult]]
 
 UNKNOWN_LOW_WATERMARK: Final = -1
 

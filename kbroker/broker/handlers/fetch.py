@@ -148,14 +148,14 @@ class _DelayedFetch(Delayed[FetchResponse]):
         for want in reader.context.wanted.values():
             if want.partition is not None:
                 self._partitions.append(want.partition)
-                want.partition.add_waiter(self, for_end=reader.replica_id >= 0)
+                want.partition.add_listener(self, for_end=reader.replica_id >= 0)
 
     def leave(self) -> None:
         session = self._reader.context.session
         if session is not None and session.waiter is self:
             session.waiter = None
         while self._partitions:
-            self._partitions.pop().remove_waiter(self)
+            self._partitions.pop().remove_listener(self)
 
     def progress(self, appended_bytes: int | None) -> None:
         if appended_bytes is None:

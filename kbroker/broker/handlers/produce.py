@@ -57,7 +57,7 @@ from kbroker.wire.messages.produce import (
 if TYPE_CHECKING:
     from collections.abc import Coroutine, Iterable
 
-    from kbroker.broker.partitions.commit_queue import Wait, Watch
+    from kbroker.broker.partitions.commit_queue import CommitCallback, CommitFuture
     from kbroker.broker.partitions.partition import Partition
     from kbroker.broker.requests.services import RequestContext
     from kbroker.wire.messages.produce import PartitionProduceData, TopicProduceData
@@ -79,7 +79,7 @@ _BATCH_HEAD = Struct(">8xi4xb")  # length, magic
 _unpack_head = Struct(">8xi4xb4xh").unpack_from  # length, magic, attributes
 _NO_HEAD = (0, -1, 0)
 
-Waiting = list[tuple["Partition", "Wait", PartitionProduceResponse]]
+Waiting = list[tuple["Partition", "CommitFuture", PartitionProduceResponse]]
 
 
 class NothingToAppend(Exception):
@@ -392,7 +392,7 @@ class _DelayedProduce(Delayed[ProduceResponse | None]):
         self._waiting = waiting
         self._ctx = ctx
         self._ended = 0  # so many of `waiting`, from its start, have an outcome
-        self._watch: Watch | None = None  # of the next one
+        self._watch: CommitCallback | None = None  # of the next one
         self.is_due = self.is_complete(is_late=False)
 
     def is_complete(self, *, is_late: bool) -> bool:
@@ -404,7 +404,7 @@ class _DelayedProduce(Delayed[ProduceResponse | None]):
             wait = waiting[self._ended][1]
             if wait.outcome is None:
                 self.is_due = False
-                self._watch = wait.watch(self.wake)
+                self._watch = wait.add_callback(self.wake)
                 return False
             self._ended += 1
         return True

@@ -1,8 +1,8 @@
-"""Waits for the writes of a partition leader, tied to the leadership in which they were made.
+"""Futures for the writes of a partition leader, tied to the leadership in which they were made.
 
 An offset identifies a record only while its writer stays the leader. Afterwards the log may be
 truncated, and the high watermark may pass another record at the same offset. So a write returns a
-`Wait`, which knows the queue of its own leadership and never looks at the partition again.
+`CommitFuture`, which knows the queue of its own leadership and never looks at the partition.
 """
 
 from __future__ import annotations
@@ -20,8 +20,8 @@ if TYPE_CHECKING:
 _DONE: Final = ErrorCode.NONE
 
 
-class Watch:
-    """One request to be told of a write's outcome."""
+class CommitCallback:
+    """A function that is called once, when a write has an outcome."""
 
     __slots__ = ("_notify", "_queue")
 
@@ -39,13 +39,13 @@ class Watch:
             notify()
 
     def cancel(self) -> None:
-        """Withdraw the request, unless it has been served or withdrawn."""
+        """Remove the callback, unless it has been called or cancelled."""
         if self._notify is not None:
             self._notify = None
             self._queue.note_abandoned()
 
 
-class Wait:
+class CommitFuture:
     """The outcome of one write. It is safe to keep across any await, and to drop unused."""
 
     __slots__ = ("_queue", "last_offset")
@@ -69,9 +69,9 @@ class Wait:
         queue = self._queue
         return _DONE if self.last_offset < queue.watermark else queue.error
 
-    def watch(self, notify: Callable[[], None]) -> Watch:
+    def add_callback(self, notify: Callable[[], None]) -> CommitCallback:
         """Call `notify` once this pending write has an outcome. It must only take a note."""
-        return self._queue.watch(self.last_offset, notify)
+        return self._queue.add_callback(self.last_offset, notify)
 
     async def result(self, deadline_s: float) -> ErrorCode:
         """Wait for the outcome, or return REQUEST_TIMED_OUT at `deadline_s` of Trio's clock.
@@ -80,12 +80,12 @@ class Wait:
         """
         if self.outcome is None:
             ended = trio.Event()
-            watch = self.watch(ended.set)
+            callback = self.add_callback(ended.set)
             try:
                 with trio.move_on_at(deadline_s):
                     await ended.wait()
             finally:
-                watch.cancel()
+                callback.cancel()
         outcome = self.outcome
         return ErrorCode.REQUEST_TIMED_OUT if outcome is None else outcome
 
@@ -102,29 +102,29 @@ class CommitQueue:
     def __init__(self, watermark: int) -> None:
         self.watermark = watermark
         self.error: ErrorCode | None = None  # set once the leadership has ended
-        self._heap: list[tuple[int, int, Watch]] = []
+        self._heap: list[tuple[int, int, CommitCallback]] = []
         self._abandoned = 0  # an upper bound of the entries that are cancelled
         self._number = 0
 
     def __len__(self) -> int:
         return len(self._heap)
 
-    def watch(self, last_offset: int, notify: Callable[[], None]) -> Watch:
+    def add_callback(self, last_offset: int, notify: Callable[[], None]) -> CommitCallback:
         """Call `notify` when `release` passes the offset, or at `close`."""
-        watch = Watch(self, notify)
+        callback = CommitCallback(self, notify)
         self._number += 1
-        heapq.heappush(self._heap, (last_offset, self._number, watch))
-        return watch
+        heapq.heappush(self._heap, (last_offset, self._number, callback))
+        return callback
 
     def release(self, watermark: int) -> None:
-        """Complete the waits below `watermark`, unless the queue is closed."""
+        """Complete the futures below `watermark`, unless the queue is closed."""
         if self.error is None and watermark > self.watermark:
             self.watermark = watermark
             while self._heap and self._heap[0][0] < watermark:
                 heapq.heappop(self._heap)[2].fire()
 
     def close(self, error: ErrorCode) -> None:
-        """Freeze the watermark, and fail all waits that it has not passed with `error`."""
+        """Freeze the watermark, and fail all futures that it has not passed with `error`."""
         if self.error is None:
             self.error = error
             while self._heap:

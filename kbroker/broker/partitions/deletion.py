@@ -8,7 +8,7 @@ from kbroker.storage.errors import DiskError, OffsetOutOfRange
 from kbroker.storage.log.truncation import increment_log_start_offset
 from kbroker.wire.errors import ErrorCode, RequestError
 
-from .commit_queue import CommitQueue, Wait
+from .commit_queue import CommitFuture, CommitQueue
 
 if TYPE_CHECKING:
     from .partition import Partition
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 UP_TO_HIGH_WATERMARK = -1  # an offset to delete records before
 
 
-def delete_records(partition: Partition, offset: int) -> Wait:
+def delete_records(partition: Partition, offset: int) -> CommitFuture:
     """Delete the records below `offset`, or below the high watermark for -1 (KIP-107).
 
     Returns the wait for the low watermark to reach that offset. Raises RequestError or
@@ -40,6 +40,6 @@ def delete_records(partition: Partition, offset: int) -> Wait:
         partition.wake_followers()  # the caller waits for them
     if partition.deletions is None:
         partition.deletions = CommitQueue(partition.low_watermark())
-    wait = Wait(partition.deletions, offset - 1)
+    wait = CommitFuture(partition.deletions, offset - 1)
     partition.note_low_watermark()
     return wait

@@ -32,7 +32,7 @@ if TYPE_CHECKING:
 
     from .followers import Follower
     from .partition import Partition
-    from .surroundings import Waiter
+    from .surroundings import PartitionListener
 
 SESSION_ID_NONE = 0
 EPOCH_INITIAL = 0
@@ -97,7 +97,7 @@ class FetchPartition:
         self.partition: Partition | None = None  # last read from; notifies the session
 
     def progress(self, appended_bytes: int | None) -> None:
-        """Mark the partition as changed and notify a waiting request. Implements Waiter."""
+        """Mark the partition as changed and notify a waiting request (PartitionListener)."""
         session = self.session
         if session is not None:
             if appended_bytes is None:
@@ -163,7 +163,7 @@ class FetchSession:
         self.partitions = partitions
         # Partitions that may have changes for the client. The others need not be read.
         self.due: dict[FetchPartition, None] = {}
-        self.waiter: Waiter | None = None  # a request that waits for changes
+        self.waiter: PartitionListener | None = None  # a request that waits for changes
         # For a follower, the number of further appends expected soon at the producers' recent pace.
         # Never above 0 for a consumer.
         self.appends_missing = 0
@@ -173,7 +173,7 @@ class FetchSession:
         for want in partitions.values():
             self._add(want)
             if want.partition is not None:
-                want.partition.add_waiter(want, for_end=is_follower)
+                want.partition.add_listener(want, for_end=is_follower)
 
     @property
     def rank(self) -> tuple[bool, int, int]:
@@ -230,9 +230,9 @@ class FetchSession:
     def watch(self, want: FetchPartition, partition: Partition) -> None:
         """Subscribe `want` to changes of `partition`."""
         if want.partition is not None:
-            want.partition.remove_waiter(want)
+            want.partition.remove_listener(want)
         want.partition = partition
-        partition.add_waiter(want, for_end=self.is_follower)
+        partition.add_listener(want, for_end=self.is_follower)
 
     def to_the_end(self, want: FetchPartition) -> None:
         """Move a partition that returned data to the end of the order."""
@@ -261,7 +261,7 @@ class FetchSession:
         want.session = None
         self.due.pop(want, None)
         if want.partition is not None:
-            want.partition.remove_waiter(want)
+            want.partition.remove_listener(want)
 
 
 @dataclass(slots=True)

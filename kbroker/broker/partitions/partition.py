@@ -5,7 +5,7 @@ A leader's high watermark follows its own log end, or the flushed part of the lo
 while the ISR is smaller than `min.insync.replicas`. A follower's high watermark is what its leader
 says. It moves up only in `advance`.
 
-Each write returns its own wait (`commit_queue.py`). There is no way to wait for a bare offset.
+Each write returns its own future (`commit_queue.py`). There is no way to wait for a bare offset.
 
 Three jobs are functions of modules above this one: `isr_upkeep` tracks a leader's followers,
 `following` writes a follower's log, and `deletion` serves DeleteRecords.
@@ -27,7 +27,7 @@ from kbroker.storage.errors import (
 from kbroker.storage.record.batch import INT64_MAX
 from kbroker.wire.errors import ErrorCode, RequestError
 
-from .commit_queue import CommitQueue, Wait
+from .commit_queue import CommitFuture, CommitQueue
 from .followers import Followers
 from .pending_flush import PendingFlush
 
@@ -45,14 +45,14 @@ if TYPE_CHECKING:
 
     from .counts import TopicCounts
     from .followers import IsrChange
-    from .surroundings import IsrKeeper, PartitionStore, Waiter
+    from .surroundings import IsrKeeper, PartitionListener, PartitionStore
 
 ISOLATION_READ_COMMITTED = 1
 ACKS_ALL, ACKS_LEADER, ACKS_NONE = -1, 1, 0
 
 logger = logging.getLogger("kbroker.partition")
 NO_LEADER_EPOCH = -1
-UNCOUNTED_BYTES = INT64_MAX  # makes waiters count the bytes themselves
+UNCOUNTED_BYTES = INT64_MAX  # makes listeners count the bytes themselves
 
 
 class Partition:
@@ -60,10 +60,10 @@ class Partition:
 
     __slots__ = (
         "_commits",
-        "_end_waiters",
+        "_end_listeners",
         "_isr",
+        "_listeners",
         "_store",
-        "_waiters",
         "counts",
         "deletions",
         "epoch_start",
@@ -119,8 +119,8 @@ class Partition:
         self.unsaved_high_watermarks = store.unsaved_high_watermarks
         self.isr_keeper = isr_keeper
         self.flushing: PendingFlush | None = None
-        self._waiters: dict[Waiter, None] = {}  # for the high watermark
-        self._end_waiters: dict[Waiter, None] = {}  # for the log end: followers
+        self._listeners: dict[PartitionListener, None] = {}  # for the high watermark
+        self._end_listeners: dict[PartitionListener, None] = {}  # for the log end: followers
         self._commits = CommitQueue(self.high_watermark)  # open only while this broker leads
         self._commits.close(ErrorCode.NOT_LEADER_OR_FOLLOWER)
         self.deletions: CommitQueue | None = None  # waiters for the low watermark
@@ -263,10 +263,10 @@ class Partition:
         transaction_version: int = -1,
         may_roll: bool = True,
         flushes_rolled: bool = True,
-    ) -> tuple[AppendInfo, Wait | None]:
+    ) -> tuple[AppendInfo, CommitFuture | None]:
         """Append a batch as the leader.
 
-        Returns its offsets and the wait for what `acks` demands, or None if that holds already.
+        Returns its offsets and the future for what `acks` demands, or None if that holds already.
         Raises StorageError if nothing was written, such as RollDue without `may_roll`. Without
         `flushes_rolled`, the caller requests the flush of a finished segment.
         """
@@ -301,11 +301,11 @@ class Partition:
                 self.advance(log.log_end_offset)
             if info.rolled and flushes_rolled:
                 self.request_flush(self)  # the finished segment, in the background
-            if self._end_waiters:
-                _tell(self._end_waiters, log.last_append_bytes)
+            if self._end_listeners:
+                _tell(self._end_listeners, log.last_append_bytes)
         if acks == ACKS_ALL:
             if info.last_offset >= self.high_watermark:
-                return info, Wait(self._commits, info.last_offset)
+                return info, CommitFuture(self._commits, info.last_offset)
         elif self.flushing is not None:
             return info, self.flushing.add_write(info.last_offset)
         return info, None
@@ -319,28 +319,30 @@ class Partition:
     def _flush_soon(self) -> None:
         self.request_flush(self)
 
-    def log_end_wait(self) -> Wait:
-        """Return the wait for the commit of all that the log holds now."""
-        return Wait(self._commits, self.log.log_end_offset - 1)
+    def log_end_future(self) -> CommitFuture:
+        """Return the future for the commit of all that the log holds now."""
+        return CommitFuture(self._commits, self.log.log_end_offset - 1)
 
     def append_local(
         self,
         batch: bytearray | memoryview,
         now_ms: int,
         verification: Verification | None = None,
-    ) -> Wait:
-        """Append a coordinator's batch and return the wait for its commit.
+    ) -> CommitFuture:
+        """Append a coordinator's batch and return the future for its commit.
 
         Raises RequestError or StorageError if nothing was written.
         """
         self.check_leader(-1)
-        info, wait = self.append(memoryview(batch), now_ms, Origin.COORDINATOR, verification)
-        return wait or Wait(self._commits, info.last_offset)
+        info, future = self.append(memoryview(batch), now_ms, Origin.COORDINATOR, verification)
+        return future or CommitFuture(self._commits, info.last_offset)
 
-    def append_marker(self, marker: bytearray, now_ms: int, transaction_version: int) -> Wait:
+    def append_marker(
+        self, marker: bytearray, now_ms: int, transaction_version: int
+    ) -> CommitFuture:
         """Append a transaction marker. Returns and raises like `append_local`."""
         self.check_leader(-1)
-        info, wait = self.append(
+        info, future = self.append(
             memoryview(marker), now_ms, Origin.COORDINATOR, transaction_version=transaction_version
         )
         # Reads do this too, but without readers completed transactions would pile up.
@@ -348,7 +350,7 @@ class Partition:
         if self.followers is None:
             # A read_committed consumer may have gained more than this batch.
             self.wake_consumers(UNCOUNTED_BYTES)
-        return wait or Wait(self._commits, info.last_offset)
+        return future or CommitFuture(self._commits, info.last_offset)
 
     def begin_verification(
         self, producer_id: int, epoch: int, sequence: int, *, bumps_epoch: bool, now_ms: int
@@ -395,13 +397,13 @@ class Partition:
         self.high_watermark = high_watermark
         self.unsaved_high_watermarks[self] = None
         self._commits.release(high_watermark)
-        if appended > 0 and self._waiters:
+        if appended > 0 and self._listeners:
             # Where there are other replicas, one step may take in several appends.
             is_alone = self.followers is None and self.is_leader
             appended_bytes = self.log.last_append_bytes if is_alone else UNCOUNTED_BYTES
-            _tell(self._waiters, appended_bytes)
-        if self._end_waiters:
-            _tell(self._end_waiters, 0)  # followers hear of it with the next records
+            _tell(self._listeners, appended_bytes)
+        if self._end_listeners:
+            _tell(self._end_listeners, 0)  # followers hear of it with the next records
 
     def _fit_to_log(self) -> None:
         """Keep this replica's offsets within a log that was shortened (`Log.reconcile`)."""
@@ -478,31 +480,31 @@ class Partition:
         """
         return self.log.read(offset, bytes_max).records
 
-    # --- waiters
+    # --- listeners
 
-    def add_waiter(self, waiter: Waiter, *, for_end: bool = False) -> None:
+    def add_listener(self, listener: PartitionListener, *, for_end: bool = False) -> None:
         """Subscribe to moves of the high watermark, or with `for_end` of the log end offset."""
-        (self._end_waiters if for_end else self._waiters)[waiter] = None
+        (self._end_listeners if for_end else self._listeners)[listener] = None
 
-    def remove_waiter(self, waiter: Waiter) -> None:
-        self._waiters.pop(waiter, None)
-        self._end_waiters.pop(waiter, None)
+    def remove_listener(self, listener: PartitionListener) -> None:
+        self._listeners.pop(listener, None)
+        self._end_listeners.pop(listener, None)
 
     def wake(self, appended_bytes: int | None = None) -> None:
         """Wake waiting fetches. None makes them respond, and 0 only signals a new log start."""
-        _tell(self._waiters, appended_bytes)
-        _tell(self._end_waiters, appended_bytes)
+        _tell(self._listeners, appended_bytes)
+        _tell(self._end_listeners, appended_bytes)
 
     def wake_consumers(self, appended_bytes: int) -> None:
         """Tell the waiting fetches of consumers how many bytes they have gained."""
-        _tell(self._waiters, appended_bytes)
+        _tell(self._listeners, appended_bytes)
 
     def wake_followers(self) -> None:
         """Make the waiting fetches of followers respond."""
-        _tell(self._end_waiters, None)
+        _tell(self._end_listeners, None)
 
     def start_moved(self) -> None:
-        """Notify waiters and the fetcher that retention has advanced the log start offset."""
+        """Notify listeners and the fetcher that retention has advanced the log start offset."""
         self.wake(0)
         if self.on_start_moved is not None:
             self.on_start_moved(self)
@@ -576,6 +578,6 @@ class Partition:
         self.wake(None)
 
 
-def _tell(waiters: dict[Waiter, None], appended_bytes: int | None) -> None:
-    for waiter in waiters:
-        waiter.progress(appended_bytes)
+def _tell(listeners: dict[PartitionListener, None], appended_bytes: int | None) -> None:
+    for listener in listeners:
+        listener.progress(appended_bytes)

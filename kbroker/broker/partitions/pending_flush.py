@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from .commit_queue import CommitQueue, Wait
+from .commit_queue import CommitFuture, CommitQueue
 
 if TYPE_CHECKING:
     from kbroker.wire.errors import ErrorCode
@@ -22,11 +22,11 @@ class PendingFlush:
         self.ended = trio.Event()  # also set if the partition goes offline or is removed
         self._writes: CommitQueue | None = None  # of acks=1, in the current leadership
 
-    def add_write(self, last_offset: int) -> Wait:
-        """Return the wait of a batch that was just appended and needs no other replica."""
+    def add_write(self, last_offset: int) -> CommitFuture:
+        """Return the future of a batch that was just appended and needs no other replica."""
         if self._writes is None:
             self._writes = CommitQueue(self.written_end)
-        return Wait(self._writes, last_offset)
+        return CommitFuture(self._writes, last_offset)
 
     def advance(self, end_offset: int) -> None:
         """Count the records below `end_offset` as written."""

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from .partition import Partition
 
 
-class Waiter(Protocol):
+class PartitionListener(Protocol):
     """Notified synchronously of bytes appended, or with None of a state change."""
 
     def progress(self, appended_bytes: int | None) -> None: ...

@@ -207,12 +207,12 @@ class SharePartition:
 
     async def run(self) -> None:
         """Load the state and serve until closed."""
-        self.replica.add_waiter(self)
+        self.replica.add_listener(self)
         with self._scope:
             async with trio.open_nursery() as nursery:
                 for task in (self._serve, self._store, self._archive):
                     nursery.start_soon(self._guarded, task)
-        self.replica.remove_waiter(self)
+        self.replica.remove_listener(self)
 
     async def _guarded(self, task: Callable[[], Awaitable[None]]) -> None:
         try:
@@ -258,7 +258,7 @@ class SharePartition:
         start_offset = stored.start_offset
         if start_offset == UNSET:
             while self.replica.is_behind:
-                await self.replica.log_end_wait().result(trio.current_time() + BACKOFF_MAX_S)
+                await self.replica.log_end_future().result(trio.current_time() + BACKOFF_MAX_S)
                 self.check_open()
             start_offset = self._reset_offset()
         self._state_epoch = stored.state_epoch

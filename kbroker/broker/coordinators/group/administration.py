@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine
 
     from kbroker.broker.coordinators.runtime.partition import CoordinatedPartition
-    from kbroker.broker.partitions.commit_queue import Wait
+    from kbroker.broker.partitions.commit_queue import CommitFuture
     from kbroker.storage.record.incremental_compression import Steps
     from kbroker.wire.messages.delete_groups import DeletableGroupResult
 
@@ -219,7 +219,7 @@ class _Deletions(NamedTuple):
 
     results: list[DeletableGroupResult]
     partition: GroupPartition | None = None
-    last_written: Wait | None = None
+    last_written: CommitFuture | None = None
 
 
 def _list_in(

@@ -13,7 +13,7 @@ from functools import partial
 from types import CoroutineType
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
-from kbroker.broker.coordinators.runtime.driver import Waiter
+from kbroker.broker.coordinators.runtime.driver import ResponseFuture
 from kbroker.broker.coordinators.runtime.replaced import LATEST
 from kbroker.broker.coordinators.runtime.shard import CoordinatedTopic
 from kbroker.broker.partitions.turns import ResponseTurns
@@ -47,7 +47,7 @@ if TYPE_CHECKING:
     from kbroker.broker.coordinators.runtime.deadlines import Deadlines
     from kbroker.broker.coordinators.runtime.marker import Marker
     from kbroker.broker.coordinators.runtime.result import Now, Writer
-    from kbroker.broker.partitions.commit_queue import Wait
+    from kbroker.broker.partitions.commit_queue import CommitFuture
     from kbroker.common.clock import Clock
     from kbroker.config import BrokerConfig
     from kbroker.controller.image.metadata_image import MetadataImage
@@ -139,14 +139,14 @@ class GroupCoordinator(GroupAdministration):
         partition = self._partition(request.group_id)
         if isinstance(partition, ErrorCode):
             return JoinGroupResponse(error_code=partition)
-        waiter: Waiter[JoinGroupResponse] = Waiter()
+        future: ResponseFuture[JoinGroupResponse] = ResponseFuture()
         member_uuid = "" if request.member_id else _uuid_text(self._rng.getrandbits(128))
         result = partition.shard.decide_join(
-            request, client, waiter, member_uuid, self._runtime.now()
+            request, client, future, member_uuid, self._runtime.now()
         )
         error = self._runtime.apply(partition, result)
         if result.response is None:
-            return waiter.response or self._wait_parked(partition, waiter)
+            return future.response or self._wait_parked(partition, future)
         if error is not ErrorCode.NONE:
             return JoinGroupResponse(error_code=error)
         return self._respond(partition, result, JoinGroupResponse)
@@ -158,11 +158,11 @@ class GroupCoordinator(GroupAdministration):
         partition = self._partition_of_named(request.group_id)
         if isinstance(partition, ErrorCode):
             return SyncGroupResponse(error_code=partition)
-        waiter: Waiter[SyncGroupResponse] = Waiter()
-        result = partition.shard.decide_sync(request, waiter, self._runtime.now())
+        future: ResponseFuture[SyncGroupResponse] = ResponseFuture()
+        result = partition.shard.decide_sync(request, future, self._runtime.now())
         self._runtime.apply(partition, result)
         if result.response is None:
-            return waiter.response or self._wait_parked(partition, waiter)
+            return future.response or self._wait_parked(partition, future)
         return self._respond(partition, result, SyncGroupResponse)
 
     def _respond(
@@ -177,9 +177,11 @@ class GroupCoordinator(GroupAdministration):
             partition, response, lambda code: response_class(error_code=code)
         )
 
-    async def _wait_parked(self, partition: GroupPartition, waiter: Waiter[ParkedT]) -> ParkedT:
+    async def _wait_parked(
+        self, partition: GroupPartition, future: ResponseFuture[ParkedT]
+    ) -> ParkedT:
         """Wait for a parked request's response. Only the old coordinator changes it."""
-        return await waiter.wait()
+        return await future.wait()
 
     def _when_settled(
         self, partition: GroupPartition, response: T, failed: Callable[[ErrorCode], T]
@@ -331,7 +333,7 @@ class GroupCoordinator(GroupAdministration):
             return failed(ErrorCode.NOT_COORDINATOR)
         return self._when_committed(partition, response, failed) if is_latest else response
 
-    def end_transaction(self, index: int, marker: Marker) -> Wait:
+    def end_transaction(self, index: int, marker: Marker) -> CommitFuture:
         """Append a marker to __consumer_offsets, and apply or drop the transaction's offsets.
 
         Returns the wait for its commit. Raises RequestError or StorageError if nothing was written.

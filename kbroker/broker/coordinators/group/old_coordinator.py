@@ -20,7 +20,7 @@ from .partition_maps import each_partition_once
 if TYPE_CHECKING:
     from collections.abc import Coroutine
 
-    from kbroker.broker.coordinators.runtime.driver import Waiter
+    from kbroker.broker.coordinators.runtime.driver import ResponseFuture
     from kbroker.wire.messages.describe_groups import DescribedGroup
     from kbroker.wire.messages.join_group import JoinGroupRequest
     from kbroker.wire.messages.list_groups import ListGroupsResponse
@@ -53,8 +53,10 @@ class OldGroupCoordinator(GroupCoordinator):
             return SyncGroupResponse(error_code=ErrorCode.REBALANCE_IN_PROGRESS)
         return super().sync_group(request)
 
-    async def _wait_parked(self, partition: GroupPartition, waiter: Waiter[ParkedT]) -> ParkedT:
-        response = await waiter.wait()
+    async def _wait_parked(
+        self, partition: GroupPartition, future: ResponseFuture[ParkedT]
+    ) -> ParkedT:
+        response = await future.wait()
         if _has_timed_out(partition, response.error_code):
             response.error_code = ErrorCode.REBALANCE_IN_PROGRESS
         return response

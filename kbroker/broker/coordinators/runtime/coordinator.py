@@ -16,7 +16,7 @@ from .shard import ShardT
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Coroutine, Iterable
 
-    from kbroker.broker.partitions.commit_queue import Wait
+    from kbroker.broker.partitions.commit_queue import CommitFuture
     from kbroker.common.clock import Clock
     from kbroker.controller.image.metadata_image import MetadataImage
 
@@ -138,7 +138,7 @@ class Coordinator(Generic[ShardT]):
     async def _wait_and_answer(
         self,
         partition: CoordinatedPartition[ShardT],
-        last_written: Wait | Proof,
+        last_written: CommitFuture | Proof,
         deadline_s: float,
         response: T,
         failed: Callable[[ErrorCode], T],

@@ -31,7 +31,7 @@ from .shard import ShardT
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
 
-    from kbroker.broker.partitions.commit_queue import Wait
+    from kbroker.broker.partitions.commit_queue import CommitFuture
     from kbroker.common.clock import Clock
 
     from .partition import LeaderReplica
@@ -51,7 +51,7 @@ _COORDINATOR_ERRORS: Final = {
 }
 
 
-class Waiter(Parked[ResponseT]):
+class ResponseFuture(Parked[ResponseT]):
     """A parked request whose response wakes a waiting task."""
 
     __slots__ = ("_event",)
@@ -290,7 +290,7 @@ class CoordinatorRuntime(Generic[ShardT]):
     async def wait_committed(
         self,
         partition: CoordinatedPartition[ShardT],
-        last_written: Wait | Proof,
+        last_written: CommitFuture | Proof,
         deadline_s: float | None = None,
     ) -> ErrorCode:
         """Wait until a write or a proof is committed. Return NONE or the client's error.
@@ -313,7 +313,7 @@ class CoordinatorRuntime(Generic[ShardT]):
         return Proof(partition, partial(self._append, partition, result))
 
     async def _follow_up(
-        self, partition: CoordinatedPartition[ShardT], last_written: Wait, on_commit: Any
+        self, partition: CoordinatedPartition[ShardT], last_written: CommitFuture, on_commit: Any
     ) -> None:
         error = await self.wait_committed(partition, last_written)
         if self._partitions.get(partition.index) is not partition:
@@ -339,7 +339,7 @@ class CoordinatorRuntime(Generic[ShardT]):
 
     def _append(
         self, partition: CoordinatedPartition[ShardT], result: Result[Any, Any, Any]
-    ) -> Wait:
+    ) -> CommitFuture:
         """Append and replay a result's records. Raises RequestError if nothing was written."""
         if not partition.is_coordinated:
             raise RequestError(ErrorCode.NOT_COORDINATOR)

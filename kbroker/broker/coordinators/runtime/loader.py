@@ -137,7 +137,7 @@ class Loader(Generic[ShardT]):
             return False
         if not partition.is_loading:
             return False  # this broker has resigned since the load last waited for something
-        partition.last_written = partition.replica.log_end_wait()
+        partition.last_written = partition.replica.log_end_future()
         self._topic.log.info(
             "%s: loaded %s from offsets %d to %d (%d records, %d bytes) in %d ms",
             partition,

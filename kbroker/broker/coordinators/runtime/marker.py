@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from kbroker.storage.record.builder import build_marker
 
 if TYPE_CHECKING:
-    from kbroker.broker.partitions.commit_queue import Wait
+    from kbroker.broker.partitions.commit_queue import CommitFuture
 
     from .partition import LeaderReplica
 
@@ -21,7 +21,7 @@ class Marker(NamedTuple):
     coordinator_epoch: int  # the leader epoch of the coordinator's partition
     transaction_version: int  # the one that the producer uses (KIP-890)
 
-    def append_to(self, replica: LeaderReplica, now_ms: int) -> Wait:
+    def append_to(self, replica: LeaderReplica, now_ms: int) -> CommitFuture:
         """Append the marker and return the wait for its commit.
 
         Raises RequestError or StorageError if nothing was written.

@@ -13,7 +13,7 @@ from .shard import ShardT
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from kbroker.broker.partitions.commit_queue import Wait
+    from kbroker.broker.partitions.commit_queue import CommitFuture
     from kbroker.storage.disk.interface import FileRange
     from kbroker.storage.errors import StorageError
     from kbroker.storage.producer.transaction_verification import Verification
@@ -61,7 +61,7 @@ class LeaderReplica(Protocol):
         batch: bytearray | memoryview,
         now_ms: int,
         verification: Verification | None = None,
-    ) -> Wait:
+    ) -> CommitFuture:
         """Append one batch and return the wait for its commit.
 
         A transactional batch needs `verification`. Raises RequestError or StorageError if nothing
@@ -69,7 +69,9 @@ class LeaderReplica(Protocol):
         """
         ...
 
-    def append_marker(self, marker: bytearray, now_ms: int, transaction_version: int) -> Wait:
+    def append_marker(
+        self, marker: bytearray, now_ms: int, transaction_version: int
+    ) -> CommitFuture:
         """Append a transaction marker. Returns and raises like `append_local`."""
         ...
 
@@ -77,7 +79,7 @@ class LeaderReplica(Protocol):
         """Raise RequestError if too few replicas are in sync to commit records."""
         ...
 
-    def log_end_wait(self) -> Wait:
+    def log_end_future(self) -> CommitFuture:
         """Return the wait for the commit of all that the log holds now."""
         ...
 
@@ -111,8 +113,8 @@ class CoordinatedPartition(Generic[ShardT]):
         self.shard = shard
         # Why it does not serve: it is being loaded, that has failed, or this broker has resigned.
         self.error = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
-        self.last_written = replica.log_end_wait()
-        self.proofs: list[Wait] = []  # the latest records of `proof.py`, oldest first
+        self.last_written = replica.log_end_future()
+        self.proofs: list[CommitFuture] = []  # the latest records of `proof.py`, oldest first
         self.load_bytes = 0
         self.loading = trio.CancelScope()
         self.load_over = trio.Event()

@@ -20,7 +20,7 @@ from kbroker.wire.errors import ErrorCode, RequestError
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from kbroker.broker.partitions.commit_queue import Wait
+    from kbroker.broker.partitions.commit_queue import CommitFuture
 
     from .partition import CoordinatedPartition
 
@@ -33,17 +33,19 @@ class Proof:
 
     __slots__ = ("_append", "_error", "_first_offset", "_partition", "_wait")
 
-    def __init__(self, partition: CoordinatedPartition[Any], append: Callable[[], Wait]) -> None:
+    def __init__(
+        self, partition: CoordinatedPartition[Any], append: Callable[[], CommitFuture]
+    ) -> None:
         """Begin the proof. `append` writes its record, or raises RequestError."""
         self._partition = partition
         self._append = append
         self._first_offset = partition.replica.log_end_offset
-        self._wait: Wait | None = None
+        self._wait: CommitFuture | None = None
         self._error = ErrorCode.NONE  # why its record cannot be written
         self._write()
 
     async def result(self, deadline_s: float) -> ErrorCode:
-        """Wait for the outcome, like `Wait.result`. Success implies that the state is committed."""
+        """Wait like `CommitFuture.result`. On success the state is committed."""
         proofs = self._partition.proofs
         while self._wait is None:
             if self._error:

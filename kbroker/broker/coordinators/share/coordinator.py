@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Iterable
 
     from kbroker.broker.coordinators.runtime.partition import CoordinatedPartition
-    from kbroker.broker.partitions.commit_queue import Wait
+    from kbroker.broker.partitions.commit_queue import CommitFuture
     from kbroker.broker.partitions.table import PartitionTable
     from kbroker.common.clock import Clock
     from kbroker.config import BrokerConfig
@@ -88,7 +88,7 @@ class ShareCoordinator(Coordinator[StateShard]):
     async def serve(self, api: StateApi, group_id: str, parts: Parts) -> Parts:
         """Decide on each partition, and return the results once they are committed."""
         results: Parts = {}
-        waits: list[tuple[tuple[bytes, int], CoordinatedPartition[StateShard], Wait]] = []
+        waits: list[tuple[tuple[bytes, int], CoordinatedPartition[StateShard], CommitFuture]] = []
         turn = Turn(DECISIONS_A_TURN)
         for place, part in parts.items():
             await turn.next()
@@ -141,7 +141,7 @@ class ShareCoordinator(Coordinator[StateShard]):
         offset = partition.shard.first_needed_offset()
         if offset <= partition.replica.log_start_offset:
             return
-        if await self._runtime.wait_committed(partition, partition.replica.log_end_wait()):
+        if await self._runtime.wait_committed(partition, partition.replica.log_end_future()):
             return  # the snapshots that replace these records may yet be lost
         try:
             replica = self._table.leader(partition.topic, partition.index, partition.leader_epoch)

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from kbroker.broker.coordinators.group.coordinator import GroupCoordinator
     from kbroker.broker.coordinators.runtime.lazy import LazyCoordinator
     from kbroker.broker.coordinators.runtime.marker import Marker
-    from kbroker.broker.partitions.commit_queue import Wait
+    from kbroker.broker.partitions.commit_queue import CommitFuture
     from kbroker.broker.partitions.partition import Partition
     from kbroker.broker.partitions.table import PartitionTable
     from kbroker.common.clock import Clock
@@ -41,7 +41,7 @@ class Written:
 
     def __init__(self, gives_up_at: float) -> None:
         self.codes: dict[TopicPartition, ErrorCode] = {}
-        self.waiting: dict[TopicPartition, Wait] = {}  # until it is committed
+        self.waiting: dict[TopicPartition, CommitFuture] = {}  # until it is committed
         self._gives_up_at = gives_up_at  # of Trio's clock
 
     async def wait(self) -> dict[TopicPartition, ErrorCode]:
@@ -92,7 +92,7 @@ class MarkerWriter:
             raise RequestError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
         return self._partitions.leader(topic, index)
 
-    def _append(self, marker: Marker, partition: Partition) -> Wait:
+    def _append(self, marker: Marker, partition: Partition) -> CommitFuture:
         """Append the marker and return the wait for its commit."""
         if -1 in (marker.producer_id, marker.producer_epoch):  # which no producer has
             raise RequestError(ErrorCode.INVALID_REQUEST)

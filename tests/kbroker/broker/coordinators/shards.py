@@ -24,7 +24,7 @@ from kbroker.broker.coordinators.group.records import GroupStored, Record
 from kbroker.broker.coordinators.runtime.deadlines import Deadlines
 from kbroker.broker.coordinators.runtime.internal_topics import internal_topic
 from kbroker.broker.coordinators.runtime.result import Now, Parked, Result
-from kbroker.broker.partitions.commit_queue import CommitQueue, Wait
+from kbroker.broker.partitions.commit_queue import CommitFuture, CommitQueue
 from kbroker.compat.kit import request_for
 from kbroker.config import BrokerConfig
 from kbroker.controller.image.metadata_image import MetadataImage, TopicImage
@@ -383,7 +383,9 @@ class MemoryPartition:
         self.is_replicated = False
         self.append_error: Exception | None = None
 
-    def append_marker(self, marker: bytearray, now_ms: int, transaction_version: int) -> Wait:
+    def append_marker(
+        self, marker: bytearray, now_ms: int, transaction_version: int
+    ) -> CommitFuture:
         return self.append_local(marker, now_ms)
 
     def append_local(
@@ -391,7 +393,7 @@ class MemoryPartition:
         batch: bytearray | memoryview,
         now_ms: int,
         verification: Verification | None = None,
-    ) -> Wait:
+    ) -> CommitFuture:
         if self.append_error is not None:
             raise self.append_error
         record_batch.set_base_offset(memoryview(batch), self.log_end_offset)
@@ -401,7 +403,7 @@ class MemoryPartition:
         self.log_end_offset = header.next_offset
         if self.auto_commit:
             self.commit()
-        return self.log_end_wait()
+        return self.log_end_future()
 
     @property
     def log_size(self) -> int:
@@ -427,8 +429,8 @@ class MemoryPartition:
     def high_watermark(self) -> int:
         return self.commits.watermark
 
-    def log_end_wait(self) -> Wait:
-        return Wait(self.commits, self.log_end_offset - 1)
+    def log_end_future(self) -> CommitFuture:
+        return CommitFuture(self.commits, self.log_end_offset - 1)
 
     def commit(self) -> None:
         self.commits.release(self.log_end_offset)

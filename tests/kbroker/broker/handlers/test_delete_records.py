@@ -268,6 +268,6 @@ async def test_delete_records_wakes_a_followers_waiting_fetch(path: DataPath) ->
         def progress(self, appended_bytes: int | None) -> None:
             heard.append(appended_bytes)
 
-    partition.add_waiter(Follower(), for_end=True)
+    partition.add_listener(Follower(), for_end=True)
     Asked(path, (0, 2))._response.close()
     assert heard == [None]

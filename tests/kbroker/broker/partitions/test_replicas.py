@@ -53,7 +53,7 @@ from tests.kbroker.broker.broker_parts import NOW_MS, connection, new_services
 from tests.sim.disk import SimDisk
 
 if TYPE_CHECKING:
-    from kbroker.broker.partitions.commit_queue import Wait
+    from kbroker.broker.partitions.commit_queue import CommitFuture
     from kbroker.broker.partitions.followers import IsrChange
 
 MIN_ISR = 2
@@ -171,7 +171,7 @@ class Replicas(RuleBasedStateMachine):
         self.incarnation = 100
         self.late: list[Asked] = []
         self.sent = 0
-        self.waiting: list[tuple[Wait, int, bytes]] = []
+        self.waiting: list[tuple[CommitFuture, int, bytes]] = []
         self.acknowledged: dict[int, bytes] = {}
         self.read: dict[int, bytes] = {}
         self.marks: dict[tuple[int, int, int], int] = {}
@@ -203,7 +203,7 @@ class Replicas(RuleBasedStateMachine):
                 node.partition.append(batch, NOW_MS, Origin.CLIENT)  # with acks=1
             return
         info, wait = node.partition.append(batch, NOW_MS, Origin.CLIENT)
-        self.waiting.append((wait or node.partition.log_end_wait(), info.last_offset, value))
+        self.waiting.append((wait or node.partition.log_end_future(), info.last_offset, value))
 
     # Replication
 

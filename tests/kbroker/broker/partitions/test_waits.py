@@ -8,7 +8,7 @@ import pytest
 import trio
 import trio.testing
 
-from kbroker.broker.partitions.commit_queue import CommitQueue, Wait
+from kbroker.broker.partitions.commit_queue import CommitFuture, CommitQueue
 from kbroker.broker.partitions.deletion import delete_records
 from kbroker.broker.partitions.following import append_fetched
 from kbroker.broker.partitions.isr_upkeep import check_followers, isr_decided, note_follower_fetch
@@ -117,7 +117,7 @@ async def test_a_former_leaders_pending_write_is_not_completed_by_its_follower_h
 
 async def test_waiters_that_time_out_do_not_pile_up_or_disturb_others(autojump_clock, nursery):
     queue, heard = CommitQueue(0), []
-    wait = Wait(queue, 0)
+    wait = CommitFuture(queue, 0)
     await listen(nursery, wait, heard)
     for _ in range(20):
         assert await wait.result(trio.current_time() + 1) is ErrorCode.REQUEST_TIMED_OUT

@@ -144,7 +144,7 @@ async def test_closed_connections_leave_nothing_in_the_purgatory_or_the_partitio
     producer.served.close()
     consumer.served.close()
     assert (len(leader.shared.purgatory), len(partition._commits)) == (0, 0)
-    assert not partition._waiters
+    assert not partition._listeners
 
 
 async def test_a_fetch_that_is_woken_with_too_few_bytes_goes_on_waiting(leader, autojump_clock):
@@ -156,7 +156,7 @@ async def test_a_fetch_that_is_woken_with_too_few_bytes_goes_on_waiting(leader, 
     await replicate(leader.partition, 2)
     assert len(only(await client.receive(FetchResponse)).records) == leader.partition.log_size
     assert trio.current_time() == 0
-    assert not leader.partition._waiters
+    assert not leader.partition._listeners
 
 
 async def test_a_bug_in_a_delayed_response_becomes_an_error_code(leader, monkeypatch, caplog):
@@ -171,7 +171,7 @@ async def test_a_bug_in_a_delayed_response_becomes_an_error_code(leader, monkeyp
 async def test_a_fetch_whose_task_is_cancelled_stops_watching_its_partition(leader, autojump_clock):
     with trio.move_on_after(1):
         await fetch.handle(poll(), leader.context(1, VERSION))
-    assert not leader.partition._waiters
+    assert not leader.partition._listeners
 
 
 async def test_a_produce_that_is_committed_before_its_handler_returns_does_not_wait(
@@ -202,7 +202,7 @@ async def test_a_connection_closed_during_its_fetch_leaves_no_waiter(leader, mon
     read = FetchReader.read
     monkeypatch.setattr(FetchReader, "read", read_and_close)
     await client.send(poll())
-    assert (len(leader.shared.purgatory), leader.partition._waiters) == (0, {})
+    assert (len(leader.shared.purgatory), leader.partition._listeners) == (0, {})
 
 
 async def test_an_overtaken_fetch_that_ends_leaves_its_successor_waiting(leader, autojump_clock):

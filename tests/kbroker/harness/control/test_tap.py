@@ -165,7 +165,7 @@ async def test_a_waiting_request_whose_connection_closes_is_noted_as_disconnecte
         await trio.testing.wait_all_tasks_blocked()
     client.served.close()
     assert leader.outcomes() == [("disconnected", [])]
-    assert not leader.partition._waiters
+    assert not leader.partition._listeners
     assert not leader.tap.pause.held
 
 
