@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING, Any, Final, TypeAlias, TypeVar
 
 from kbroker.broker.requests.api import IN_HANDLER, OPEN, Api, Handler
 from kbroker.broker.requests.authorized_operations import NOT_ASKED
-from kbroker.broker.requests.delayed import Delayed, awaitable
 from kbroker.broker.requests.results import amended, amended_in_turns, completed
 from kbroker.common.security.acl import CLUSTER_NAME, AclOperation, AclResource
 from kbroker.common.steps import ENTRY_COST, converted
@@ -60,15 +59,12 @@ def guarded(api: Api, authorizer: Authorizer) -> Api:
         return api
     module, _, function = api.rule.partition(":")
     rules = import_module(f".{module}", __package__)
-    rule: Callable[[Any, Call], Result | Delayed[Any]] = getattr(rules, function)
-
-    def begin(request: Message, ctx: RequestContext) -> Result | Delayed[Any]:
-        return rule(request, Call(api, ctx, authorizer.access(ctx.connection)))
+    rule: Callable[[Any, Call], Result] = getattr(rules, function)
 
     def handle(request: Message, ctx: RequestContext) -> Result:
-        return awaitable(begin(request, ctx))
+        return rule(request, Call(api, ctx, authorizer.access(ctx.connection)))
 
-    return replace(api, load=lambda: Handler(handle, api.refuse, begin))
+    return replace(api, load=lambda: Handler(handle, api.refuse))
 
 
 class Call:

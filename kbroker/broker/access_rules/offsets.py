@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from types import CoroutineType
 from typing import TYPE_CHECKING, Any
 
 from kbroker.broker.handlers import offset_commit, txn_offset_commit
@@ -11,7 +10,7 @@ from kbroker.broker.handlers.offset_fetch import (
     VERSION_WITH_GROUPS,
     VERSION_WITH_TOPIC_IDS,
 )
-from kbroker.broker.requests.results import amended
+from kbroker.broker.requests.results import amended, completed
 from kbroker.common.security.acl import AclOperation
 from kbroker.common.steps import ENTRY_COST, keep
 from kbroker.wire.messages.offset_delete import (
@@ -72,7 +71,7 @@ async def commit_in_transaction(request: TxnOffsetCommitRequest, call: Call) -> 
     if not call.access.allows(WRITE, TRANSACTIONAL_ID, request.transactional_id):
         return call.refuse(request, TRANSACTIONAL_ID)
     result = commit(request, call, txn_offset_commit.TOPIC_IDS_VERSION)
-    return await result if isinstance(result, CoroutineType) else result
+    return await completed(result)
 
 
 def delete(request: OffsetDeleteRequest, call: Call) -> Result:

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from types import CoroutineType
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, NoReturn
 
 from kbroker.broker.handlers.produce import TOPIC_IDS_VERSION
-from kbroker.broker.requests.results import amended
+from kbroker.broker.requests.results import amended, then
 from kbroker.broker.requests.services import CloseConnection
 from kbroker.broker.requests.transactional import has_transactional_batch
 from kbroker.common.security.acl import AclOperation
@@ -28,23 +27,20 @@ from .call import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Coroutine
-
-    from kbroker.broker.requests.delayed import Delayed
     from kbroker.broker.requests.results import Result
     from kbroker.wire.message import Message
     from kbroker.wire.messages.list_offsets import ListOffsetsRequest
     from kbroker.wire.messages.offset_for_leader_epoch import OffsetForLeaderEpochRequest
 
 
-def produce(request: ProduceRequest, call: Call) -> Result | Delayed[Any]:
+def produce(request: ProduceRequest, call: Call) -> Result:
     """Require Write on each topic, and on the transactional id if a batch is transactional."""
     if request.transactional_id is None:
         for topic in request.topic_data:
             if not call.allows_topic(WRITE, topic, TOPIC_IDS_VERSION):
                 break
         else:
-            return call.api.begin(request, call.ctx)  # it refuses transactional batches itself
+            return call.proceed(request)  # it refuses transactional batches itself
     return _produce_in_part(request, call)
 
 
@@ -73,18 +69,13 @@ def _produce_in_part(request: ProduceRequest, call: Call) -> Result:
         return call.proceed(request)
     result = call.proceed(changed(request, topic_data=allowed))
     if request.acks == 0:
-        return _close_after(result) if isinstance(result, CoroutineType) else _close()
+        return then(result, lambda _: _close())
     return amended(result, lambda response: response.responses.extend(refused))
 
 
-def _close() -> Result:
+def _close() -> NoReturn:
     """Raise CloseConnection, the only way to report an error to a producer with acks=0."""
     raise CloseConnection("a Produce with acks=0 was refused")
-
-
-async def _close_after(appending: Coroutine[Any, Any, object]) -> None:
-    await appending
-    _close()
 
 
 def _on_each_topic(

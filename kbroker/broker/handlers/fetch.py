@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING
 import trio
 
 from kbroker.broker.partitions.fetch_sessions import FetchContext, FetchPartition
-from kbroker.broker.requests.delayed import Delayed, awaitable
+from kbroker.broker.requests.delayed import DelayedOperation
 from kbroker.broker.requests.fetch_reader import (
     READ_COMMITTED,
     READ_UNCOMMITTED,
@@ -49,12 +49,6 @@ GATHER_S = 0.002
 
 
 def handle(
-    request: FetchRequest, ctx: RequestContext
-) -> FetchResponse | Coroutine[object, object, FetchResponse]:
-    return awaitable(begin(request, ctx))
-
-
-def begin(
     request: FetchRequest, ctx: RequestContext
 ) -> FetchResponse | _DelayedFetch | Coroutine[object, object, FetchResponse]:
     if not READ_UNCOMMITTED <= request.isolation_level <= READ_COMMITTED:
@@ -89,7 +83,7 @@ def begin(
     if ctx.api_version < ZSTD_VERSION and ctx.services.config.release.behaviour.adapts_old_fetches:
         from . import old_fetch
 
-        return old_fetch.adapt(awaitable(result), request, ctx)
+        return old_fetch.adapt(result, request, ctx)
     return result
 
 
@@ -121,7 +115,7 @@ def refuse(
     )
 
 
-class _DelayedFetch(Delayed[FetchResponse]):
+class _DelayedFetch(DelayedOperation[FetchResponse]):
     """Waits until enough is appended, a partition changes, or `max_wait_ms` has passed."""
 
     __slots__ = ("_has_changed", "_is_gathering", "_missing_bytes", "_partitions", "_reader")
@@ -138,7 +132,7 @@ class _DelayedFetch(Delayed[FetchResponse]):
             self._gather()
 
     def _watch(self) -> None:
-        """Count the bytes appended to the partitions, until `leave`."""
+        """Count the bytes appended to the partitions, until `stop_watching`."""
         reader = self._reader
         self._missing_bytes = reader.bytes_min - reader.bytes_read
         session = reader.context.session
@@ -150,7 +144,7 @@ class _DelayedFetch(Delayed[FetchResponse]):
                 self._partitions.append(want.partition)
                 want.partition.add_listener(self, for_end=reader.replica_id >= 0)
 
-    def leave(self) -> None:
+    def stop_watching(self) -> None:
         session = self._reader.context.session
         if session is not None and session.waiter is self:
             session.waiter = None
@@ -172,19 +166,24 @@ class _DelayedFetch(Delayed[FetchResponse]):
             self.wake()
         elif not self._is_gathering:
             self._is_gathering = True
-            self.hasten(trio.current_time() + GATHER_S)
+            self.expire_by(trio.current_time() + GATHER_S)
 
-    def is_complete(self, *, is_late: bool) -> bool:
-        self.leave()
+    def is_ready(self, *, is_expired: bool) -> bool:
+        self.stop_watching()
         reader = self._reader
         reader.read()
-        if is_late or reader.failed or reader.bytes_read >= reader.bytes_min or self._has_changed:
+        if (
+            is_expired
+            or reader.failed
+            or reader.bytes_read >= reader.bytes_min
+            or self._has_changed
+        ):
             return True
         self.is_due = False
         self._watch()
         return False
 
-    def respond(self) -> FetchResponse:
+    def on_complete(self) -> FetchResponse:
         return self._reader.respond()
 
 

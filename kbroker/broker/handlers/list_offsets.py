@@ -14,7 +14,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from kbroker.broker.errors import refusal
-from kbroker.broker.partitions.turns import TURN_COST, Work
+from kbroker.broker.partitions.turns import TURN_COST, Turns
 from kbroker.broker.requests.parts import NAME, each_once
 from kbroker.storage.log.timestamp_search import offset_for_timestamp, offset_of_max_timestamp
 from kbroker.wire.errors import ErrorCode, RequestError
@@ -57,8 +57,8 @@ def handle(
     if ctx.api_version == 0:
         from kbroker.broker.requests.segment_offsets import list_segment_offsets
 
-        return Work(list_segment_offsets(request, ctx)).now_or_later()
-    return Work(_respond(request, ctx)).now_or_later()
+        return Turns().run(list_segment_offsets(request, ctx))
+    return Turns().run(_respond(request, ctx))
 
 
 def _respond(request: ListOffsetsRequest, ctx: RequestContext) -> Steps[ListOffsetsResponse]:

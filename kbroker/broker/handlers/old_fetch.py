@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from kbroker.broker.errors import code_of
-from kbroker.broker.partitions.turns import TURN_COST, Work
+from kbroker.broker.partitions.turns import TURN_COST, Turns
 from kbroker.broker.requests.fetch_reader import CONVERTED_BYTES_MAX, UNCONVERTED_FETCH_VERSION
 from kbroker.storage.disk.interface import FileRange
 from kbroker.storage.errors import (
@@ -31,7 +31,7 @@ from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.fetch import FetchResponse
 
 if TYPE_CHECKING:
-    from collections.abc import Coroutine
+    from collections.abc import Awaitable, Coroutine
 
     from kbroker.broker.partitions.partition import Partition
     from kbroker.broker.requests.services import RequestContext
@@ -82,7 +82,7 @@ class _Budget:
 
 
 def adapt(
-    result: FetchResponse | Waiting, request: FetchRequest, ctx: RequestContext
+    result: FetchResponse | Awaitable[FetchResponse], request: FetchRequest, ctx: RequestContext
 ) -> FetchResponse | Waiting:
     """Adapt the result of the Fetch handler."""
     if not isinstance(result, FetchResponse):
@@ -92,7 +92,7 @@ def adapt(
 
 
 async def _adapt_later(
-    waiting: Waiting, request: FetchRequest, ctx: RequestContext
+    waiting: Awaitable[FetchResponse], request: FetchRequest, ctx: RequestContext
 ) -> FetchResponse:
     result = adapt(await waiting, request, ctx)
     return result if isinstance(result, FetchResponse) else await result
@@ -162,12 +162,14 @@ async def _messages(part: _Part, magic: int, budget: _Budget) -> bytes:
     log, end_offset = part.partition.log, part.answer.high_watermark
     stored: FileRange | None = part.stored
     offset = part.fetch_offset
+    turns = Turns()
     while stored is not None:
         try:
             content = memoryview(await _read(stored, budget.size_bytes))
             limit = log.config.max_decompressed_batch_bytes
             steps = to_old_format(content, magic, offset, limit, budget.is_spent)
-            converted = await Work(budget.paying(steps)).finish()
+            await turns.pause()
+            converted = await turns.finish(budget.paying(steps))
         except StorageError:
             _check_leadership(part)  # a truncation explains any damage
             raise

@@ -9,13 +9,11 @@ and their responses are joined.
 from __future__ import annotations
 
 from contextlib import ExitStack
-from types import CoroutineType
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.broker.partitions.partition import ACKS_NONE
-from kbroker.broker.partitions.turns import Work
-from kbroker.broker.requests.delayed import Delayed, awaitable
-from kbroker.broker.requests.results import completed
+from kbroker.broker.partitions.turns import Turns
+from kbroker.broker.requests.results import abandon, completed
 from kbroker.broker.requests.services import CloseConnection
 from kbroker.storage.errors import StorageError
 from kbroker.storage.log.up_conversion import to_format_2
@@ -32,7 +30,7 @@ from . import produce
 from .produce import FORMAT_2_VERSION, NoBatch, NothingToAppend, append
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Awaitable, Iterator
 
     from kbroker.broker.requests.services import RequestContext
     from kbroker.storage.record.incremental_compression import Steps
@@ -57,19 +55,17 @@ class _Part(NamedTuple):
 
 
 def handle(request: ProduceRequest, ctx: RequestContext) -> Answer:
-    return awaitable(begin(request, ctx))
-
-
-def begin(request: ProduceRequest, ctx: RequestContext) -> Answer | Delayed[ProduceResponse | None]:
     if ctx.api_version >= FORMAT_2_VERSION:
-        return produce.begin(request, ctx)
+        return produce.handle(request, ctx)
     if ctx.is_wide:
         return _append_wide(request, ctx)
     return _append_entries(request, at_once(_entries(request, ctx)), ctx)
 
 
 async def _append_wide(request: ProduceRequest, ctx: RequestContext) -> ProduceResponse | None:
-    entries = await Work(_entries(request, ctx)).finish()
+    turns = Turns()
+    await turns.pause()
+    entries = await turns.finish(_entries(request, ctx))
     response: ProduceResponse | None = await completed(_append_entries(request, entries, ctx))
     return response
 
@@ -77,10 +73,10 @@ async def _append_wide(request: ProduceRequest, ctx: RequestContext) -> ProduceR
 def _append_entries(
     request: ProduceRequest, entries: Iterator[_Entry], ctx: RequestContext
 ) -> Answer:
-    work = Work(_next_part(request, entries, ctx))
-    if work.take_turn() and not work.result.is_full:
-        return append(work.result.request, ctx, None)
-    return _append_in_turns(request, entries, work, ctx)
+    first = Turns().run(_next_part(request, entries, ctx))
+    if isinstance(first, _Part) and not first.is_full:
+        return append(first.request, ctx, None)
+    return _append_in_turns(request, entries, first, ctx)
 
 
 def _entries(request: ProduceRequest, ctx: RequestContext) -> Steps[Iterator[_Entry]]:
@@ -145,24 +141,29 @@ def _converted(
 
 
 async def _append_in_turns(
-    request: ProduceRequest, entries: Iterator[_Entry], work: Work[_Part], ctx: RequestContext
+    request: ProduceRequest,
+    entries: Iterator[_Entry],
+    first: _Part | Awaitable[_Part],
+    ctx: RequestContext,
 ) -> ProduceResponse | None:
-    """Append the part that `work` converts, and all later ones. Then wait for their replicas."""
+    """Append the first part and all later ones. Then wait for their replicas."""
     answers: list[Answer] = []
     failure = None
     with ExitStack() as unawaited:
+        unawaited.callback(abandon, first)
         async with ctx.services.conversions:
+            part: _Part = await completed(first)
+            turns = Turns()
             while True:
-                part = await work.finish()
                 try:
                     answers.append(answer := append(part.request, ctx, None))
-                    if isinstance(answer, CoroutineType):
-                        unawaited.callback(answer.close)
+                    unawaited.callback(abandon, answer)
                 except CloseConnection as error:  # with acks=0, the other parts are still appended
                     failure = failure or error
                 if not part.is_full:
                     break
-                work = Work(_next_part(request, entries, ctx))
+                await turns.pause()
+                part = await turns.finish(_next_part(request, entries, ctx))
         # The timeout of each part began with its append, so waiting in order does not add them up.
         responses = []
         for answer in answers:

@@ -21,7 +21,7 @@ import trio
 
 from kbroker.broker.errors import code_of, refusal
 from kbroker.broker.partitions.partition import ACKS_ALL, ACKS_LEADER, ACKS_NONE
-from kbroker.broker.requests.delayed import Delayed, awaitable
+from kbroker.broker.requests.delayed import DelayedOperation
 from kbroker.broker.requests.leaders import Leader, current_leader, leader_endpoints
 from kbroker.broker.requests.parts import NAME, TOPIC_ID, each_once
 from kbroker.broker.requests.results import completed
@@ -62,7 +62,12 @@ if TYPE_CHECKING:
     from kbroker.broker.requests.services import RequestContext
     from kbroker.wire.messages.produce import PartitionProduceData, TopicProduceData
 
-    Answer = ProduceResponse | Coroutine[Any, Any, ProduceResponse | None] | None
+    Answer = (
+        ProduceResponse
+        | DelayedOperation[ProduceResponse | None]
+        | Coroutine[Any, Any, ProduceResponse | None]
+        | None
+    )
 
 ADMIN_CLIENT_ID = (
     "__admin_client"  # Kafka's AdminUtils.ADMIN_CLIENT_ID may write to internal topics
@@ -107,15 +112,11 @@ class _Rolling(NamedTuple):
 
 
 def handle(request: ProduceRequest, ctx: RequestContext) -> Answer:
-    return awaitable(begin(request, ctx))
-
-
-def begin(request: ProduceRequest, ctx: RequestContext) -> Answer | _DelayedProduce:
     if request.transactional_id is None:
-        return _append(request, ctx, None)
+        return append(request, ctx, None)
     admitted = admit(request, ctx)
     if isinstance(admitted, Admitted):
-        return _append(request, ctx, admitted)
+        return append(request, ctx, admitted)
     return _append_later(request, ctx, admitted)
 
 
@@ -128,12 +129,6 @@ async def _append_later(
 
 def append(request: ProduceRequest, ctx: RequestContext, admitted: Admitted | None) -> Answer:
     """Append the request's batches. `admitted` is set for a transactional producer."""
-    return awaitable(_append(request, ctx, admitted))
-
-
-def _append(
-    request: ProduceRequest, ctx: RequestContext, admitted: Admitted | None
-) -> Answer | _DelayedProduce:
     now_ms = ctx.services.clock.wall_ms()
     response = ProduceResponse()
     waiting: Waiting = []
@@ -187,7 +182,7 @@ async def _roll(
         for each in rolling:
             each.partition.request_flush(each.partition)
     outcome = _outcome(request, ctx, response, waiting)
-    return await outcome.wait() if isinstance(outcome, _DelayedProduce) else outcome
+    return await outcome if isinstance(outcome, _DelayedProduce) else outcome
 
 
 def _outcome(
@@ -374,7 +369,7 @@ def _has_batch(rest: memoryview) -> bool:
     return len(rest) >= FRAME and _BATCH_LENGTH.unpack_from(rest)[0] + LOG_OVERHEAD <= len(rest)
 
 
-class _DelayedProduce(Delayed[ProduceResponse | None]):
+class _DelayedProduce(DelayedOperation[ProduceResponse | None]):
     """Waits for replicas or a flush. Partitions that fail get their error, or REQUEST_TIMED_OUT."""
 
     __slots__ = ("_ctx", "_ended", "_has_response", "_response", "_waiting", "_watch")
@@ -393,11 +388,11 @@ class _DelayedProduce(Delayed[ProduceResponse | None]):
         self._ctx = ctx
         self._ended = 0  # so many of `waiting`, from its start, have an outcome
         self._watch: CommitCallback | None = None  # of the next one
-        self.is_due = self.is_complete(is_late=False)
+        self.is_due = self.is_ready(is_expired=False)
 
-    def is_complete(self, *, is_late: bool) -> bool:
-        self.leave()
-        if is_late:
+    def is_ready(self, *, is_expired: bool) -> bool:
+        self.stop_watching()
+        if is_expired:
             return True
         waiting = self._waiting
         while self._ended < len(waiting):
@@ -409,12 +404,12 @@ class _DelayedProduce(Delayed[ProduceResponse | None]):
             self._ended += 1
         return True
 
-    def leave(self) -> None:
+    def stop_watching(self) -> None:
         if self._watch is not None:
             self._watch.cancel()
             self._watch = None
 
-    def respond(self) -> ProduceResponse | None:
+    def on_complete(self) -> ProduceResponse | None:
         response = self._response
         for partition, wait, answer in self._waiting:
             outcome = wait.outcome

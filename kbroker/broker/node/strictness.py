@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any, Final, NoReturn
 from kbroker.broker.handlers.end_txn import BUMPING_VERSION
 from kbroker.broker.handlers.find_coordinator import GROUP, TRANSACTION
 from kbroker.broker.requests.api import Handler
-from kbroker.broker.requests.results import amended, completed
+from kbroker.broker.requests.results import AWAITABLE, amended, completed
 from kbroker.broker.requests.transactional import ADD_PARTITIONS_BROKERS_VERSION
 from kbroker.client.connection import LAUNCHER_CLIENT_ID, NODE_CLIENT_ID
 from kbroker.common.containment import contained
@@ -129,7 +129,7 @@ class Strictness:
 
     def _produce(self, api: Api, request: Any, ctx: RequestContext) -> Result:
         result = api.handle(request, ctx)
-        if isinstance(result, CoroutineType) or _invalid_batch_errors(result):
+        if isinstance(result, AWAITABLE) or _invalid_batch_errors(result):
             return self._note_invalid_batches(api, result)
         return result
 

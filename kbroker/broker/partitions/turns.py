@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Final, Generic, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar
 
 import trio
 
@@ -48,59 +48,25 @@ class TimedTurn:
             self._ends = trio.current_time() + self._seconds
 
 
-class Work(Generic[T]):
-    """Runs `Steps` in turns of TURN_COST. `result` is set once they have ended."""
+class Queue(Protocol):
+    """Decides when work may go on, as `server/large_responses.py` does."""
 
-    __slots__ = ("_has_ended", "_steps", "cost", "result")
-
-    result: T
-    cost: int  # of the turn in which the steps ended
-
-    def __init__(self, steps: Steps[T]) -> None:
-        self._steps = steps
-        self._has_ended = False
-
-    def take_turn(self, cost: int = 0) -> bool:
-        """Work for one turn, and return True if the steps have ended. Raises their errors.
-
-        `cost` is the part of the turn that other work has used.
-        """
-        try:
-            while cost < TURN_COST:
-                cost += next(self._steps)
-        except StopIteration as end:
-            self.result, self.cost, self._has_ended = end.value, cost, True
-        return self._has_ended
-
-    async def finish(self) -> T:
-        """Do the remaining work, if any. Other tasks run before each turn."""
-        while not self._has_ended:
-            await trio.lowlevel.checkpoint()
-            self.take_turn()
-        return self.result
-
-    def now_or_later(self) -> T | Coroutine[Any, Any, T]:
-        """Return the result if one turn is enough, or else a coroutine for it, as handlers do."""
-        return self.result if self.take_turn() else self.finish()
+    async def next_turn(self, turns: Turns) -> None: ...
 
 
-class Admission(Protocol):
-    """Decides when a large response may go on: see `server/large_responses.py`."""
+class Turns:
+    """Counts the cost of some work, and lets other tasks run whenever it reaches TURN_COST.
 
-    async def next_turn(self, turns: ResponseTurns) -> None: ...
-
-
-class ResponseTurns:
-    """The turns that all `Work` on one response shares: its handler's, its rule's and its codec's.
-
-    The response is large if the first turn is not enough. Only then does it wait for `admission`.
+    A coroutine reports its cost with `spend`. Code that cannot await is a generator that yields its
+    costs (`Steps`), and is passed to `run` or `finish`.
     """
 
-    __slots__ = ("_admission", "_cost", "is_large")
+    __slots__ = ("_cost", "_queue", "has_paused")
 
-    def __init__(self, admission: Admission | None = None) -> None:
-        self.is_large = False
-        self._admission = admission
+    def __init__(self, queue: Queue | None = None) -> None:
+        """Begin the first turn. All later ones wait in `queue`, if there is one."""
+        self.has_paused = False
+        self._queue = queue
         self._cost = 0  # of the current turn so far
 
     @property
@@ -110,29 +76,34 @@ class ResponseTurns:
 
     def run(self, steps: Steps[T]) -> T | Coroutine[Any, Any, T]:
         """Return the result if the current turn is enough, or else a coroutine for it."""
-        work = Work(steps)
-        if work.take_turn(self._cost):
-            self._cost = work.cost
-            return work.result
-        self._cost = TURN_COST
-        return self._resume(work)
+        end = self._advance(steps)
+        return self.finish(steps) if end is None else end[0]
 
     async def finish(self, steps: Steps[T]) -> T:
         """Return the result of the steps, after as many turns as they need."""
-        return await self._resume(Work(steps))
+        while (end := self._advance(steps)) is None:
+            await self.pause()
+        return end[0]
 
     async def spend(self, cost: int) -> None:
-        """Count work that is no `Steps`, and begin the next turn if this one is over."""
+        """Add to the cost of the current turn, and pause if that uses it up."""
         self._cost += cost
         if self._cost >= TURN_COST:
-            self._cost, self.is_large = 0, True
-            if self._admission is None:
-                await trio.lowlevel.checkpoint()
-            else:
-                await self._admission.next_turn(self)
+            await self.pause()
 
-    async def _resume(self, work: Work[T]) -> T:
-        while not work.take_turn(self._cost):
-            await self.spend(TURN_COST)
-        self._cost = work.cost
-        return work.result
+    async def pause(self) -> None:
+        """Let other tasks run, and begin the next turn."""
+        self._cost, self.has_paused = 0, True
+        if self._queue is None:
+            await trio.lowlevel.checkpoint()
+        else:
+            await self._queue.next_turn(self)
+
+    def _advance(self, steps: Steps[T]) -> tuple[T] | None:
+        """Run steps until the turn is over. Return their result in a tuple if they have ended."""
+        try:
+            while self._cost < TURN_COST:
+                self._cost += next(steps)
+        except StopIteration as end:
+            return (end.value,)
+        return None

@@ -12,14 +12,12 @@ from kbroker.wire.api_keys import API_TABLE, ApiKey
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from kbroker.broker.requests.delayed import Delayed
     from kbroker.broker.requests.results import Result
     from kbroker.broker.requests.services import RequestContext
     from kbroker.wire.errors import ErrorCode
     from kbroker.wire.message import Message
 
     Handle = Callable[[Any, RequestContext], Result]
-    Begin = Callable[[Any, RequestContext], Result | Delayed[Any]]
     # (request, version, code, message) -> the response; None if no response can carry the code.
     Refuse = Callable[[Any, int, ErrorCode, str | None], Message | None]
 
@@ -33,8 +31,6 @@ class Handler(NamedTuple):
 
     handle: Handle
     refuse: Refuse
-    # `handle` without `delayed.awaitable`, if it may delay its response.
-    begin: Begin | None = None
 
 
 @dataclass(frozen=True, kw_only=True, eq=False)
@@ -64,10 +60,6 @@ class Api:
     @cached_property
     def handle(self) -> Handle:
         return self.load().handle
-
-    @cached_property
-    def begin(self) -> Begin:
-        return self.load().begin or self.handle
 
     @cached_property
     def refuse(self) -> Refuse:

@@ -1,84 +1,158 @@
-"""A response that waits for partitions or for a deadline, and needs no task to do so.
+"""A response that must wait: Kafka's DelayedOperation.
 
-Kafka's DelayedOperation. The server keeps it in its purgatory (`server/purgatory.py`). Code that
-wraps a handler gets a coroutine in its place, from `awaitable`.
+A Produce waits for replicas, and a Fetch for records. Their handlers return a subclass that watches
+the partitions, so the wait needs no task. Any other handler that waits is a coroutine, which the
+server wraps in a `DelayedCoroutine`. The purgatory (`server/purgatory.py`) completes both.
 """
 
 from __future__ import annotations
 
 from abc import abstractmethod
+from math import inf
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 import trio
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Coroutine
+    from collections.abc import Awaitable, Callable, Generator
 
-ResponseT = TypeVar("ResponseT")
-OtherT = TypeVar("OtherT")
+T = TypeVar("T")
+U = TypeVar("U")
 
 
 def _nothing() -> None:
     pass
 
 
-class Delayed(Generic[ResponseT]):
-    """Watches its partitions from its creation until `is_complete` returns True, or `leave`.
+class DelayedOperation(Generic[T]):
+    """Watches for an event or a deadline, and then produces `result`.
 
-    Its owner sets `on_change`, and calls `is_complete` when `is_due` is set or `deadline_s` has
-    come. `on_change` is called in the middle of appends and elections, so it must only take a note.
+    Its owner is the purgatory, or a task that awaits it. The owner calls `try_complete` when
+    `is_due` is set or `deadline_s` has come, and learns of a change to either through `on_change`.
+    That is called in the middle of appends and elections, so it must only take a note.
     """
 
-    __slots__ = ("deadline_s", "is_due", "on_change")
+    __slots__ = ("_callbacks", "deadline_s", "is_due", "on_change", "result")
+
+    result: T  # set once `try_complete` has returned True
 
     def __init__(self, deadline_s: float) -> None:
         self.deadline_s = deadline_s  # on Trio's clock
         self.is_due = False
         self.on_change: Callable[[], None] = _nothing
+        self._callbacks: list[tuple[Callable[[Any], Any], bool]] = []  # True if it takes an error
+
+    # A subclass implements these three.
+
+    @abstractmethod
+    def is_ready(self, *, is_expired: bool) -> bool:
+        """Stop watching and return True if the wait is over.
+
+        Otherwise clear `is_due` and go on watching. With `is_expired`, that needs a later deadline.
+        """
+
+    @abstractmethod
+    def on_complete(self) -> T:
+        """Build the result, once `is_ready` has returned True."""
+
+    @abstractmethod
+    def stop_watching(self) -> None:
+        """Unregister from all that could call `wake`. Idempotent."""
+
+    # A subclass calls these two.
 
     def wake(self) -> None:
-        """Ask the owner to call `is_complete`."""
+        """Ask the owner to call `try_complete`."""
         if not self.is_due:
             self.is_due = True
             self.on_change()
 
-    def hasten(self, deadline_s: float) -> None:
+    def expire_by(self, deadline_s: float) -> None:
         """Move the deadline, unless it is earlier already."""
         if deadline_s < self.deadline_s:
             self.deadline_s = deadline_s
             self.on_change()
 
-    @abstractmethod
-    def is_complete(self, *, is_late: bool) -> bool:
-        """Return True if `respond` must be called now.
+    # Code around a handler chains callbacks, as on a promise. Both return this same operation.
 
-        Otherwise clear `is_due` and go on watching. With `is_late`, that needs a later deadline.
-        """
+    def then(self, convert: Callable[[T], U]) -> DelayedOperation[U]:
+        """Replace the result with `convert(result)` on completion."""
+        self._callbacks.append((convert, False))
+        return self  # type: ignore[return-value]
 
-    @abstractmethod
-    def respond(self) -> ResponseT:
-        """Build the response."""
+    def catch(self, recover: Callable[[Exception], T]) -> DelayedOperation[T]:
+        """Use `recover(error)` as the result if the operation or an earlier callback raises."""
+        self._callbacks.append((recover, True))
+        return self
 
-    @abstractmethod
-    def leave(self) -> None:
-        """Stop watching. Idempotent."""
+    # The owner uses one of these two.
 
-    async def wait(self) -> ResponseT:
-        """Own it in the calling task, and return the response."""
+    def try_complete(self, *, is_expired: bool) -> bool:
+        """Set `result` and return True, unless the wait goes on. Raises an uncaught error."""
+        outcome: Any
+        try:
+            if not self.is_ready(is_expired=is_expired):
+                return False
+            outcome = self.on_complete()
+        except Exception as error:
+            self.stop_watching()
+            outcome = error
+        for callback, takes_error in self._callbacks:
+            if takes_error == isinstance(outcome, Exception):
+                try:
+                    outcome = callback(outcome)
+                except Exception as error:
+                    outcome = error
+        if isinstance(outcome, Exception):
+            raise outcome
+        self.result = outcome
+        return True
+
+    def __await__(self) -> Generator[Any, Any, T]:
+        return self._wait().__await__()
+
+    async def _wait(self) -> T:
         try:
             while True:
-                is_late = trio.current_time() >= self.deadline_s
-                if not (self.is_due or is_late):
-                    changed = trio.Event()
-                    self.on_change = changed.set
-                    with trio.CancelScope(deadline=self.deadline_s):
-                        await changed.wait()
-                elif self.is_complete(is_late=is_late):
-                    return self.respond()
+                is_expired = trio.current_time() >= self.deadline_s
+                if not (self.is_due or is_expired):
+                    await self._wait_for_change()
+                elif self.try_complete(is_expired=is_expired):
+                    result = self.result
+                    del self.result  # the caller may want to free a large response in turns
+                    return result
         finally:
-            self.leave()
+            self.stop_watching()
+
+    async def _wait_for_change(self) -> None:
+        changed = trio.Event()
+        self.on_change = changed.set
+        with trio.CancelScope(deadline=self.deadline_s):
+            await changed.wait()
 
 
-def awaitable(result: Delayed[ResponseT] | OtherT) -> Coroutine[Any, Any, ResponseT] | OtherT:
-    """Return a coroutine in place of a delayed response, and any other result as it is."""
-    return result.wait() if isinstance(result, Delayed) else result
+class DelayedCoroutine(DelayedOperation[T]):
+    """Waits for a coroutine. Its owner must await `run` in a task, even if only to cancel it."""
+
+    __slots__ = ("_coroutine",)
+
+    def __init__(self, coroutine: Awaitable[T]) -> None:
+        super().__init__(inf)
+        self._coroutine = coroutine
+
+    async def run(self) -> None:
+        """Run the coroutine. Its errors are raised here, so `catch` does not see them."""
+        self.result = await self._coroutine
+
+    def is_ready(self, *, is_expired: bool) -> bool:
+        return True
+
+    def on_complete(self) -> T:
+        return self.result
+
+    def stop_watching(self) -> None:
+        """Do nothing, because the owner cancels the task."""
+
+    async def _wait_for_change(self) -> None:
+        await self.run()
+        self.wake()

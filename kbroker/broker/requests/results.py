@@ -2,40 +2,87 @@
 
 from __future__ import annotations
 
-from types import CoroutineType
-from typing import TYPE_CHECKING, Any
+import types
+from functools import partial
+from typing import TYPE_CHECKING, Any, Final, TypeVar
+
+import trio
+
+from .delayed import DelayedOperation
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Coroutine
+    from collections.abc import Awaitable, Callable, Coroutine, Generator
 
-    from kbroker.broker.partitions.turns import ResponseTurns
+    from kbroker.broker.partitions.turns import Turns
     from kbroker.storage.record.incremental_compression import Steps
     from kbroker.wire.message import Message
 
-    # A response, a coroutine if it must wait, or None if the request has no response.
-    Result = Message | Coroutine[Any, Any, Message | None] | None
+    # A response, something to await for it, or None if the request has no response.
+    Result = Message | DelayedOperation[Any] | Coroutine[Any, Any, Message | None] | None
+
+T = TypeVar("T")
+
+# For `isinstance`, which is several times slower with `collections.abc.Awaitable`.
+AWAITABLE: Final = (DelayedOperation, types.CoroutineType)
 
 
-async def completed(result: Result) -> Any:
+async def completed(result: object) -> Any:
     """Return the response that a handler's result stands for, waiting if necessary."""
-    return await result if isinstance(result, CoroutineType) else result
+    return await result if isinstance(result, AWAITABLE) else result
+
+
+def abandon(result: object) -> None:
+    """Give up a handler's result that may never be awaited."""
+    if isinstance(result, DelayedOperation):
+        result.stop_watching()
+    elif isinstance(result, types.CoroutineType):
+        result.close()
+
+
+def then(result: Result, convert: Callable[[Any], Message | None]) -> Result:
+    """Return a result whose response is `convert(response)`. That may be given None."""
+    if isinstance(result, DelayedOperation):
+        return result.then(convert)
+    if isinstance(result, types.CoroutineType):
+        return _convert_later(result, convert)
+    return convert(result)
+
+
+async def _convert_later(result: Awaitable[Any], convert: Callable[[Any], Any]) -> Any:
+    return convert(await result)
+
+
+def catch(result: Result, recover: Callable[[Exception], Any]) -> Result:
+    """Return a result whose response is `recover(error)` if waiting for it raises an error."""
+    if isinstance(result, DelayedOperation):
+        return result.catch(recover)
+    if isinstance(result, types.CoroutineType):
+        return _recover_later(result, recover)
+    return result
+
+
+async def _recover_later(result: Awaitable[Any], recover: Callable[[Exception], Any]) -> Any:
+    try:
+        return await result
+    except Exception as error:
+        return recover(error)
 
 
 def amended(result: Result, amend: Callable[[Any], None]) -> Result:
     """Return a result whose response, if it has one, is changed in place by `amend`."""
-    if isinstance(result, CoroutineType):
-        return _awaited(result, amend)
-    if result is not None:
-        amend(result)
-    return result
+    return then(result, partial(_amend, amend))
 
 
-def amended_in_turns(
-    result: Result, amend: Callable[[Any], Steps[object]], turns: ResponseTurns
-) -> Result:
+def _amend(amend: Callable[[Any], None], response: Any) -> Any:
+    if response is not None:
+        amend(response)
+    return response
+
+
+def amended_in_turns(result: Result, amend: Callable[[Any], Steps[object]], turns: Turns) -> Result:
     """Do as `amended` does, for a change whose cost grows with the response."""
-    if isinstance(result, CoroutineType):
-        return _awaited_in_turns(result, amend, turns)
+    if isinstance(result, AWAITABLE):
+        return _amend_later(result, amend, turns)
     return None if result is None else turns.run(_amending(result, amend))
 
 
@@ -44,12 +91,29 @@ def _amending(response: Any, amend: Callable[[Any], Steps[object]]) -> Steps[Any
     return response
 
 
-async def _awaited_in_turns(
-    result: Coroutine[Any, Any, Result], amend: Callable[[Any], Steps[object]], turns: ResponseTurns
+async def _amend_later(
+    result: Awaitable[Any], amend: Callable[[Any], Steps[object]], turns: Turns
 ) -> Any:
     response = await result
     return None if response is None else await turns.finish(_amending(response, amend))
 
 
-async def _awaited(result: Coroutine[Any, Any, Result], amend: Callable[[Any], None]) -> Any:
-    return amended(await result, amend)
+async def timed(work: Awaitable[T], note: Callable[[float], None]) -> T:
+    """Await `work`, and pass to `note` the seconds of each stretch between its waits."""
+    return await _timed(work.__await__(), note)
+
+
+@types.coroutine
+def _timed(work: Generator[Any, Any, T], note: Callable[[float], None]) -> Generator[Any, Any, T]:
+    resumed_with = None
+    while True:
+        since_s = trio.current_time()
+        try:
+            # Trio resumes a task only with `send`, even to cancel it.
+            trap = work.send(resumed_with)
+        except StopIteration as end:
+            result: T = end.value
+            return result
+        finally:
+            note(trio.current_time() - since_s)
+        resumed_with = yield trap

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, ClassVar, Protocol
 
 import trio
 
-from kbroker.broker.partitions.turns import ResponseTurns
+from kbroker.broker.partitions.turns import Turns
 
 if TYPE_CHECKING:
     import random
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from kbroker.broker.partitions.producer_ids import ProducerIdPool
     from kbroker.broker.partitions.table import PartitionTable
     from kbroker.broker.partitions.throttles import Throttle
-    from kbroker.broker.partitions.turns import Admission
+    from kbroker.broker.partitions.turns import Queue
     from kbroker.broker.share_delivery.host import ShareHost
     from kbroker.broker.telemetry import Telemetry
     from kbroker.common.clock import Clock
@@ -142,7 +142,7 @@ class RequestContext:
     """One request: its header fields, its connection and the broker's services."""
 
     __slots__ = (
-        "_admission",
+        "_large_responses",
         "api_key",
         "api_version",
         "begun_turns",
@@ -167,7 +167,7 @@ class RequestContext:
         correlation_id: int,
         client_id: str | None,
         is_wide: bool = False,
-        admission: Admission | None = None,
+        large_responses: Queue | None = None,
     ) -> None:
         self.services = services
         self.connection = connection
@@ -181,14 +181,14 @@ class RequestContext:
         self.partition_checks: tuple[Callable[[str, int], None], ...] = ()
         # Is told the partition and the first offset of each batch that a Produce stores.
         self.on_appended: Callable[[Partition, int], None] | None = None
-        self.begun_turns: ResponseTurns | None = None  # `turns`, if anything has used them
-        self._admission = admission
+        self.begun_turns: Turns | None = None  # `turns`, if anything has used them
+        self._large_responses = large_responses
 
     @property
-    def turns(self) -> ResponseTurns:
+    def turns(self) -> Turns:
         """The turns in which to build a response that grows with the node's state."""
         if self.begun_turns is None:
-            self.begun_turns = ResponseTurns(self._admission)
+            self.begun_turns = Turns(self._large_responses)
         return self.begun_turns
 
     def add_partition_check(self, check: Callable[[str, int], None]) -> None:
@@ -220,7 +220,7 @@ class NodeContext(Protocol):
     def client_id(self) -> str | None: ...
 
     @property
-    def turns(self) -> ResponseTurns: ...
+    def turns(self) -> Turns: ...
 
 
 class ControllerContext(NodeContext, Protocol):

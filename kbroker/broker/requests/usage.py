@@ -7,7 +7,6 @@ Source: ClientQuotaManager, ClientRequestQuotaManager, RequestHandlerHelper.
 
 from __future__ import annotations
 
-import types
 from collections import OrderedDict
 from functools import cache
 from typing import TYPE_CHECKING, Any, Final
@@ -28,11 +27,9 @@ from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.schema import untagged
 
 from .rates import SampledRate
-from .results import amended
+from .results import AWAITABLE, amended, timed
 
 if TYPE_CHECKING:
-    from collections.abc import Coroutine, Generator
-
     from kbroker.common.network.connection_info import ConnectionInfo
     from kbroker.controller.image.metadata_image import MetadataImage
     from kbroker.wire.message import Message
@@ -107,10 +104,10 @@ class Usage:
     def finish(self, result: Result) -> Result:
         """Charge the handler's time, and put the throttle time into its response."""
         if self._time is not None and self._started_s is not None:
-            self._charge_time(self._started_s)
+            self._charge_time(trio.current_time() - self._started_s)
             self._started_s = None
-            if isinstance(result, types.CoroutineType):
-                result = self._timed(result)
+            if isinstance(result, AWAITABLE):
+                result = timed(result, self._charge_time)
         return amended(result, self._report)
 
     def fetch_bytes_max(self, wanted: int) -> int:
@@ -169,9 +166,9 @@ class Usage:
         self._throttle(throttle_ms)
         return throttle_ms
 
-    def _charge_time(self, since_s: float) -> None:
+    def _charge_time(self, seconds: float) -> None:
         assert self._time is not None
-        self._charge(self._time, (trio.current_time() - since_s) * PERCENT, self._accounts.window_s)
+        self._charge(self._time, seconds * PERCENT, self._accounts.window_s)
 
     def _throttle(self, throttle_ms: int) -> None:
         if throttle_ms > self._throttle_ms:
@@ -182,24 +179,6 @@ class Usage:
         if _has_throttle_time(response.API_KEY, self._version):
             self._throttle(response.throttle_time_ms)  # the controller's, for mutations
             response.throttle_time_ms = self._throttle_ms
-
-    async def _timed(self, handler: Coroutine[Any, Any, Any]) -> Any:
-        return await self._steps(handler)
-
-    @types.coroutine
-    def _steps(self, handler: Coroutine[Any, Any, Any]) -> Generator[Any, Any, Any]:
-        """Run a handler, and charge the time between its waits but not the waits themselves."""
-        resumed_with = None
-        while True:
-            since_s = trio.current_time()
-            try:
-                # Trio resumes a task only with `send`, even to cancel it.
-                trap = handler.send(resumed_with)
-            except StopIteration as end:
-                return end.value
-            finally:
-                self._charge_time(since_s)
-            resumed_with = yield trap
 
 
 @cache

@@ -143,7 +143,7 @@ class Connection:
         if self._pending is not None:
             shared.purgatory.remove(self._ticket)
             with contained("giving up a delayed response"):
-                self._pending.delayed.leave()
+                self._pending.delayed.stop_watching()
             self._pending = None
         if self._buffer is not None:
             shared.buffers.give_back(self._buffer)
@@ -180,12 +180,12 @@ class Connection:
             self._close_after(error)
         return None
 
-    def resume(self, now_s: float, *, is_late: bool) -> Send | None:
+    def resume(self, now_s: float, *, is_expired: bool) -> Send | None:
         """Complete the pending response if it need not wait longer. Implements Owner."""
         pending = self._pending
         assert pending is not None
         try:
-            if not pending.complete(is_late=is_late):
+            if not pending.complete(is_expired=is_expired):
                 return None
         except Exception as error:
             self._close_after(error)
@@ -362,7 +362,7 @@ class Connection:
             if self.is_closed:
                 self._worker.cancel()
         elif self.is_closed:
-            waiting.delayed.leave()
+            waiting.delayed.stop_watching()
         else:
             self._pending = waiting
             self._ticket = self._shared.purgatory.add(waiting.delayed, self)

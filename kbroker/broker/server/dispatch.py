@@ -21,8 +21,8 @@ import trio
 
 from kbroker.broker.errors import refusal
 from kbroker.broker.log_once import LogOnce
-from kbroker.broker.partitions.turns import ResponseTurns
-from kbroker.broker.requests.delayed import Delayed, awaitable
+from kbroker.broker.partitions.turns import Turns
+from kbroker.broker.requests.delayed import DelayedOperation
 from kbroker.broker.requests.services import CloseConnection, RequestContext
 from kbroker.common.clock import stopwatch_s
 from kbroker.common.security.principal import CONTROL
@@ -39,7 +39,7 @@ from .metadata_cache import MetadataCache
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Coroutine, Iterable
 
-    from kbroker.broker.requests.api import Api, Begin
+    from kbroker.broker.requests.api import Api, Handle
     from kbroker.broker.requests.results import Result
     from kbroker.broker.requests.services import ControllerServices, Services
     from kbroker.common.network.connection_info import ConnectionInfo
@@ -102,7 +102,7 @@ class Pending:
     __slots__ = ("_ctx", "_request", "_route", "answer", "delayed")
 
     def __init__(
-        self, route: _Route, request: Message, ctx: RequestContext, delayed: Delayed[Any]
+        self, route: _Route, request: Message, ctx: RequestContext, delayed: DelayedOperation[Any]
     ) -> None:
         self._route = route
         self._request = request
@@ -110,23 +110,23 @@ class Pending:
         self.delayed = delayed
         self.answer: Answer | None = None
 
-    def complete(self, *, is_late: bool) -> bool:
+    def complete(self, *, is_expired: bool) -> bool:
         """Set `answer` and return True, unless it must wait longer. Raises CloseConnection."""
         delayed = self.delayed
         try:
-            if not delayed.is_complete(is_late=is_late):
+            if not delayed.try_complete(is_expired=is_expired):
                 return False
-            self.answer = _respond(self._route, self._request, self._ctx, delayed.respond())
+            self.answer = _respond(self._route, self._request, self._ctx, delayed.result)
         except CloseConnection:
             raise
         except Exception as error:
-            delayed.leave()
+            delayed.stop_watching()
             self.answer = _failed(self._route, self._request, self._ctx, error)
         return True
 
     async def wait(self) -> Answer | None:
         """Wait for the response in the calling task. Raises CloseConnection."""
-        return await _finish(self._route, self._request, self._ctx, self.delayed.wait())
+        return await _finish(self._route, self._request, self._ctx, self.delayed)
 
 
 class _Route:
@@ -134,7 +134,6 @@ class _Route:
 
     __slots__ = (
         "api",
-        "begin",
         "decode",
         "dispatcher",
         "encode_chunks",
@@ -149,7 +148,6 @@ class _Route:
         self.api = api
         self.dispatcher = dispatcher
         self.handle = api.handle
-        self.begin = api.begin
         self.meter: Meter | None = None
         # Kafka reads no further than the request's end, and librdkafka 2.x sends more (Metadata).
         self.decode = codec.decoder(api.request, version, exact=False, limits=dispatcher.limits)
@@ -164,7 +162,7 @@ class _Route:
     def large(self) -> LargeResponses:
         return self.dispatcher.large(self.api.key)
 
-    async def next_turn(self, turns: ResponseTurns) -> None:
+    async def next_turn(self, turns: Turns) -> None:
         """Wait for a large response's next turn. Implements Admission."""
         await self.large.next_turn(turns)
 
@@ -250,7 +248,7 @@ class Dispatcher:
     def intercept(self, key: ApiKey, hook: Intercept | None) -> None:
         """Let `hook(request, ctx, begin)` answer every request of an API; None takes it away.
 
-        `begin` may return a `Delayed`, which the hook can return, or pass to `awaitable`.
+        `begin` may return a `DelayedOperation`, which the hook can return, or pass to `awaitable`.
         """
         if hook is None:
             self._intercepts.pop(key, None)
@@ -300,9 +298,13 @@ class Dispatcher:
                 request = route.decode(view, header.body_position)
             elif wide is not None:
                 request = wide
-            elif (decoding := self._wide.decoding(route.api.request, header, view)).take_turn():
-                request = decoding.result
+            elif isinstance(
+                first := Turns().run(self._wide.decoding(route.api.request, header, view)),
+                route.api.request,
+            ):
+                request = first
             else:  # it starts again on a copy, because the connection reuses its buffer
+                first.close()  # type: ignore[union-attr]
                 held = self._wide.hold(view)
                 return Deferred(self._dispatch_wide(route, header, held, connection))
         except ProtocolError as error:
@@ -321,18 +323,18 @@ class Dispatcher:
             ctx.started_s = stopwatch_s() if meter.requests >= meter.next_timed else 0.0
         if has_quotas:
             ctx.usage = self._quotas.usage(request, ctx, len(view), started_s)
-        result: Result | Delayed[Any]
+        result: Result
         try:
             if header.api_key in self._intercepts:
-                result = self._intercepts[header.api_key](request, ctx, route.begin)
+                result = self._intercepts[header.api_key](request, ctx, route.handle)
             else:
-                result = route.begin(request, ctx)
+                result = route.handle(request, ctx)
             if ctx.usage is not None:
-                result = ctx.usage.finish(awaitable(result))
+                result = ctx.usage.finish(result)
             if wide is not None:
                 from kbroker.broker.requests.results import completed  # a start does without it
 
-                return Deferred(_finish(route, request, ctx, completed(awaitable(result))))
+                return Deferred(_finish(route, request, ctx, completed(result)))
             if type(result) is route.response:
                 # `_respond`, without the cost of another call.
                 if meter is not None and connection.principal is not CONTROL:
@@ -343,7 +345,7 @@ class Dispatcher:
                     offset = self._services.image.offset
                     self._metadata.put(cache_key, result, [encoded], offset)  # type: ignore[arg-type, list-item]
                 return answer
-            if isinstance(result, Delayed):
+            if isinstance(result, DelayedOperation):
                 return Pending(route, request, ctx, result)
             if type(result) is CoroutineType:
                 if cache_key is not None and ctx.turns.is_over:
@@ -500,13 +502,13 @@ async def _finish(
     try:
         response = await coroutine
         turns = ctx.begun_turns
-        is_large = turns is not None and turns.is_large
+        is_large = turns is not None and turns.has_paused
         if response is None or not (is_large or ctx.is_wide):
             return _respond(route, request, ctx, response)
         from .large_responses import encode_in_turns, free_in_turns
 
         if turns is None or not is_large:
-            turns = ResponseTurns()  # a wide Produce or Fetch must not queue behind large responses
+            turns = Turns()  # a wide Produce or Fetch must not queue behind large responses
         chunks: list[Any] = await encode_in_turns(response, ctx.api_version, turns)
         if keep is not None:
             keep(response, chunks)
@@ -525,7 +527,7 @@ async def _finish(
     except Exception as error:
         return _failed(route, request, ctx, error)
     finally:
-        if ctx.begun_turns is not None and ctx.begun_turns.is_large:
+        if ctx.begun_turns is not None and ctx.begun_turns.has_paused:
             route.large.leave(ctx.begun_turns)
 
 
@@ -597,4 +599,4 @@ def _failed(
 if TYPE_CHECKING:
     Dispatched = Answer | Deferred | Pending | None
     Handler = Callable[[Message, RequestContext], Result]
-    Intercept = Callable[[Message, RequestContext, Begin], Result | Delayed[Any]]
+    Intercept = Callable[[Message, RequestContext, Handle], Result]

@@ -1,6 +1,6 @@
 """Bounds the memory of large responses, and encodes, frees and sends them in turns.
 
-A response is large if one turn does not build it (`ResponseTurns`). Only one of each API goes on at
+A response is large if one turn does not build it (`Turns`). Only one of each API goes on at
 a time, in the order of their arrival, since objects take many times the memory of their bytes and
 all turns share one CPU anyway. As in Kafka, none waits for another client to read.
 
@@ -23,7 +23,7 @@ from .collector import COLLECTOR
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
-    from kbroker.broker.partitions.turns import ResponseTurns
+    from kbroker.broker.partitions.turns import Turns
     from kbroker.wire.message import Blob, Message
 
 ELEMENT_COST: Final = TURN_COST // 2048  # of decoding or encoding one
@@ -40,12 +40,12 @@ class LargeResponses:
     """Admits the large responses of one API in order."""
 
     def __init__(self) -> None:
-        self._building: ResponseTurns | None = None
+        self._building: Turns | None = None
         self._turns_taken = 0
         self._queue = trio.StrictFIFOLock()  # held by the response that is next
         self._left = trio.Event()
 
-    async def next_turn(self, turns: ResponseTurns) -> None:
+    async def next_turn(self, turns: Turns) -> None:
         """Let other tasks run, and wait until it is this response's turn."""
         await trio.lowlevel.checkpoint()
         if self._building is not turns:
@@ -55,7 +55,7 @@ class LargeResponses:
                 COLLECTOR.postpone()
         self._turns_taken += 1
 
-    def leave(self, turns: ResponseTurns) -> None:
+    def leave(self, turns: Turns) -> None:
         """Let the next response begin, if this one has been admitted."""
         if self._building is turns:
             self._building = None
@@ -119,13 +119,11 @@ class UnsentResponses:
             stalled.cancel()
 
 
-async def encode_in_turns(
-    response: Message, version: int, turns: ResponseTurns
-) -> list[bytes | Blob]:
+async def encode_in_turns(response: Message, version: int, turns: Turns) -> list[bytes | Blob]:
     """Return the chunks of a large response, or of the response to a wide request."""
     return await turns.finish(codec.encode_in_steps(response, version, ELEMENT_COST))
 
 
-async def free_in_turns(messages: list[Any], turns: ResponseTurns) -> None:
+async def free_in_turns(messages: list[Any], turns: Turns) -> None:
     """Empty a list that has the last references to its messages."""
     await turns.finish(free_in_steps(messages, FREEING_COST))

@@ -13,7 +13,7 @@ from __future__ import annotations
 import heapq
 from collections import deque
 from functools import partial
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING, Protocol, TypeVar
 
 import trio
 
@@ -22,9 +22,13 @@ from kbroker.common.alarm import Alarm
 from .held_responses import HELD_MAX, TURN_S, send_all
 
 if TYPE_CHECKING:
-    from kbroker.broker.requests.delayed import Delayed
+    from collections.abc import Callable
+
+    from kbroker.broker.requests.delayed import DelayedOperation
 
     from .held_responses import Send
+
+T = TypeVar("T")
 
 # Deadlines of responses that have left are dropped once they outnumber the others by this many.
 STALE_DEADLINES_MAX = 64
@@ -33,7 +37,7 @@ STALE_DEADLINES_MAX = 64
 class Owner(Protocol):
     """A connection whose response is delayed."""
 
-    def resume(self, now_s: float, *, is_late: bool) -> Send | None:
+    def resume(self, now_s: float, *, is_expired: bool) -> Send | None:
         """Try to complete the response, and `remove` it from the purgatory on success.
 
         May return a function that sends it, to be called before the next await.
@@ -47,7 +51,7 @@ class Purgatory:
     __slots__ = ("_alarm", "_deadlines", "_due", "_is_attended", "_now_s", "_parked", "_ticket")
 
     def __init__(self, nursery: trio.Nursery) -> None:
-        self._parked: dict[int, tuple[Delayed[object], Owner]] = {}  # by ticket
+        self._parked: dict[int, tuple[DelayedOperation[object], Owner]] = {}  # by ticket
         self._ticket = 0
         # These two hold tickets, which keep no request in memory after it has left.
         self._due: deque[int] = deque()
@@ -60,7 +64,7 @@ class Purgatory:
     def __len__(self) -> int:
         return len(self._parked)
 
-    def add(self, delayed: Delayed[object], owner: Owner) -> int:
+    def add(self, delayed: DelayedOperation[object], owner: Owner) -> int:
         """Resume `owner` whenever `delayed` is due, and return a ticket for `remove`."""
         ticket = self._ticket = self._ticket + 1
         self._parked[ticket] = (delayed, owner)
@@ -72,6 +76,13 @@ class Purgatory:
 
     def remove(self, ticket: int) -> None:
         del self._parked[ticket]
+
+    def serve_after(self, function: Callable[..., T], *arguments: object) -> T:
+        """Call a function that handles requests, and send the responses that those made due."""
+        self._is_attended = True
+        result = function(*arguments)
+        self.serve()
+        return result
 
     def attend(self) -> None:
         """Promise to call `serve` before the next await, so that the alarm need not."""
@@ -90,7 +101,7 @@ class Purgatory:
                     parked = self._parked.get(due.popleft())
                     if parked is not None:
                         delayed, owner = parked
-                        send = owner.resume(now_s, is_late=now_s >= delayed.deadline_s)
+                        send = owner.resume(now_s, is_expired=now_s >= delayed.deadline_s)
                         if send is not None:
                             held.append(send)
                 send_all(held)  # their connections' next requests may make more responses due

@@ -10,12 +10,14 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from kbroker.broker.partitions.turns import Work
+from kbroker.broker.partitions.turns import Turns
+from kbroker.broker.requests.results import timed
 from kbroker.wire import codec
 
 from .large_responses import ELEMENT_COST
 
 if TYPE_CHECKING:
+    from kbroker.storage.record.incremental_compression import Steps
     from kbroker.wire.frame import RequestHeader
     from kbroker.wire.limits import Limits
     from kbroker.wire.message import Message
@@ -35,12 +37,10 @@ class WideRequests:
 
     def decoding(
         self, kind: type[Message], header: RequestHeader, view: memoryview
-    ) -> Work[Message]:
+    ) -> Steps[Message]:
         """Return the work of decoding a frame. Its request is wide unless one turn is enough."""
         version, position = header.api_version, header.body_position
-        return Work(
-            codec.decode_in_steps(kind, version, view, position, self._limits, ELEMENT_COST)
-        )
+        return codec.decode_in_steps(kind, version, view, position, self._limits, ELEMENT_COST)
 
     def hold(self, view: memoryview) -> memoryview:
         """Copy a frame out of the connection's buffer, and reserve its size until `decode` ends."""
@@ -52,14 +52,12 @@ class WideRequests:
         self, kind: type[Message], header: RequestHeader, held: memoryview
     ) -> tuple[Message, float]:
         """Return a held frame's request, and the seconds of its turns. Raises ProtocolError."""
-        decoding, decoding_s, is_decoded = self.decoding(kind, header, held), 0.0, False
+        times_s: list[float] = []
         try:
             async with self._decodings:
-                while not is_decoded:
-                    await trio.lowlevel.checkpoint()
-                    since_s = trio.current_time()
-                    is_decoded = decoding.take_turn()
-                    decoding_s += trio.current_time() - since_s
+                request = await timed(
+                    Turns().finish(self.decoding(kind, header, held)), times_s.append
+                )
         finally:
             self._memory.give_back(len(held))
-        return decoding.result, decoding_s
+        return request, sum(times_s)

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, ClassVar, Final, NamedTuple, TypeAlias, T
 
 from kbroker.broker.coordinators.runtime.coordinator import Coordinator
 from kbroker.broker.errors import refusal
-from kbroker.broker.partitions.turns import ResponseTurns
+from kbroker.broker.partitions.turns import Turns
 from kbroker.common.java_order import hash_map_order, string_hash, topic_partition_hash
 from kbroker.common.steps import ENTRIES_A_STEP, ENTRY_COST, STEP_COST_MAX, converted
 from kbroker.controller.topic_names import CONSUMER_OFFSETS
@@ -47,7 +47,7 @@ class GroupAdministration(Coordinator[GroupShard]):
     waits_for_all_writes: ClassVar[bool] = True
 
     async def describe_groups(
-        self, group_ids: list[str], api_version: int, turns: ResponseTurns | None = None
+        self, group_ids: list[str], api_version: int, turns: Turns | None = None
     ) -> list[DescribedGroup]:
         def describe(shard: GroupShard, group_id: str, committed_end: int) -> DescribedGroup:
             return shard.describe(group_id, api_version, committed_end=committed_end)
@@ -60,7 +60,7 @@ class GroupAdministration(Coordinator[GroupShard]):
         group_ids: list[str],
         describe: Callable[[RulesT, str, int], T],
         entry_class: Callable[..., T],
-        turns: ResponseTurns | None = None,
+        turns: Turns | None = None,
     ) -> list[T]:
         """Call `describe(rules, group_id, committed_end)` for each group.
 
@@ -86,10 +86,10 @@ class GroupAdministration(Coordinator[GroupShard]):
         group_ids: list[str],
         describe: Describe[T],
         entry_class: Callable[..., T],
-        turns: ResponseTurns | None,
+        turns: Turns | None,
     ) -> list[T]:
         """Describe groups partition by partition, which is the order of Kafka's response."""
-        turns = turns or ResponseTurns()
+        turns = turns or Turns()
         by_partition, failed = await turns.finish(self._by_partition(group_ids))
         described = []
         for index, ids in by_partition:
@@ -119,7 +119,7 @@ class GroupAdministration(Coordinator[GroupShard]):
         return described
 
     async def list_groups(
-        self, states: list[str], types: list[str], turns: ResponseTurns | None = None
+        self, states: list[str], types: list[str], turns: Turns | None = None
     ) -> ListGroupsResponse:
         """List this broker's groups. Filters are case-insensitive, and empty ones match all."""
         if self._runtime.is_loading:
@@ -127,11 +127,11 @@ class GroupAdministration(Coordinator[GroupShard]):
         return await self._list_loaded(
             {state.strip().lower() for state in states},
             {type_.strip().lower() for type_ in types},
-            turns or ResponseTurns(),
+            turns or Turns(),
         )
 
     async def _list_loaded(
-        self, states: set[str], types: set[str], turns: ResponseTurns
+        self, states: set[str], types: set[str], turns: Turns
     ) -> ListGroupsResponse:
         groups: list[ListedGroup] = []
         for partition in self._runtime.loaded_partitions():

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar
 from kbroker.broker.coordinators.runtime.driver import ResponseFuture
 from kbroker.broker.coordinators.runtime.replaced import LATEST
 from kbroker.broker.coordinators.runtime.shard import CoordinatedTopic
-from kbroker.broker.partitions.turns import ResponseTurns
+from kbroker.broker.partitions.turns import Turns
 from kbroker.common.steps import ENTRY_COST, STEP_COST_MAX
 from kbroker.controller.topic_names import CONSUMER_OFFSETS
 from kbroker.storage.record.compression import Codec
@@ -290,7 +290,7 @@ class GroupCoordinator(GroupAdministration):
         api_version: int,
         *,
         require_stable: bool,
-        turns: ResponseTurns | None = None,
+        turns: Turns | None = None,
     ) -> OffsetFetchResponseGroup | Coroutine[Any, Any, OffsetFetchResponseGroup]:
         """Fetch a group's offsets for topics given by name, or all if `topics` is None.
 
@@ -305,7 +305,7 @@ class GroupCoordinator(GroupAdministration):
             return fetch_error(request, api_version, error)
 
         steps = self._fetch_offsets(request, require_stable, failed)
-        answer = (turns or ResponseTurns()).run(steps)
+        answer = (turns or Turns()).run(steps)
         return _awaited(answer) if type(answer) is CoroutineType else answer  # type: ignore[return-value]
 
     def _fetch_offsets(

@@ -7,7 +7,7 @@ from __future__ import annotations
 from operator import attrgetter
 from typing import TYPE_CHECKING, Any
 
-from kbroker.broker.partitions.turns import ResponseTurns
+from kbroker.broker.partitions.turns import Turns
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.join_group import JoinGroupResponse
 from kbroker.wire.messages.sync_group import SyncGroupResponse
@@ -81,7 +81,7 @@ class OldGroupCoordinator(GroupCoordinator):
         return commit_error(request, error)
 
     async def describe_groups(
-        self, group_ids: list[str], api_version: int, turns: ResponseTurns | None = None
+        self, group_ids: list[str], api_version: int, turns: Turns | None = None
     ) -> list[DescribedGroup]:
         """Describe groups in the order of the request."""
         found = {
@@ -91,12 +91,12 @@ class OldGroupCoordinator(GroupCoordinator):
         return [found[group_id] for group_id in group_ids]
 
     async def list_groups(
-        self, states: list[str], types: list[str], turns: ResponseTurns | None = None
+        self, states: list[str], types: list[str], turns: Turns | None = None
     ) -> ListGroupsResponse:
         """List groups. Filters are not trimmed, and an error still has the loaded groups."""
         is_loading = self._runtime.is_loading
         response = await self._list_loaded(
-            {*map(str.lower, states)}, {*map(str.lower, types)}, turns or ResponseTurns()
+            {*map(str.lower, states)}, {*map(str.lower, types)}, turns or Turns()
         )
         if is_loading:
             response.error_code = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS

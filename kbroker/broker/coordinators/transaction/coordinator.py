@@ -19,7 +19,7 @@ from kbroker.broker.coordinators.runtime.coordinator import Coordinator
 from kbroker.broker.coordinators.runtime.result import Parked
 from kbroker.broker.coordinators.runtime.shard import CoordinatedTopic
 from kbroker.broker.errors import refusal
-from kbroker.broker.partitions.turns import ResponseTurns
+from kbroker.broker.partitions.turns import Turns
 from kbroker.common.jobs import run_contained
 from kbroker.common.patterns import Pattern, PatternError
 from kbroker.common.steps import ENTRIES_A_STEP, ENTRY_COST, STEP_COST_MAX, converted
@@ -363,10 +363,10 @@ class TransactionCoordinator(Coordinator[TransactionShard]):
     # --- administration
 
     async def describe(
-        self, transactional_ids: list[str], turns: ResponseTurns | None = None
+        self, transactional_ids: list[str], turns: Turns | None = None
     ) -> list[DescribedTransaction]:
         """Describe transactional ids, without the writes that this leader has yet to commit."""
-        turns = turns or ResponseTurns()
+        turns = turns or Turns()
         described: list[DescribedTransaction] = []
         for transactional_id in transactional_ids:
             try:
@@ -379,7 +379,7 @@ class TransactionCoordinator(Coordinator[TransactionShard]):
         return described
 
     async def list_transactions(
-        self, request: ListTransactionsRequest, turns: ResponseTurns | None = None
+        self, request: ListTransactionsRequest, turns: Turns | None = None
     ) -> ListTransactionsResponse:
         """List this broker's transactions. Raises RequestError if the pattern is invalid."""
         if self._runtime.is_loading:
@@ -390,7 +390,7 @@ class TransactionCoordinator(Coordinator[TransactionShard]):
                 each for each in dict.fromkeys(request.state_filters) if each not in STATES_BY_TEXT
             ]
         )
-        turns = turns or ResponseTurns()
+        turns = turns or Turns()
         cost = MATCHED_COST if request.transactional_id_pattern else ENTRY_COST
         for partition in self._runtime.loaded_partitions():
             listed = await turns.finish(_list_in(partition, is_wanted, cost))

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import trio
 
-from kbroker.broker.requests.delayed import Delayed
+from kbroker.broker.requests.delayed import DelayedOperation
 from kbroker.broker.requests.services import CloseConnection
 from kbroker.harness.control.journal import note_errors
 from kbroker.wire.errors import ErrorCode, RequestError
@@ -53,7 +53,7 @@ class Pause:
             await self._resumed.wait()
 
 
-class DelayedOutcome(Delayed[Any]):
+class DelayedOutcome(DelayedOperation[Any]):
     """Owns a delayed response, and notes its outcome.
 
     A response that becomes due during a pause is built at once, and then waits without a deadline.
@@ -61,10 +61,10 @@ class DelayedOutcome(Delayed[Any]):
 
     __slots__ = ("_entry", "_inner", "_pause", "_response")
 
-    def __init__(self, inner: Delayed[Any], entry: Fields, pause: Pause) -> None:
+    def __init__(self, inner: DelayedOperation[Any], entry: Fields, pause: Pause) -> None:
         super().__init__(inner.deadline_s)
         self.is_due = inner.is_due
-        self._inner: Delayed[Any] | None = inner  # None once it has responded or left
+        self._inner: DelayedOperation[Any] | None = inner  # None once it has responded or left
         self._entry = entry
         self._pause = pause
         self._response = None
@@ -75,13 +75,13 @@ class DelayedOutcome(Delayed[Any]):
             self.is_due, self.deadline_s = inner.is_due, inner.deadline_s
             self.on_change()
 
-    def is_complete(self, *, is_late: bool) -> bool:
+    def is_ready(self, *, is_expired: bool) -> bool:
         if (inner := self._inner) is not None:
             try:
-                if not inner.is_complete(is_late=is_late):
+                if not inner.try_complete(is_expired=is_expired):
                     self.is_due = inner.is_due
                     return False
-                self._response = inner.respond()
+                self._response = inner.result
             except Exception as error:
                 note_failure(self._entry, error)
                 raise
@@ -93,13 +93,13 @@ class DelayedOutcome(Delayed[Any]):
         self._pause.held.pop(self, None)
         return True
 
-    def respond(self) -> Any:
+    def on_complete(self) -> Any:
         note_response(self._entry, self._response)
         return self._response
 
-    def leave(self) -> None:
+    def stop_watching(self) -> None:
         if self._inner is not None:
-            self._inner.leave()
+            self._inner.stop_watching()
             self._inner = None
         self._pause.held.pop(self, None)
         if self._entry["outcome"] == "pending":

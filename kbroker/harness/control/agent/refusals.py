@@ -39,9 +39,8 @@ from kbroker.wire.messages.share_fetch import ShareFetchRequest
 from .damage import damage
 
 if TYPE_CHECKING:
-    from kbroker.broker.requests.api import Api
+    from kbroker.broker.requests.api import Api, Handle
     from kbroker.broker.requests.services import RequestContext
-    from kbroker.broker.server.dispatch import Handler
     from kbroker.harness.control.targets import TopicName
     from kbroker.wire.message import Message
     from kbroker.wire.messages.metadata import MetadataResponse
@@ -100,11 +99,11 @@ class Refusals:
                     records=b"",
                 )
 
-    async def carry_out(self, targets: list[Target], proceed: Handler) -> None:
+    async def carry_out(self, targets: list[Target], proceed: Handle) -> None:
         """Serve `targets` and discard the response. Raises what the handler raises."""
         await completed(proceed(select(self._request, set(targets), self._topic_name), self._ctx))
 
-    async def respond(self, api: Api, proceed: Handler) -> Message | None:
+    async def respond(self, api: Api, proceed: Handle) -> Message | None:
         """Build the response. Raises CloseConnection if it cannot carry an error (acks=0)."""
         response = await self._serve_and_refuse(api, proceed)
         for topic in response.responses if isinstance(response, FetchResponse) else ():
@@ -114,7 +113,7 @@ class Refusals:
                     damage(each)
         return response
 
-    async def _serve_and_refuse(self, api: Api, proceed: Handler) -> Message | None:
+    async def _serve_and_refuse(self, api: Api, proceed: Handle) -> Message | None:
         request, ctx = self._request, self._ctx
         if not (self._errors or self._redirected):
             response: Message | None = await completed(proceed(request, ctx))
@@ -185,7 +184,7 @@ class Refusals:
 
         self._ctx.add_partition_check(check)
 
-    async def _split(self, api: Api, proceed: Handler) -> Message:
+    async def _split(self, api: Api, proceed: Handle) -> Message:
         responses: list[Message | None] = []
         if self.served:
             rest = select(self._request, set(self.served), self._topic_name)

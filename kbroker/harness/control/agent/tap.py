@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Final, NoReturn
 import trio
 
 from kbroker.broker.apis import apis_of
-from kbroker.broker.requests.delayed import Delayed, awaitable
+from kbroker.broker.requests.delayed import DelayedOperation
 from kbroker.broker.requests.results import completed
 from kbroker.broker.requests.services import CloseConnection
 from kbroker.client.connection import LAUNCHER_CLIENT_ID, NODE_CLIENT_ID
@@ -35,10 +35,10 @@ from .refusals import Refusals
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Iterator
 
-    from kbroker.broker.requests.api import Api, Begin
+    from kbroker.broker.requests.api import Api, Handle
     from kbroker.broker.requests.results import Result
     from kbroker.broker.requests.services import RequestContext, Services
-    from kbroker.broker.server.dispatch import Dispatcher, Handler, Intercept
+    from kbroker.broker.server.dispatch import Dispatcher, Intercept
     from kbroker.common.network.connection_info import ConnectionInfo
     from kbroker.harness.control.chaos.scout import Scout
     from kbroker.harness.control.link import Call
@@ -90,14 +90,14 @@ class Tap:
         topic_name: TopicName,
         request: Message,
         ctx: RequestContext,
-        begin: Begin,
-    ) -> Result | Delayed[Any]:
+        handle: Handle,
+    ) -> Result:
         if ctx.connection.principal is CONTROL:
-            return begin(request, ctx)
+            return handle(request, ctx)
         is_internal = ctx.client_id in _INTERNAL_CLIENTS
         rules = self._rules_for(name, ctx) if self.rules else []
         if is_internal and not rules and not self.pause.is_on:
-            return begin(request, ctx)
+            return handle(request, ctx)
         entry = new_entry(name, request, ctx, topic_name)
         if not is_internal:
             self.journal.add(entry)
@@ -109,14 +109,14 @@ class Tap:
             if self.is_refusing and not is_internal:
                 self._disconnect(ctx)
             if self.rules or self.scout or self.pause.is_on:
-                begin = self._disturbed(api, topic_name, rules, entry, request, ctx, begin)
-            result = begin(request, ctx)
+                handle = self._disturbed(api, topic_name, rules, entry, request, ctx, handle)
+            result = handle(request, ctx)
         except BaseException as error:
             note_failure(entry, error)
             raise
         if type(result) is CoroutineType:
             return self._wait_and_note(result, entry)
-        if isinstance(result, Delayed):
+        if isinstance(result, DelayedOperation):
             return DelayedOutcome(result, entry, self.pause)
         note_response(entry, result)
         return result
@@ -139,8 +139,8 @@ class Tap:
         entry: Fields,
         request: Message,
         ctx: RequestContext,
-        begin: Begin,
-    ) -> Begin:
+        handle: Handle,
+    ) -> Handle:
         """Wrap the handler in what the rules, the scout and a pause do to this request, if any."""
         is_from_client = ctx.client_id not in _INTERNAL_CLIENTS
         scout = self.scout
@@ -152,11 +152,10 @@ class Tap:
             if rules or scout or self.pause.is_on:
                 describe(entry)  # before a fault changes the request
                 _copy_records(request)
-                proceed = partial(_in_task, begin)
-                begin = partial(self._with_faults, api, rules, scout, refusals, entry, proceed)
+                handle = partial(self._with_faults, api, rules, scout, refusals, entry, handle)
         if self.rules and is_from_client and (ended := self._ended_by(api, ctx)):
-            begin = partial(self._after_ending, ended, partial(_in_task, begin))
-        return begin
+            handle = partial(self._after_ending, ended, handle)
+        return handle
 
     def _ended_by(self, api: Api, ctx: RequestContext) -> list[int]:
         return [
@@ -166,7 +165,7 @@ class Tap:
         ]
 
     async def _after_ending(
-        self, rule_ids: list[int], proceed: Handler, request: Message, ctx: RequestContext
+        self, rule_ids: list[int], proceed: Handle, request: Message, ctx: RequestContext
     ) -> Message | None:
         """End those of the rules that have had a hit, and then serve the lookup."""
         for each in rule_ids:
@@ -191,7 +190,7 @@ class Tap:
         scout: Scout | None,
         refusals: Refusals,
         entry: Fields,
-        proceed: Handler,
+        proceed: Handle,
         request: Message,
         ctx: RequestContext,
     ) -> Message | None:
@@ -261,7 +260,7 @@ class Tap:
         rule: FaultRule,
         refusals: Refusals,
         entry: Fields,
-        proceed: Handler,
+        proceed: Handle,
         ctx: RequestContext,
     ) -> None:
         """Refuse the matching parts, or raise CloseConnection, if the rule says so."""
@@ -314,10 +313,6 @@ def _copy_records(request: Message) -> None:
             for each in topic.partition_data:
                 if isinstance(each.records, memoryview):
                     each.records = memoryview(bytearray(each.records))
-
-
-def _in_task(begin: Begin, request: Message, ctx: RequestContext) -> Result:
-    return awaitable(begin(request, ctx))
 
 
 @contextmanager

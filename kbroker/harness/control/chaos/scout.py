@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Final
 
-from kbroker.broker.partitions.turns import ResponseTurns
+from kbroker.broker.partitions.turns import Turns
 from kbroker.harness.control.acknowledgements import SHARE_APIS, ranges_in
 from kbroker.harness.control.errors import ControlError
 from kbroker.harness.control.rules import READ_REPLICA_VERSION, FaultRule
@@ -182,7 +182,7 @@ async def _committed(group: str, services: Services) -> Offsets | None:
         require_stable=False,
         committed_end=partition.replica.high_watermark,
     )
-    response = await ResponseTurns().finish(steps)
+    response = await Turns().finish(steps)
     return None if response.error_code else _offsets(response.topics, services)
 
 

@@ -82,7 +82,7 @@ def waiting(
     path: DataPath, wanted: FetchRequest, version: int = LATEST
 ) -> Coroutine[object, object, FetchResponse]:
     result = fetch.handle(wanted, path.context(1, version))
-    assert inspect.iscoroutine(result)
+    assert inspect.isawaitable(result)
     return cast("Coroutine[object, object, FetchResponse]", result)
 
 

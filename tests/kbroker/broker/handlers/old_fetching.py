@@ -24,7 +24,7 @@ def path_as_3_9(directory):
 
 async def send(path, asked, version=3):
     result = fetch.handle(asked, path.context(1, version))
-    return await result if inspect.iscoroutine(result) else result
+    return await result if inspect.isawaitable(result) else result
 
 
 def append(partition, content, origin=Origin.CLIENT):

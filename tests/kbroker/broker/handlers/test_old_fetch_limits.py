@@ -12,7 +12,7 @@ import trio
 import trio.testing
 
 from kbroker.broker.handlers import fetch, old_fetch
-from kbroker.broker.partitions.turns import Work
+from kbroker.broker.partitions.turns import TURN_COST
 from kbroker.compat.kit import batches
 from kbroker.compat.kit.old_batches import OldRecord, wrapped
 from kbroker.storage.log_config import LogConfig
@@ -85,10 +85,8 @@ def test_headers_are_not_parsed_because_one_record_can_have_millions(monkeypatch
 
 
 def test_a_stream_of_empty_gzip_members_takes_several_turns():
-    conversion = Work(
-        incremental_compression.decompressed(Codec.GZIP, gzip.compress(b"") * 600, 100)
-    )
-    assert [conversion.take_turn(), conversion.take_turn()] == [False, True]
+    steps = incremental_compression.decompressed(Codec.GZIP, gzip.compress(b"") * 600, 100)
+    assert TURN_COST < sum(steps) < 2 * TURN_COST
 
 
 def test_a_stored_compressed_batch_of_format_1_is_parsed_one_message_in_each_step(monkeypatch):

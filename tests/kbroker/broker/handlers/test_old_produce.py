@@ -89,7 +89,7 @@ def test_messages_are_stored_as_one_batch_of_format_2_in_their_codec(path, magic
 async def test_a_large_request_is_converted_in_turns_to_the_codec_of_the_topic(path, name):
     partition = path.add("t", config=LogConfig(compression_type=name))
     result = handle(path, wrapped(1, Codec.SNAPPY, MANY))
-    assert inspect.iscoroutine(result)
+    assert inspect.isawaitable(result)
     with trio.testing.assert_checkpoints():
         await result
     header, records = stored(partition)
@@ -333,7 +333,7 @@ async def test_the_response_is_the_same_however_a_request_is_split(path, monkeyp
         *[("t", 2, WRONG_CRC), ("missing", 0, PLAIN), ("t", 0, PLAIN), ("u", 0, PLAIN)],
         *[("t", 2, PLAIN), ("t", 1, None), ("t", 0, WRONG_CRC), ("u", 0, PLAIN)],
     )
-    assert inspect.iscoroutine(result) == (part_entries <= 5)
+    assert inspect.isawaitable(result) == (part_entries <= 5)
     assert codes(await completed(result)) == [
         ("t", [(2, "NONE"), (0, "CORRUPT_MESSAGE"), (1, "INVALID_RECORD")]),
         ("missing", [(0, "UNKNOWN_TOPIC_OR_PARTITION")]),
@@ -408,7 +408,7 @@ async def test_a_request_that_is_cancelled_between_parts_leaves_no_wait_behind(
     monkeypatch.setattr(old_produce, "append", append_and_cancel)
     with trio.CancelScope() as scope:
         await handle_entries(path, *to_each(partitions), acks=-1)
-    assert list(map(inspect.getcoroutinestate, waits)) == [inspect.CORO_CLOSED]
+    assert [each._watch for each in waits] == [None]
 
 
 async def test_with_acks_0_and_flush_messages_1_the_parts_last_until_the_flush(

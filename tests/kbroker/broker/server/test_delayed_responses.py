@@ -9,7 +9,6 @@ import trio.testing
 from kbroker.broker.access_rules.call import guarded
 from kbroker.broker.apis import apis_of
 from kbroker.broker.handlers import fetch
-from kbroker.broker.requests.delayed import awaitable
 from kbroker.broker.requests.fetch_reader import FetchReader
 from kbroker.broker.server.connection import Connection
 from kbroker.broker.server.dispatch import Dispatcher
@@ -246,7 +245,7 @@ def serve_produce(leader, release, is_allowed):
 @pytest.mark.parametrize("is_allowed", [None, True])
 async def test_a_hook_can_wait_for_a_delayed_response_in_a_task(leader, release, is_allowed):
     async def hook(asked, ctx, begin):
-        response = await awaitable(begin(asked, ctx))
+        response = await begin(asked, ctx)
         response.throttle_time_ms = 7
         return response
 

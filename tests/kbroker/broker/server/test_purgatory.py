@@ -4,12 +4,12 @@ import pytest
 import trio
 import trio.testing
 
-from kbroker.broker.requests.delayed import Delayed
+from kbroker.broker.requests.delayed import DelayedOperation
 from kbroker.broker.server.held_responses import HELD_MAX, TURN_S
 from kbroker.broker.server.purgatory import STALE_DEADLINES_MAX, Purgatory
 
 
-class Parked(Delayed):
+class Parked(DelayedOperation):
     """A delayed response that is its own owner, and completes whenever it is resumed."""
 
     def __init__(self, purgatory, events, deadline_s=1000, *, is_due=False, sent=lambda: None):
@@ -19,8 +19,8 @@ class Parked(Delayed):
         self._purgatory, self._events, self._sent = purgatory, events, sent
         self.ticket = purgatory.add(self, self)
 
-    def resume(self, now_s, *, is_late):
-        self.resumed.append((now_s, is_late))
+    def resume(self, now_s, *, is_expired):
+        self.resumed.append((now_s, is_expired))
         self._purgatory.remove(self.ticket)
         self._events.append("r")
         return self._send
@@ -38,8 +38,8 @@ async def purgatory(nursery):
 async def test_each_response_is_resumed_once_at_its_own_deadline(purgatory, autojump_clock):
     parked = [Parked(purgatory, [], deadline_s) for deadline_s in (3, 1, 2, 2, 9, 4)]
     purgatory.remove(parked[1].ticket)
-    parked[4].hasten(2.5)
-    parked[5].hasten(8)
+    parked[4].expire_by(2.5)
+    parked[5].expire_by(8)
     await trio.sleep(20)
     assert [each.resumed for each in parked] == [
         [(3, True)],
@@ -102,7 +102,7 @@ async def test_deadlines_of_removed_responses_are_dropped_and_the_others_still_f
     purgatory, autojump_clock
 ):
     staying = [Parked(purgatory, [], deadline_s) for deadline_s in (7, 6, 9, 5)]
-    staying[2].hasten(3)
+    staying[2].expire_by(3)
     for _ in range(5 * STALE_DEADLINES_MAX):
         purgatory.remove(Parked(purgatory, []).ticket)
     assert len(purgatory._deadlines) < 2 * STALE_DEADLINES_MAX

@@ -12,7 +12,7 @@ import trio.testing
 from kbroker.broker.handlers.produce import refuse
 from kbroker.broker.partitions.turns import TURN_COST
 from kbroker.broker.requests.api import OPEN, Handler, serve
-from kbroker.broker.requests.delayed import Delayed
+from kbroker.broker.requests.delayed import DelayedOperation
 from kbroker.broker.requests.services import CloseConnection
 from kbroker.broker.server import dispatch
 from kbroker.broker.server.dispatch import Deferred, Dispatcher
@@ -72,18 +72,18 @@ async def echo_later(request, _ctx):
     return echo(request)
 
 
-class Ready(Delayed):
+class Ready(DelayedOperation):
     def __init__(self, request, _ctx):
         super().__init__(0)
         self._response = echo(request)
 
-    def is_complete(self, *, is_late):
+    def is_ready(self, *, is_expired):
         return True
 
-    def respond(self):
+    def on_complete(self):
         return self._response
 
-    def leave(self):
+    def stop_watching(self):
         pass
 
 

@@ -209,7 +209,7 @@ async def test_a_response_that_must_wait_longer_is_neither_due_nor_late(leader, 
     leader.tap.pause.set(is_held)
     await replicate(leader.partition, 1)
     assert pending.delayed.is_due
-    assert not pending.complete(is_late=is_held)
+    assert not pending.complete(is_expired=is_held)
     assert (pending.delayed.is_due, pending.delayed.deadline_s) == (False, deadline_s)
 
 

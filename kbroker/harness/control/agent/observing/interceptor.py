@@ -9,7 +9,6 @@ import logging
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
-from kbroker.broker.requests.delayed import awaitable
 from kbroker.client.connection import CLIENT_ID, LAUNCHER_CLIENT_ID, NODE_CLIENT_ID
 from kbroker.common.clock import monotonic_s
 from kbroker.common.security.principal import CONTROL
@@ -21,8 +20,7 @@ from .watch import GreetingWatch, Watch, follow
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from kbroker.broker.requests.api import Api, Begin
-    from kbroker.broker.requests.delayed import Delayed
+    from kbroker.broker.requests.api import Api, Handle
     from kbroker.broker.requests.results import Result
     from kbroker.broker.requests.services import RequestContext
     from kbroker.broker.server.dispatch import Intercept
@@ -70,22 +68,22 @@ class Interceptor:
         return partial(self._intercept, api.name, hook) if api.name in _WATCHES else hook
 
     def _intercept(
-        self, api: str, hook: Intercept, request: Any, ctx: RequestContext, begin: Begin
-    ) -> Result | Delayed[Any]:
+        self, api: str, hook: Intercept, request: Any, ctx: RequestContext, handle: Handle
+    ) -> Result:
         if ctx.connection.principal is CONTROL or ctx.client_id in _OWN_CLIENTS:
             if api == "LeaveGroup":
                 self._observer.add(Disturbed(Origin(monotonic_s()), request.group_id))
                 if ctx.client_id != CLIENT_ID:  # a command leaves only in its own name
                     self._observer.add(Evicted(Origin(monotonic_s()), request.group_id))
-            return hook(request, ctx, begin)
+            return hook(request, ctx, handle)
         if api in self._observer.unobserved:
-            return hook(request, ctx, begin)
+            return hook(request, ctx, handle)
         watch = _WATCHES[api](self._observer, request, ctx)
         self._guard(api, watch.arrived)
 
         def call() -> Result:
             try:
-                return awaitable(hook(request, ctx, partial(self._serve, api, watch, begin)))
+                return hook(request, ctx, partial(self._serve, api, watch, handle))
             finally:
                 self._guard(api, self._note_faults, api, watch)
 
@@ -100,12 +98,12 @@ class Interceptor:
         watch.faults = self._journal.newest(api)["faults"]
 
     def _serve(
-        self, api: str, watch: Watch[Any], begin: Begin, request: Any, ctx: RequestContext
+        self, api: str, watch: Watch[Any], handle: Handle, request: Any, ctx: RequestContext
     ) -> Result:
         served = self._guard(api, watch.serving, request)
         if served is None:
-            return awaitable(begin(request, ctx))
-        return follow(lambda: awaitable(begin(request, ctx)), partial(self._guard, api, served))
+            return handle(request, ctx)
+        return follow(lambda: handle(request, ctx), partial(self._guard, api, served))
 
     def _guard(self, api: str, step: Callable[..., Any], *arguments: Any) -> Any:
         """Return the result of a step of a watch, or None if the API is not observed any more."""

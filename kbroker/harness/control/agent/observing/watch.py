@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from types import CoroutineType
 from typing import TYPE_CHECKING, Any, ClassVar, Final, Generic, TypeAlias, TypeVar
 
 import trio
 
+from kbroker.broker.requests.results import AWAITABLE
 from kbroker.broker.requests.services import CloseConnection
 from kbroker.common.clock import monotonic_s
 from kbroker.harness.check.events import LOST, Failed, Fenced, Greeted, Origin, Place
@@ -120,7 +120,7 @@ def follow(call: Callable[[], Result], ended: Ended) -> Result:
     except Exception as error:
         ended(None, _failure(error))
         raise
-    if isinstance(result, CoroutineType):
+    if isinstance(result, AWAITABLE):
         return _follow_coroutine(result, ended)
     return _follow_response(result, ended)
 
