@@ -14,6 +14,7 @@ recovered.
 from __future__ import annotations
 
 import logging
+from operator import call
 from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.storage import file_names
@@ -23,6 +24,7 @@ from kbroker.storage.disk.delayed_deletion import Deletions
 from kbroker.storage.errors import CorruptFile, StorageError
 from kbroker.storage.log.flush import flush
 from kbroker.storage.log.lifecycle import release_descriptors
+from kbroker.storage.log.owner import DEFAULT_OWNER
 from kbroker.storage.log.partition_directory import PartitionDirectory
 from kbroker.storage.log.recovery_point import Durability
 from kbroker.storage.log.unified_log import Log
@@ -31,9 +33,11 @@ from kbroker.storage.segment.log_segments import Segments
 from .segment_loader import FoundSegments
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
     from random import Random
 
     from kbroker.storage.disk.interface import Disk
+    from kbroker.storage.log.owner import LogOwner
     from kbroker.storage.log_config import LogConfig
 
     from .clean_shutdown_sizes import ClosedLog
@@ -67,6 +71,8 @@ def open_log(
     deletions: Deletions | None = None,
     checkpoint_queue: dict[Log, None] | None = None,
     keeps_synced: bool = False,
+    owner: LogOwner = DEFAULT_OWNER,
+    spend_reserve_on: Callable[[Callable[[], object]], object] = call,
 ) -> Log:
     """Open or create the log in `directory` (`.../topic-3`).
 
@@ -99,6 +105,8 @@ def open_log(
         verified_topic_id=topic_id if is_identified else None,
         deletions=Deletions() if deletions is None else deletions,
         checkpoint_queue={} if checkpoint_queue is None else checkpoint_queue,
+        owner=owner,
+        spend_reserve_on=spend_reserve_on,
     )
     log.cleaned_to = cleaned_to
     _fit_to_segments(log)
@@ -221,6 +229,8 @@ class _Opening:
         verified_topic_id: bytes | None,
         deletions: Deletions,
         checkpoint_queue: dict[Log, None],
+        owner: LogOwner,
+        spend_reserve_on: Callable[[Callable[[], object]], object],
     ) -> Log:
         """Create the log from the prepared files, without a disk call."""
         assert self._epochs is not None
@@ -254,6 +264,8 @@ class _Opening:
             is_tail_known=self.is_new or self.is_recovered,
             epochs=self._epochs,
             producers=producers,
+            owner=owner,
+            spend_reserve_on=spend_reserve_on,
         )
 
     def _find_segments(self) -> None:

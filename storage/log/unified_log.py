@@ -16,7 +16,6 @@ from __future__ import annotations
 import logging
 from contextlib import contextmanager
 from functools import partial
-from operator import call
 from typing import TYPE_CHECKING, TypeVar
 
 from kbroker.storage import file_names
@@ -60,6 +59,7 @@ if TYPE_CHECKING:
     from kbroker.storage.segment.log_segments import Segments
     from kbroker.storage.segment.transaction_index import AbortedTransaction
 
+    from .owner import LogOwner
     from .partition_directory import PartitionDirectory
     from .reader import FetchSlice
     from .recovery_point import Durability
@@ -82,7 +82,6 @@ class Log:
         "directory",
         "durability",
         "epochs",
-        "free_descriptors",
         "is_tail_known",
         "last_append_bytes",
         "last_flush_ms",
@@ -91,8 +90,7 @@ class Log:
         "log_start_offset",
         "now_ms",
         "offline_error",
-        "on_reconciled",
-        "on_roll_postponed",
+        "owner",
         "partition",
         "segments",
         "spend_reserve_on",
@@ -117,6 +115,8 @@ class Log:
         is_tail_known: bool,
         epochs: LeaderEpochCache,
         producers: ProducerState | None,
+        owner: LogOwner,
+        spend_reserve_on: Callable[[Callable[[], object]], object],
     ) -> None:
         """Create a log from recovered state. If `producers` is None, it loads on demand.
 
@@ -143,17 +143,12 @@ class Log:
         self.offline_error: DiskError | None = None
         # Below this offset there is one record of each key (`cleaner`). None: it was not cleaned.
         self.cleaned_to: int | None = None
-        # Lets the partition fit its high watermark to the log (`reconcile`).
-        self.on_reconciled: Callable[[], None] | None = None
-        # Has the log flushed in the background. If it is None, an append syncs what a roll needs.
-        self.on_roll_postponed: Callable[[], None] | None = None
+        self.owner = owner
         self._roll_postponed_at = -1  # the log end offset at the last time
         # A cleaned segment that is not in place yet, but that crash recovery would swap in.
         self.swapped_in: LogSegment | None = None
-        # Makes other logs close descriptors, and returns True if any did.
-        self.free_descriptors: Callable[[], bool] = lambda: False
         # Runs a write that may use the disk space which the log directory holds back.
-        self.spend_reserve_on: Callable[[Callable[[], object]], object] = call
+        self.spend_reserve_on = spend_reserve_on
         self.ages = BY_TIMESTAMPS
         self._disk = disk
 
@@ -296,7 +291,7 @@ class Log:
             try:  # with_descriptors, inlined for speed
                 segment = self.write(batch, last_offset, timestamp, last_offset, now_ms, may_roll)
             except OutOfDescriptors:
-                if not self.free_descriptors():
+                if not self.owner.release_descriptors():
                     raise
                 segment = self.write(batch, last_offset, timestamp, last_offset, now_ms, may_roll)
             is_written = True
@@ -426,7 +421,7 @@ class Log:
                     segments, offset, max_bytes, end_offset, log_end_offset, cleaned_to, min_one
                 )
             except OutOfDescriptors:
-                if not self.free_descriptors():
+                if not self.owner.release_descriptors():
                     raise
                 return read_slice(
                     segments, offset, max_bytes, end_offset, log_end_offset, cleaned_to, min_one
@@ -497,9 +492,8 @@ class Log:
         if self.needs_epoch_save or self._roll_postponed_at == self.log_end_offset:
             active = self.segments.active
             fits = active.fits(last_offset) and active.size + append_bytes <= INT32_MAX
-            if fits and self.on_roll_postponed is not None:
+            if fits and self.owner.flush_soon():
                 self._roll_postponed_at = self.log_end_offset
-                self.on_roll_postponed()
                 return
             self.epochs.flush(self.log_end_offset)
         self.roll(now_ms, first_offset=first_offset)
@@ -538,7 +532,7 @@ class Log:
         try:
             return use()
         except OutOfDescriptors:
-            if not self.free_descriptors():
+            if not self.owner.release_descriptors():
                 raise
             return use()
 
@@ -584,7 +578,7 @@ class Log:
             epochs.assign(elected[0], end_offset, write=False)
 
     def reconcile(self, end_offset: int) -> bool:
-        """Fit the log's state to segments that end at `end_offset`, and tell its partition.
+        """Fit the log's state to segments that end at `end_offset`, and tell its owner.
 
         It runs whenever the log is opened or shortened, and no other code lowers these: the log
         start offset, the high watermark, the recovery point, the compacted part, the leader epochs
@@ -606,8 +600,7 @@ class Log:
         # An epoch at an unchanged end is that of a leader which has not written yet.
         drops_epochs = self.epochs.truncate_from_end(end_offset + (not is_shortened), write=False)
         self.epochs.truncate_from_start(self.log_start_offset)
-        if self.on_reconciled is not None:
-            self.on_reconciled()
+        self.owner.fit_to_log()
         if (producers := self.loaded_producers) is not None:
             if producers.map_end_offset > end_offset:
                 self.with_descriptors(partial(self.replay, producers))

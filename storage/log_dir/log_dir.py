@@ -28,6 +28,7 @@ from kbroker.storage.errors import CaseCollision, CorruptFile, DiskError, DiskFu
 from kbroker.storage.loader.clean_shutdown_sizes import ClosedLogs
 from kbroker.storage.loader.log_loader import open_log
 from kbroker.storage.log import lifecycle
+from kbroker.storage.log.owner import DEFAULT_OWNER
 
 from .offset_checkpoints import OffsetCheckpoints
 
@@ -39,6 +40,7 @@ if TYPE_CHECKING:
     from kbroker.storage.cleaner.cleanable_offsets import DirtyPart
     from kbroker.storage.cleaner.cleaner import Cleaning
     from kbroker.storage.disk.interface import DirectoryLock, Disk
+    from kbroker.storage.log.owner import LogOwner
     from kbroker.storage.log.unified_log import Log
     from kbroker.storage.log_config import LogConfig
 
@@ -186,6 +188,7 @@ class LogDir:
         topic_id: bytes | None = None,
         keeps_synced: bool = False,
         is_copy: bool = False,
+        owner: LogOwner = DEFAULT_OWNER,
     ) -> Log:
         """Open or create the partition's log. See `log_loader.open_log` for most options.
 
@@ -223,6 +226,7 @@ class LogDir:
                 is_identified=is_identified,
                 keeps_synced=keeps_synced,
                 is_copy=is_copy,
+                owner=owner,
             )
         except StorageError:
             if self._disk.is_dir(path):
@@ -268,6 +272,7 @@ class LogDir:
         now_ms: int,
         topic_id: bytes,
         start_offset: int = 0,
+        owner: LogOwner = DEFAULT_OWNER,
     ) -> Log:
         """Open the partition's future log, or create one at `start_offset`.
 
@@ -300,6 +305,7 @@ class LogDir:
                 topic_id=topic_id,
                 start_offset=start_offset,
                 is_copy=True,
+                owner=owner,
             )
         except StorageError:
             if is_new:
@@ -321,6 +327,7 @@ class LogDir:
         is_identified: bool = False,
         keeps_synced: bool = False,
         is_copy: bool = False,
+        owner: LogOwner = DEFAULT_OWNER,
     ) -> Log:
         """Open a log with its checkpointed offsets. `start_offset` is the default log start."""
         checkpoints = self.checkpoints
@@ -342,8 +349,9 @@ class LogDir:
             deletions=self.deletions,
             checkpoint_queue=checkpoints.queue,
             keeps_synced=keeps_synced,
+            owner=owner,
+            spend_reserve_on=self.reserve.spend_on,
         )
-        log.spend_reserve_on = self.reserve.spend_on
         is_committed = checkpoints.high_watermark(*key) >= log.log_end_offset
         if is_copy and not is_committed and not log.is_tail_known:
             log.verify_tail()  # it may have diverged, and only the right epochs can show that

@@ -9,6 +9,7 @@ from kbroker.storage.append_origin import Origin
 from kbroker.storage.loader.clean_shutdown_sizes import ClosedLog
 from kbroker.storage.loader.log_loader import open_log
 from kbroker.storage.log.follower_append import append_assigned
+from kbroker.storage.log.owner import DefaultOwner
 from kbroker.storage.log_config import LogConfig
 from kbroker.storage.record.batch import BatchHeader, Record, set_base_offset
 from kbroker.storage.record.builder import NewRecord, build_batch, build_marker
@@ -63,6 +64,7 @@ def open_at(
         recovery_point=recovery_point,
         log_start_offset=log_start_offset,
         keeps_synced=keeps_synced,
+        owner=DefaultOwner(),  # its own, so that a test may replace methods
     )
 
 

@@ -22,6 +22,7 @@ from kbroker.controller.topic_names import CLUSTER_METADATA
 from kbroker.storage.errors import CaseCollision, DiskError, DiskFull, OutOfDescriptors
 from kbroker.storage.file_names import STRAY_DIR
 from kbroker.storage.log.lifecycle import close, release_descriptors
+from kbroker.storage.log.owner import DefaultOwner
 
 from .error_log import ErrorLog
 from .failure_reports import FailureReports
@@ -55,7 +56,7 @@ class OfflineLogDir(Exception):
     """The requested log directory, or one that may hold the log, has failed."""
 
 
-class LogStore:
+class LogStore(DefaultOwner):
     """Opens, checkpoints and deletes the logs of one broker's partitions."""
 
     def __init__(
@@ -218,6 +219,7 @@ class LogStore:
                 now_ms=self._clock.wall_ms(),
                 topic_id=topic_id,
                 is_copy=is_copy,
+                owner=self,
             )
             try:
                 return self._with_descriptors(open_log)
@@ -257,6 +259,7 @@ class LogStore:
                 now_ms=self._clock.wall_ms(),
                 topic_id=partition.topic_id,
                 start_offset=log.log_start_offset,
+                owner=self,
             )
         )
 
@@ -290,13 +293,11 @@ class LogStore:
         if descriptors.is_short():
             self.release_descriptors()
         try:
-            log = open_log()
+            return open_log()
         except OutOfDescriptors:
             if not self.release_descriptors():
                 raise
-            log = open_log()
-        log.free_descriptors = self.release_descriptors
-        return log
+            return open_log()
 
     def release_descriptors(self) -> bool:
         """Close the file descriptors of some logs. Return True if any were open.

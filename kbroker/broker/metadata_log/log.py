@@ -18,6 +18,7 @@ from kbroker.storage.checkpoint.checkpoint_files import CLEAN_SHUTDOWN, PARTITIO
 from kbroker.storage.errors import CorruptBatch, CorruptFile, DiskError, InvalidRecord
 from kbroker.storage.log.flush import abandon_flush, begin_flush, finish_flush
 from kbroker.storage.log.follower_append import append_assigned
+from kbroker.storage.log.owner import DefaultOwner
 from kbroker.storage.log.retention import delete_old_segments
 from kbroker.storage.log.truncation import (
     increment_log_start_offset,
@@ -93,6 +94,7 @@ def open_metadata_log(
         now_ms=now_ms,
         topic_id=METADATA_TOPIC_ID,
         keeps_synced=True,
+        owner=_QuorumOwner(),
     )
     log = open_log()
     if not _ends_as_recorded(log):
@@ -145,6 +147,11 @@ def _ends_as_recorded(log: Log) -> bool:
     return log.log_end_offset == expected
 
 
+class _QuorumOwner(DefaultOwner):
+    def flush_soon(self) -> bool:
+        return True  # the quorum's driver flushes after every append
+
+
 class MetadataLog:
     """The quorum's ReplicatedLog over a storage Log. `recover` comes before anything else."""
 
@@ -152,7 +159,6 @@ class MetadataLog:
         self._disk = disk
         self._log_dir = log_dir
         self._log = log
-        log.on_roll_postponed = lambda: None  # the driver flushes after every append
         self._config = config
         self._path = log.directory.path
         self._snapshots: list[SnapshotId] = []

@@ -106,8 +106,7 @@ class Partition:
         self.log = log
         self.node_id = node_id
         self.high_watermark = log.clamp(high_watermark)
-        log.on_reconciled = self._fit_to_log
-        log.on_roll_postponed = self._flush_soon
+        log.owner = self
         self.offline = False
         # Set on a follower, whose leader must learn of these events.
         self.on_offline: Callable[[Partition], None] | None = None
@@ -316,9 +315,6 @@ class Partition:
             self.flushing = PendingFlush(written_end)
         self.request_flush(self)
 
-    def _flush_soon(self) -> None:
-        self.request_flush(self)
-
     def log_end_future(self) -> CommitFuture:
         """Return the future for the commit of all that the log holds now."""
         return CommitFuture(self._commits, self.log.log_end_offset - 1)
@@ -405,7 +401,21 @@ class Partition:
         if self._end_listeners:
             _tell(self._end_listeners, 0)  # followers hear of it with the next records
 
-    def _fit_to_log(self) -> None:
+    def low_watermark(self) -> int:
+        """Return the lowest log start offset among the live replicas."""
+        start = self.log.log_start_offset
+        return start if self.followers is None else self.followers.lowest_start(start)
+
+    def note_low_watermark(self) -> None:
+        """Complete the deletions whose offset the low watermark has reached."""
+        if self.deletions is not None:
+            self.deletions.release(self.low_watermark())
+            if self.deletions.watermark >= self.log.log_start_offset:
+                self.deletions = None
+
+    # --- LogOwner
+
+    def fit_to_log(self) -> None:
         """Keep this replica's offsets within a log that was shortened (`Log.reconcile`)."""
         log = self.log
         end_offset = log.log_end_offset
@@ -424,17 +434,12 @@ class Partition:
             if self.followers is not None:
                 self.followers.epoch_start = end_offset
 
-    def low_watermark(self) -> int:
-        """Return the lowest log start offset among the live replicas."""
-        start = self.log.log_start_offset
-        return start if self.followers is None else self.followers.lowest_start(start)
+    def flush_soon(self) -> bool:
+        self.request_flush(self)
+        return True
 
-    def note_low_watermark(self) -> None:
-        """Complete the deletions whose offset the low watermark has reached."""
-        if self.deletions is not None:
-            self.deletions.release(self.low_watermark())
-            if self.deletions.watermark >= self.log.log_start_offset:
-                self.deletions = None
+    def release_descriptors(self) -> bool:
+        return self._store.release_descriptors()
 
     # --- reading
 
@@ -547,8 +552,7 @@ class Partition:
     def replace_log(self, log: Log) -> None:
         """Switch to a caught-up copy of the log in another directory."""
         assert log.log_end_offset == self.log.log_end_offset, f"{log} is no copy of {self.log}"
-        self.log.on_reconciled, log.on_reconciled = None, self._fit_to_log
-        self.log.on_roll_postponed, log.on_roll_postponed = None, self._flush_soon
+        self.log.owner, log.owner = self._store, self
         self.log = log
         if self.is_leader:
             log.assign_epoch(self.leader_epoch)
@@ -559,7 +563,7 @@ class Partition:
     def remove(self) -> None:
         """Mark the replica as deleted and fail its waiters."""
         self.removed = True
-        self.log.on_reconciled = self.log.on_roll_postponed = None
+        self.log.owner = self._store
         self._release(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
 
     def _fail_waiting(self, why: ErrorCode) -> None:

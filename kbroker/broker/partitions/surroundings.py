@@ -8,6 +8,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Protocol
 
+from kbroker.storage.log.owner import LogOwner
+
 from .followers import ReplicaRules
 
 if TYPE_CHECKING:
@@ -33,7 +35,7 @@ class IsrKeeper(ReplicaRules, Protocol):
         ...
 
 
-class PartitionStore(Protocol):
+class PartitionStore(LogOwner, Protocol):
     """The part of `log_dirs.store.LogStore` that partitions use."""
 
     unsaved_high_watermarks: dict[Partition, None]
@@ -41,10 +43,6 @@ class PartitionStore(Protocol):
 
     on_full: Callable[[Partition], None]
     """Called when a replica cannot go on because the disk is full."""
-
-    def release_descriptors(self) -> bool:
-        """Have other logs close files, since this one could not open one."""
-        ...
 
     def report_failure(self, path: str) -> None:
         """Report that a log in this directory has failed."""

@@ -159,8 +159,8 @@ def test_truncation_retries_after_freeing_descriptors_when_it_runs_out(
     log = open_at(disk, replace(SMALL, segment_bytes=2 * ONE))
     for i in range(10):
         append(log, producer_id=7, sequence=i)
-    log.free_descriptors = lambda: release_descriptors(log) or True
-    log.free_descriptors()
+    log.owner.release_descriptors = lambda: release_descriptors(log) or True
+    log.owner.release_descriptors()
     disk.fail_next(operation, errno.EMFILE, file)
     for step in CUTS[cut](log):
         step()

@@ -419,7 +419,7 @@ def test_an_aborted_transaction_is_unstable_until_its_marker_and_is_then_indexed
 ) -> None:
     disk = new_disk()
     log = open_at(disk)
-    log.free_descriptors = lambda: True
+    log.owner.release_descriptors = lambda: True
     if descriptors != "enough":
         disk.fail_next("create", errno.EMFILE, file_names.TXN_INDEX)
     append(log)
@@ -452,7 +452,7 @@ def test_an_abort_marker_that_fails_for_lack_of_descriptors_is_indexed_once_on_r
         disk.fail_next("open", errno.EMFILE)
         return False
 
-    log.free_descriptors = finds_none
+    log.owner.release_descriptors = finds_none
     disk.fail_next("open", errno.EMFILE, file_names.LOG)
     with pytest.raises(OutOfDescriptors):
         log.append(abort_of(7), leader_epoch=0, now_ms=NOW_MS, origin=Origin.COORDINATOR)
@@ -482,7 +482,7 @@ def test_an_abort_marker_that_hits_a_full_disk_changes_neither_log_nor_index(fil
 def test_an_abort_marker_that_rolls_the_segment_reports_the_roll() -> None:
     disk = new_disk()
     log = open_at(disk)
-    log.free_descriptors = lambda: True
+    log.owner.release_descriptors = lambda: True
     batch = batch_of(producer_id=7, sequence=0, is_transactional=True)
     log.append(batch, leader_epoch=0, now_ms=NOW_MS)
     log.update_config(replace(SMALL, segment_bytes=len(batch)))

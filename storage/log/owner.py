@@ -1,0 +1,41 @@
+"""The calls that a log makes to the object that uses it.
+
+A log has one owner at a time. A broker's `LogStore` opens it, and a `Partition` owns it for as long
+as it is that partition's current log.
+"""
+
+from __future__ import annotations
+
+from typing import Final, Protocol
+
+
+class LogOwner(Protocol):
+    """Called in the middle of a log's operations, so it must not append or truncate."""
+
+    def fit_to_log(self) -> None:
+        """Lower the owner's offsets if the log has become shorter (`Log.reconcile`)."""
+        ...
+
+    def flush_soon(self) -> bool:
+        """Have the log flushed in the background. Return False if it must sync by itself."""
+        ...
+
+    def release_descriptors(self) -> bool:
+        """Have other logs close files, and return True if any did."""
+        ...
+
+
+class DefaultOwner:
+    """An owner that has no offsets, no background flushes and no other logs."""
+
+    def fit_to_log(self) -> None:
+        pass
+
+    def flush_soon(self) -> bool:
+        return False
+
+    def release_descriptors(self) -> bool:
+        return False
+
+
+DEFAULT_OWNER: Final = DefaultOwner()
