@@ -19,7 +19,6 @@ from functools import partial
 from typing import TYPE_CHECKING, TypeVar
 
 from kbroker.storage import file_names
-from kbroker.storage.append_origin import Origin
 from kbroker.storage.errors import (
     CorruptBatch,
     DiskError,
@@ -37,16 +36,13 @@ from kbroker.storage.producer.state_rebuild import replay_producers
 from kbroker.storage.record.batch import (
     INT32_MAX,
     NO_PRODUCER_ID,
-    TimestampType,
     pack_batch_start,
-    set_max_timestamp,
 )
 
 from .append_info import AppendInfo
 from .epoch_rebuild import add_missing_epochs, lacks_last_epoch
 from .reader import read_batches, read_slice
 from .record_ages import BY_TIMESTAMPS
-from .validator import prepare
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -54,7 +50,9 @@ if TYPE_CHECKING:
     from kbroker.storage.checkpoint.leader_epoch_cache import LeaderEpochCache
     from kbroker.storage.disk.interface import Disk
     from kbroker.storage.log_config import LogConfig
+    from kbroker.storage.producer.append_checks import ProducerAppendInfo
     from kbroker.storage.producer.transaction_verification import Verification
+    from kbroker.storage.record.batch import BatchHeader
     from kbroker.storage.segment.log_segment import LogSegment
     from kbroker.storage.segment.log_segments import Segments
     from kbroker.storage.segment.transaction_index import AbortedTransaction
@@ -63,6 +61,7 @@ if TYPE_CHECKING:
     from .partition_directory import PartitionDirectory
     from .reader import FetchSlice
     from .recovery_point import Durability
+    from .validator import ValidatedBatch
 
 T = TypeVar("T")
 
@@ -223,25 +222,22 @@ class Log:
 
     def append(
         self,
-        records: memoryview,
+        validated: ValidatedBatch,
         *,
         leader_epoch: int,
         now_ms: int,
-        origin: Origin = Origin.CLIENT,
         transaction_version: int = -1,
         verification: Verification | None = None,
         may_roll: bool = True,
     ) -> AppendInfo:
         """Append one batch as the leader, setting its offsets and epoch in place.
 
-        `origin` decides how `records` is validated. A read-only buffer is copied. See
-        `ProducerState.check_and_prepare` for `transaction_version` and `verification`. Without
-        `may_roll`, a producer's batch that needs a new segment raises RollDue, and can be retried.
+        A producer's retry is not written again, and returns the offsets of the first append. See
+        `ProducerState.check_and_prepare` for `transaction_version`, `verification` and its errors.
 
-        Raises RecordBatchTooLarge, DiskError, and the errors of `validator.prepare` and
-        `ProducerState.check_and_prepare`. Nothing is appended then. The log survives DiskFull, but
-        goes offline after any other exception during a write. Use `follower_append` for batches
-        that already have offsets.
+        Also raises RecordBatchTooLarge, DiskError, and without `may_roll` RollDue if the batch
+        needs a new segment. Nothing is appended then. The log survives DiskFull, but goes offline
+        after any other failure of a write. Use `follower_append` for batches that have offsets.
         """
         if self.offline_error is not None:
             raise self.offline_error
@@ -249,20 +245,19 @@ class Log:
             self.verify_tail()
         self.now_ms = now_ms
         first_offset = self.log_end_offset
-        prepared = prepare(records, self.config, now_ms, origin)
-        batch = prepared.batch
-        header = prepared.header
+        batch = validated.batch
+        header = validated.header
         size = len(batch)
         if size > self.config.segment_bytes:
             partition = f"{self.topic}-{self.partition}"
             raise RecordBatchTooLarge(size, partition, self.config.segment_bytes)
         last_offset = first_offset + header.last_offset_delta
-        before = self.segments.active
+        active_before = self.segments.active
         producer = None
         if header.producer_id != NO_PRODUCER_ID:
             checked = self.producers.check_and_prepare(
                 header,
-                origin,
+                validated.origin,
                 batch=batch,
                 transaction_version=transaction_version,
                 verification=verification,
@@ -277,12 +272,7 @@ class Log:
                 )
             producer = checked
             if producer.is_aborted:
-                aborted = self.producers.aborted_by(producer, last_offset)
-                if aborted is not None:
-                    timestamp = header.max_timestamp
-                    self.with_descriptors(
-                        partial(self.index_aborted, [aborted], size, timestamp, last_offset, now_ms)
-                    )
+                self._index_abort_marker(producer, header, last_offset, now_ms)
         pack_batch_start(batch, 0, first_offset, header.length, leader_epoch)
         is_written = False
         try:
@@ -312,10 +302,7 @@ class Log:
                 self.unindex_aborted(first_offset)
             raise
         except RollDue:
-            # Undo the changes that no producer may make, since the batch is validated again.
-            pack_batch_start(batch, 0, 0, header.length, leader_epoch)
-            set_max_timestamp(batch, TimestampType.CREATE_TIME, header.max_timestamp)
-            raise
+            raise  # nothing was written
         except Exception as error:
             # The write may be partly done, and the next batch must not reuse its offsets.
             self.fail(DiskError(self.directory.log_dir, f"an append ended in {error!r}"))
@@ -323,10 +310,21 @@ class Log:
         return AppendInfo(
             first_offset,
             last_offset,
-            prepared.append_time_ms,
+            validated.append_time_ms,
             self.log_start_offset,
-            segment is not before,
+            segment is not active_before,  # rolled
         )
+
+    def _index_abort_marker(
+        self, producer: ProducerAppendInfo, marker: BatchHeader, last_offset: int, now_ms: int
+    ) -> None:
+        """Index the transaction that a marker aborts, if the producer has one open."""
+        aborted = self.producers.aborted_by(producer, last_offset)
+        if aborted is not None:
+            size, timestamp = marker.size_bytes, marker.max_timestamp
+            self.with_descriptors(
+                partial(self.index_aborted, [aborted], size, timestamp, last_offset, now_ms)
+            )
 
     def index_aborted(
         self,

@@ -58,33 +58,50 @@ _CODECS = {
     "lz4": Codec.LZ4,
     "zstd": Codec.ZSTD,
 }
+_CLIENT = Origin.CLIENT  # looking up the member of an enum is slow
 _NO_KEY = "a compacted topic cannot accept a record without a key"
 
 
-class Prepared:
-    """A validated batch that needs only its base offset and leader epoch set in place.
+class ValidatedBatch:
+    """A batch that needs only its base offset and leader epoch set in place.
 
     `batch` is writable and exactly one batch. It is the caller's own buffer unless its size had to
     change. `append_time_ms` is the LogAppendTime stamp, or -1.
     """
 
-    __slots__ = ("append_time_ms", "batch", "header", "is_rebuilt")
+    __slots__ = ("append_time_ms", "batch", "header", "is_rebuilt", "origin")
 
     def __init__(
-        self, batch: memoryview, header: BatchHeader, append_time_ms: int, is_rebuilt: bool
+        self, batch: memoryview, header: BatchHeader, origin: Origin, is_rebuilt: bool
     ) -> None:
         self.batch = batch
         self.header = header
-        self.append_time_ms = append_time_ms
+        self.origin = origin
         self.is_rebuilt = is_rebuilt
+        self.append_time_ms = NO_TIMESTAMP
+
+    def set_append_time(self, now_ms: int) -> None:
+        """Stamp the batch with LogAppendTime."""
+        set_max_timestamp(self.batch, TimestampType.LOG_APPEND_TIME, now_ms)
+        self.header = BatchHeader(self.batch)
+        self.append_time_ms = now_ms
+
+    def renew_append_time(self, now_ms: int) -> None:
+        """Update a LogAppendTime stamp after a wait, to keep the log's timestamps in order."""
+        if self.append_time_ms != NO_TIMESTAMP:
+            self.set_append_time(now_ms)
+
+    def copy_buffer(self) -> None:
+        """Move the batch into a buffer of its own."""
+        self.batch = memoryview(bytearray(self.batch))
 
 
-def prepare(
+def validate(
     view: memoryview,
     config: LogConfig,
     now_ms: int,
     origin: Origin = Origin.CLIENT,
-) -> Prepared:
+) -> ValidatedBatch:
     """Validate the one batch in `view` for an append by CLIENT or COORDINATOR.
 
     Raises CorruptBatch, InvalidRecord, InvalidTimestamp, RecordTooLarge or UnsupportedCompression,
@@ -99,7 +116,7 @@ def prepare(
         view = _only_batch(view)
         size = len(view)
     attributes = header.attributes
-    is_client = origin is Origin.CLIENT
+    is_client = origin is _CLIENT
     if is_client and header.base_offset:
         raise InvalidRecord(f"the base offset of a batch must be 0, not {header.base_offset}")
     if size > config.max_message_bytes:
@@ -107,7 +124,7 @@ def prepare(
     if crc32c(view[ATTRIBUTES_AT:]) != header.crc:
         verify_crc(view)  # raises
     if not is_client and origin is Origin.VERBATIM:
-        return Prepared(view, header, NO_TIMESTAMP, False)
+        return ValidatedBatch(view, header, origin, False)
     count = header.record_count
     if header.last_offset_delta != count - 1 or count <= 0:
         raise _wrong_count(header)
@@ -115,13 +132,14 @@ def prepare(
         _check_producer(header)
     if view.readonly:
         view = memoryview(bytearray(view))
-    return _apply_config(view, header, config, now_ms, is_client)
+    return _apply_config(view, header, config, now_ms, origin)
 
 
 def _apply_config(
-    view: memoryview, header: BatchHeader, config: LogConfig, now_ms: int, is_client: bool
-) -> Prepared:
+    view: memoryview, header: BatchHeader, config: LogConfig, now_ms: int, origin: Origin
+) -> ValidatedBatch:
     """Check the records of a batch with a valid header, and rewrite it as the topic demands."""
+    is_client = origin is _CLIENT
     attributes = header.attributes
     codec_wanted = codec_id = attributes & CODEC_MASK
     if config.compression_type != PRODUCER and not attributes & CONTROL_MASK:
@@ -142,12 +160,13 @@ def _apply_config(
         elif codec_id and not is_sequential:
             raise InvalidRecord("the offset deltas of compressed records must be 0, 1, 2, ...")
     if config.message_timestamp_type == LOG_APPEND_TIME:
-        set_max_timestamp(view, TimestampType.LOG_APPEND_TIME, now_ms)
-        return Prepared(view, BatchHeader(view), now_ms, is_rebuilt)
+        validated = ValidatedBatch(view, header, origin, is_rebuilt)
+        validated.set_append_time(now_ms)
+        return validated
     if header.attributes & TIMESTAMP_TYPE_MASK or header.max_timestamp != max_timestamp:
         set_max_timestamp(view, TimestampType.CREATE_TIME, max_timestamp)
         header = BatchHeader(view)
-    return Prepared(view, header, NO_TIMESTAMP, is_rebuilt)
+    return ValidatedBatch(view, header, origin, is_rebuilt)
 
 
 def stored_codec(config: LogConfig, sent: Codec) -> Codec:

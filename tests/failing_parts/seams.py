@@ -46,7 +46,7 @@ NO_SEAMS: Final = {
     "string_hash": "is about the order of all",
     "topic_partition_hash": "is about the order of all",
 }
-_GUARDS: Final = {"refusal", "_refused"}
+_GUARDS: Final = {"refusal", "_refused", "_fail_partition"}
 # Records in the log are being replayed, and can no longer be refused.
 _REPLAYS: Final = ("MetadataImage.apply", "GroupShard.replay", "TransactionShard.replay_written")
 # The attributes that show which part an object concerns.

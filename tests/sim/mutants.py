@@ -251,13 +251,13 @@ MUTANTS = [
     Mutant(
         "a produce with acks=all is acknowledged before its record is on disk",
         "kbroker/broker/handlers/produce.py",
-        "if wait is not None:",
-        "if wait is not None and request.acks != ACKS_ALL:",
+        "if future is not None:",
+        "if future is not None and self._request.acks != -1:",
     ),
     Mutant(
         "the high watermark is above what is flushed",
         "kbroker/broker/partitions/partition.py",
-        "elif self.flushing is None:\n                self.advance(log.log_end_offset)",
+        "elif self.flushing is None:\n            self.advance(log.log_end_offset)",
         "self.advance(log.log_end_offset)",
     ),
     Mutant(

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from random import Random
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from kbroker.storage.append_origin import Origin
 from kbroker.storage.loader.clean_shutdown_sizes import ClosedLog
 from kbroker.storage.loader.log_loader import open_log
 from kbroker.storage.log.follower_append import append_assigned
 from kbroker.storage.log.owner import DefaultOwner
+from kbroker.storage.log.validator import validate
 from kbroker.storage.log_config import LogConfig
 from kbroker.storage.record.batch import BatchHeader, Record, set_base_offset
 from kbroker.storage.record.builder import NewRecord, build_batch, build_marker
@@ -102,6 +103,13 @@ def abort_of(producer_id: int, *, base_offset: int = 0) -> memoryview:
     return memoryview(marker)
 
 
+def append_batch(
+    log: Log, batch: memoryview, *, now_ms: int, origin: Origin = Origin.CLIENT, **options: Any
+) -> AppendInfo:
+    """Validate a batch and append it, as a leader does."""
+    return log.append(validate(batch, log.config, now_ms, origin), now_ms=now_ms, **options)
+
+
 def append(
     log: Log,
     count: int = 1,
@@ -120,7 +128,7 @@ def append(
         producer_id=producer_id,
         sequence=sequence,
     )
-    return log.append(batch, leader_epoch=leader_epoch, now_ms=now_ms)
+    return append_batch(log, batch, leader_epoch=leader_epoch, now_ms=now_ms)
 
 
 def fill(log: Log, batches: int, count: int = 1) -> None:

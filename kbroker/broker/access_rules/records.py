@@ -4,10 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Final, NoReturn
 
-from kbroker.broker.handlers.produce import TOPIC_IDS_VERSION
 from kbroker.broker.requests.results import amended, then
 from kbroker.broker.requests.services import CloseConnection
-from kbroker.broker.requests.transactional import has_transactional_batch
+from kbroker.broker.requests.transactional import TOPIC_IDS_VERSION, has_transactional_batch
 from kbroker.common.security.acl import AclOperation
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.produce import ProduceRequest, TopicProduceData, TopicProduceResponse

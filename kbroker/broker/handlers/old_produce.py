@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.broker.partitions.partition import ACKS_NONE
 from kbroker.broker.partitions.turns import Turns
+from kbroker.broker.requests.produce_checks import FORMAT_2_VERSION, NoBatch, NothingToAppend
 from kbroker.broker.requests.results import abandon, completed
 from kbroker.broker.requests.services import CloseConnection
 from kbroker.storage.errors import StorageError
@@ -27,7 +28,6 @@ from kbroker.wire.messages.produce import (
 )
 
 from . import produce
-from .produce import FORMAT_2_VERSION, NoBatch, NothingToAppend, append
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Iterator
@@ -36,7 +36,7 @@ if TYPE_CHECKING:
     from kbroker.storage.record.incremental_compression import Steps
     from kbroker.wire.messages.produce import TopicProduceResponse
 
-    from .produce import Answer
+    from .produce import ProduceResult
 
     _Entry = tuple[str, int, memoryview | None]  # topic, partition, records
 
@@ -54,7 +54,7 @@ class _Part(NamedTuple):
     is_full: bool
 
 
-def handle(request: ProduceRequest, ctx: RequestContext) -> Answer:
+def handle(request: ProduceRequest, ctx: RequestContext) -> ProduceResult:
     if ctx.api_version >= FORMAT_2_VERSION:
         return produce.handle(request, ctx)
     if ctx.is_wide:
@@ -72,10 +72,10 @@ async def _append_wide(request: ProduceRequest, ctx: RequestContext) -> ProduceR
 
 def _append_entries(
     request: ProduceRequest, entries: Iterator[_Entry], ctx: RequestContext
-) -> Answer:
+) -> ProduceResult:
     first = Turns().run(_next_part(request, entries, ctx))
     if isinstance(first, _Part) and not first.is_full:
-        return append(first.request, ctx, None)
+        return produce.handle(first.request, ctx)
     return _append_in_turns(request, entries, first, ctx)
 
 
@@ -147,7 +147,7 @@ async def _append_in_turns(
     ctx: RequestContext,
 ) -> ProduceResponse | None:
     """Append the first part and all later ones. Then wait for their replicas."""
-    answers: list[Answer] = []
+    results: list[ProduceResult] = []
     failure = None
     with ExitStack() as unawaited:
         unawaited.callback(abandon, first)
@@ -156,8 +156,8 @@ async def _append_in_turns(
             turns = Turns()
             while True:
                 try:
-                    answers.append(answer := append(part.request, ctx, None))
-                    unawaited.callback(abandon, answer)
+                    results.append(result := produce.handle(part.request, ctx))
+                    unawaited.callback(abandon, result)
                 except CloseConnection as error:  # with acks=0, the other parts are still appended
                     failure = failure or error
                 if not part.is_full:
@@ -166,9 +166,9 @@ async def _append_in_turns(
                 part = await turns.finish(_next_part(request, entries, ctx))
         # The timeout of each part began with its append, so waiting in order does not add them up.
         responses = []
-        for answer in answers:
+        for result in results:
             try:
-                responses.append(await completed(answer))
+                responses.append(await completed(result))
             except CloseConnection as error:  # a later part may still have to roll
                 failure = failure or error
     if failure is not None:

@@ -5,7 +5,8 @@ A leader's high watermark follows its own log end, or the flushed part of the lo
 while the ISR is smaller than `min.insync.replicas`. A follower's high watermark is what its leader
 says. It moves up only in `advance`.
 
-Each write returns its own future (`commit_queue.py`). There is no way to wait for a bare offset.
+A Produce calls `validate`, `append_validated` and `acks_future`. The broker's own writers call
+`append`. A write's future belongs to the leadership in which it was made (`commit_queue.py`).
 
 Three jobs are functions of modules above this one: `isr_upkeep` tracks a leader's followers,
 `following` writes a follower's log, and `deletion` serves DeleteRecords.
@@ -24,6 +25,7 @@ from kbroker.storage.errors import (
     OutOfDescriptors,
     is_out_of_space,
 )
+from kbroker.storage.log.validator import validate
 from kbroker.storage.record.batch import INT64_MAX
 from kbroker.wire.errors import ErrorCode, RequestError
 
@@ -40,6 +42,7 @@ if TYPE_CHECKING:
     from kbroker.storage.log.append_info import AppendInfo
     from kbroker.storage.log.reader import FetchSlice
     from kbroker.storage.log.unified_log import Log
+    from kbroker.storage.log.validator import ValidatedBatch
     from kbroker.storage.log_config import LogConfig
     from kbroker.storage.producer.transaction_verification import Verification
 
@@ -252,30 +255,34 @@ class Partition:
 
     # --- writing
 
-    def append(
-        self,
-        records: memoryview,
-        now_ms: int,
-        origin: Origin,
-        verification: Verification | None = None,
-        acks: int = ACKS_ALL,
-        transaction_version: int = -1,
-        may_roll: bool = True,
-        flushes_rolled: bool = True,
-    ) -> tuple[AppendInfo, CommitFuture | None]:
-        """Append a batch as the leader.
+    def validate(self, records: memoryview, now_ms: int, origin: Origin) -> ValidatedBatch:
+        """Check one batch against the topic's config. Raises the errors of `validator.validate`."""
+        try:
+            return validate(records, self.log.config, now_ms, origin)
+        except DecompressedBatchTooLarge as error:
+            # librdkafka does not show the message in the response.
+            self._store.report_trouble(f"{self} refuses a batch", error)
+            raise
 
-        Returns its offsets and the future for what `acks` demands, or None if that holds already.
-        Raises StorageError if nothing was written, such as RollDue without `may_roll`. Without
-        `flushes_rolled`, the caller requests the flush of a finished segment.
+    def append_validated(
+        self,
+        batch: ValidatedBatch,
+        now_ms: int,
+        verification: Verification | None,
+        transaction_version: int = -1,
+        *,
+        may_roll: bool,
+    ) -> AppendInfo:
+        """Append a batch as the leader, move the high watermark, and wake waiting fetches.
+
+        Raises the errors of `Log.append`. After a roll, the caller must call `flush_soon`.
         """
         log = self.log
         try:
             info = log.append(
-                records,
+                batch,
                 leader_epoch=self.leader_epoch,
                 now_ms=now_ms,
-                origin=origin,
                 transaction_version=transaction_version,
                 verification=verification,
                 may_roll=may_roll,
@@ -283,31 +290,53 @@ class Partition:
         except DiskError as error:
             self.note_failure(error)
             raise
-        except DecompressedBatchTooLarge as error:
-            # librdkafka does not show the message in the response.
-            self._store.report_trouble(f"{self} refuses a batch", error)
-            raise
-        if not info.duplicate:
-            if (counts := self.counts) is not None:
-                counts.bytes_in += log.last_append_bytes
-                counts.records_in += info.last_offset - info.first_offset + 1
-            flush_messages = log.config.flush_messages
-            if flush_messages < INT64_MAX and log.unflushed_records >= flush_messages:
-                self.begin_flush(info.first_offset)
-            elif self.followers is not None:
-                self.settle()
-            elif self.flushing is None:
-                self.advance(log.log_end_offset)
-            if info.rolled and flushes_rolled:
-                self.request_flush(self)  # the finished segment, in the background
-            if self._end_listeners:
-                _tell(self._end_listeners, log.last_append_bytes)
+        if info.duplicate:
+            return info
+        if (counts := self.counts) is not None:
+            counts.bytes_in += log.last_append_bytes
+            counts.records_in += info.last_offset - info.first_offset + 1
+        flush_messages = log.config.flush_messages
+        if flush_messages < INT64_MAX and log.unflushed_records >= flush_messages:
+            self.begin_flush(info.first_offset)  # the high watermark moves after the flush
+        elif self.followers is not None:
+            self.settle()  # the high watermark moves now only if the leader is alone in the ISR
+        elif self.flushing is None:
+            self.advance(log.log_end_offset)
+        if self._end_listeners:
+            _notify(self._end_listeners, log.last_append_bytes)
+        return info
+
+    def acks_future(self, appended: AppendInfo, acks: int) -> CommitFuture | None:
+        """Return the future that a producer must wait for, or None if `acks` is satisfied.
+
+        Call it right after the append, with no await in between, since the leader may change.
+        """
         if acks == ACKS_ALL:
-            if info.last_offset >= self.high_watermark:
-                return info, CommitFuture(self._commits, info.last_offset)
+            if appended.last_offset >= self.high_watermark:
+                return CommitFuture(self._commits, appended.last_offset)
         elif self.flushing is not None:
-            return info, self.flushing.add_write(info.last_offset)
-        return info, None
+            return self.flushing.add_write(appended.last_offset)
+        return None
+
+    def append(
+        self,
+        records: memoryview,
+        now_ms: int,
+        origin: Origin,
+        verification: Verification | None = None,
+        transaction_version: int = -1,
+    ) -> CommitFuture:
+        """Validate and append a batch in one step, and return the future for its commit.
+
+        Raises StorageError if nothing was written.
+        """
+        batch = self.validate(records, now_ms, origin)
+        info = self.append_validated(
+            batch, now_ms, verification, transaction_version, may_roll=True
+        )
+        if info.rolled:
+            self.flush_soon()
+        return CommitFuture(self._commits, info.last_offset)
 
     def begin_flush(self, written_end: int) -> None:
         """Hold back the records from `written_end` on until they are flushed."""
@@ -330,15 +359,14 @@ class Partition:
         Raises RequestError or StorageError if nothing was written.
         """
         self.check_leader(-1)
-        info, future = self.append(memoryview(batch), now_ms, Origin.COORDINATOR, verification)
-        return future or CommitFuture(self._commits, info.last_offset)
+        return self.append(memoryview(batch), now_ms, Origin.COORDINATOR, verification)
 
     def append_marker(
         self, marker: bytearray, now_ms: int, transaction_version: int
     ) -> CommitFuture:
         """Append a transaction marker. Returns and raises like `append_local`."""
         self.check_leader(-1)
-        info, future = self.append(
+        future = self.append(
             memoryview(marker), now_ms, Origin.COORDINATOR, transaction_version=transaction_version
         )
         # Reads do this too, but without readers completed transactions would pile up.
@@ -346,7 +374,7 @@ class Partition:
         if self.followers is None:
             # A read_committed consumer may have gained more than this batch.
             self.wake_consumers(UNCOUNTED_BYTES)
-        return future or CommitFuture(self._commits, info.last_offset)
+        return future
 
     def begin_verification(
         self, producer_id: int, epoch: int, sequence: int, *, bumps_epoch: bool, now_ms: int
@@ -397,9 +425,9 @@ class Partition:
             # Where there are other replicas, one step may take in several appends.
             is_alone = self.followers is None and self.is_leader
             appended_bytes = self.log.last_append_bytes if is_alone else UNCOUNTED_BYTES
-            _tell(self._listeners, appended_bytes)
+            _notify(self._listeners, appended_bytes)
         if self._end_listeners:
-            _tell(self._end_listeners, 0)  # followers hear of it with the next records
+            _notify(self._end_listeners, 0)  # followers hear of it with the next records
 
     def low_watermark(self) -> int:
         """Return the lowest log start offset among the live replicas."""
@@ -497,16 +525,16 @@ class Partition:
 
     def wake(self, appended_bytes: int | None = None) -> None:
         """Wake waiting fetches. None makes them respond, and 0 only signals a new log start."""
-        _tell(self._listeners, appended_bytes)
-        _tell(self._end_listeners, appended_bytes)
+        _notify(self._listeners, appended_bytes)
+        _notify(self._end_listeners, appended_bytes)
 
     def wake_consumers(self, appended_bytes: int) -> None:
         """Tell the waiting fetches of consumers how many bytes they have gained."""
-        _tell(self._listeners, appended_bytes)
+        _notify(self._listeners, appended_bytes)
 
     def wake_followers(self) -> None:
         """Make the waiting fetches of followers respond."""
-        _tell(self._end_listeners, None)
+        _notify(self._end_listeners, None)
 
     def start_moved(self) -> None:
         """Notify listeners and the fetcher that retention has advanced the log start offset."""
@@ -582,6 +610,6 @@ class Partition:
         self.wake(None)
 
 
-def _tell(listeners: dict[PartitionListener, None], appended_bytes: int | None) -> None:
+def _notify(listeners: dict[PartitionListener, None], appended_bytes: int | None) -> None:
     for listener in listeners:
         listener.progress(appended_bytes)

@@ -30,7 +30,7 @@ TOPIC_IDS_VERSION: Final = 13
 ADD_PARTITIONS_BROKERS_VERSION: Final = 4
 
 # Transient errors that producers may not retry, unlike NOT_ENOUGH_REPLICAS.
-_PASSING: Final = frozenset(
+_TRANSIENT: Final = frozenset(
     (
         ErrorCode.NETWORK_EXCEPTION,
         ErrorCode.COORDINATOR_LOAD_IN_PROGRESS,
@@ -42,11 +42,11 @@ _PASSING: Final = frozenset(
 )
 
 
-class NotAdmitted(RequestError):
+class VerificationFailed(RequestError):
     """A verification error whose message is sent to the producer."""
 
 
-class Admitted:
+class VerifiedPartitions:
     """The verification results for the partitions of a transactional Produce."""
 
     __slots__ = ("_refused", "verifications")
@@ -68,7 +68,9 @@ class Admitted:
             raise RequestError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
 
 
-def admit(request: ProduceRequest, ctx: RequestContext) -> Admitted | Coroutine[Any, Any, Admitted]:
+def verify_transaction(
+    request: ProduceRequest, ctx: RequestContext
+) -> VerifiedPartitions | Coroutine[Any, Any, VerifiedPartitions]:
     """Verify a request's transactional batches. Raises RequestError if the whole request fails.
 
     The records are copied before a coroutine is returned, because the connection reuses its buffer.
@@ -78,7 +80,7 @@ def admit(request: ProduceRequest, ctx: RequestContext) -> Admitted | Coroutine[
     adds = version >= ADDING_PRODUCE_VERSION
     verifies = adds or ctx.services.config.transaction_partition_verification_enable
     now_ms = ctx.services.clock.wall_ms()
-    admitted = Admitted()
+    verified = VerifiedPartitions()
     asked: dict[TopicPartition, Partition] = {}
     producers: dict[ProducerAndEpoch, None] = {}
     for topic in request.topic_data:
@@ -95,7 +97,7 @@ def admit(request: ProduceRequest, ctx: RequestContext) -> Admitted | Coroutine[
             producers[producer] = None
             if not verifies:
                 # A verification that no append ends would refuse the producer's later sequences.
-                admitted.verifications[partition] = None
+                verified.verifications[partition] = None
                 continue
             try:
                 verification = partition.begin_verification(
@@ -103,37 +105,39 @@ def admit(request: ProduceRequest, ctx: RequestContext) -> Admitted | Coroutine[
                 )
             except Exception as error:
                 what = f"a transactional Produce to {partition}"
-                admitted.refuse(partition, refusal(error, what))
+                verified.refuse(partition, refusal(error, what))
                 continue
-            admitted.verifications[partition] = verification
+            verified.verifications[partition] = verification
             if verification is not HAS_BEGUN:
                 asked[partition.topic, partition.index] = partition
     if len(producers) > 1:
         raise RequestError(ErrorCode.INVALID_PRODUCER_ID_MAPPING)
     if not asked:
-        return admitted
+        return verified
     (producer,) = producers
     entry = Entry(request.transactional_id, producer, list(asked), adds)
     codes = ctx.services.transaction_gate.enter(entry)
 
-    def told(codes: Codes) -> Admitted:
+    def apply_codes(codes: Codes) -> VerifiedPartitions:
         for key, partition in asked.items():
             code = codes.get(key, ErrorCode.NONE)
             if code is not ErrorCode.NONE:
-                admitted.refuse(partition, _refusal(code, version))
-        return admitted
+                verified.refuse(partition, _refusal(code, version))
+        return verified
 
     if isinstance(codes, dict):
-        return told(codes)
+        return apply_codes(codes)
     for topic in request.topic_data:
         for data in topic.partition_data:
             if isinstance(data.records, memoryview):
                 data.records = memoryview(bytearray(data.records))
-    return _later(codes, told)  # type: ignore[arg-type]
+    return _later(codes, apply_codes)  # type: ignore[arg-type]
 
 
-async def _later(codes: Coroutine[Any, Any, Codes], told: Callable[[Codes], Admitted]) -> Admitted:
-    return told(await codes)
+async def _later(
+    codes: Coroutine[Any, Any, Codes], apply_codes: Callable[[Codes], VerifiedPartitions]
+) -> VerifiedPartitions:
+    return apply_codes(await codes)
 
 
 def has_transactional_batch(request: ProduceRequest) -> bool:
@@ -157,11 +161,11 @@ def _refusal(code: ErrorCode, version: int) -> RequestError:
     if code is ErrorCode.TRANSACTION_ABORTABLE and version < ADDING_PRODUCE_VERSION - 1:
         code = ErrorCode.INVALID_TXN_STATE
     if code is ErrorCode.INVALID_TXN_STATE:
-        return NotAdmitted(code, "Partition was not added to the transaction")
-    if code in _PASSING or (
+        return VerificationFailed(code, "Partition was not added to the transaction")
+    if code in _TRANSIENT or (
         code is ErrorCode.CONCURRENT_TRANSACTIONS and version < ADDING_PRODUCE_VERSION
     ):
-        return NotAdmitted(
+        return VerificationFailed(
             ErrorCode.NOT_ENOUGH_REPLICAS,
             "Unable to verify the partition has been added to the transaction. "
             f"Underlying error: {code.name}",

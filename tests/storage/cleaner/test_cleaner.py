@@ -38,7 +38,7 @@ from kbroker.storage.record.builder import NewRecord, build_batch, build_marker
 from kbroker.storage.record.compression import Codec
 from tests.sim.disk import PowerLoss
 from tests.storage.compacting import COMPACT, HOUR_MS, clean, finish, left
-from tests.storage.logs import NOW_MS, append, new_disk, open_at
+from tests.storage.logs import NOW_MS, append, append_batch, new_disk, open_at
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator, Iterator
@@ -161,7 +161,7 @@ class World:
             self._append(memoryview(marker), Origin.COORDINATOR)
 
     def _append(self, batch: memoryview, origin: Origin) -> int:
-        info = self.log.append(batch, leader_epoch=0, now_ms=self.now_ms, origin=origin)
+        info = append_batch(self.log, batch, leader_epoch=0, now_ms=self.now_ms, origin=origin)
         return info.first_offset
 
     def check(self) -> None:
@@ -247,8 +247,12 @@ def write(log: Log, *records: tuple[bytes | None, bytes | None], producer_id: in
             base_sequence=-1 if producer_id < 0 else sequence,
             is_transactional=producer_id >= 0,
         )
-        log.append(
-            memoryview(bytearray(batch)), leader_epoch=0, now_ms=NOW_MS, origin=Origin.COORDINATOR
+        append_batch(
+            log,
+            memoryview(bytearray(batch)),
+            leader_epoch=0,
+            now_ms=NOW_MS,
+            origin=Origin.COORDINATOR,
         )
 
 
@@ -256,7 +260,7 @@ def end(log: Log, producer_id: int, *, is_commit: bool) -> None:
     marker = build_marker(
         producer_id, 0, is_commit=is_commit, coordinator_epoch=0, timestamp=NOW_MS
     )
-    log.append(memoryview(marker), leader_epoch=0, now_ms=NOW_MS, origin=Origin.COORDINATOR)
+    append_batch(log, memoryview(marker), leader_epoch=0, now_ms=NOW_MS, origin=Origin.COORDINATOR)
 
 
 @pytest.mark.parametrize(
@@ -277,7 +281,7 @@ def test_a_compacted_batch_takes_its_base_timestamp_from_its_first_record_or_its
         NewRecord(NOW_MS - 300, b"b", b"1"),
         NewRecord(NOW_MS - 500, b"a", last_value),
     ]
-    log.append(memoryview(build_batch(written)), leader_epoch=0, now_ms=NOW_MS)
+    append_batch(log, memoryview(build_batch(written)), leader_epoch=0, now_ms=NOW_MS)
     log.roll(NOW_MS)
     assert clean(disk, log, NOW_MS)
     (batch,) = log.batches(0)
@@ -395,7 +399,7 @@ def test_no_max_timestamp_offset_is_found_if_compaction_emptied_its_batch() -> N
     newest = build_batch(
         [NewRecord(NOW_MS + 1, b"a", b"1")], producer_id=7, producer_epoch=0, base_sequence=0
     )
-    log.append(memoryview(bytearray(newest)), leader_epoch=0, now_ms=NOW_MS)
+    append_batch(log, memoryview(bytearray(newest)), leader_epoch=0, now_ms=NOW_MS)
     write(log, (b"a", b"2"))
     log.roll(NOW_MS)
     assert clean(disk, log, NOW_MS)
@@ -595,7 +599,7 @@ def test_timestamp_searches_find_the_first_record_of_a_compacted_segment() -> No
     log = open_at(disk, COMPACT)
     for key, timestamp in ((b"a", NOW_MS + 2), (b"b", NOW_MS), (b"c", NOW_MS + 1)):
         batch = build_batch([NewRecord(timestamp, key, b"1")])
-        log.append(memoryview(bytearray(batch)), leader_epoch=0, now_ms=NOW_MS)
+        append_batch(log, memoryview(bytearray(batch)), leader_epoch=0, now_ms=NOW_MS)
     log.roll(NOW_MS)
     assert clean(disk, log, NOW_MS)
     first = TimestampOffset(0, NOW_MS + 2, 0)
@@ -608,7 +612,7 @@ def test_a_segment_emptied_by_compaction_keeps_its_age() -> None:
     log = open_at(disk, COMPACT)
     write(log, *((b"a", b"v" * 1300) for _ in range(3)))
     batch = build_batch([NewRecord(NOW_MS + 1, b"b", b"1")])
-    log.append(memoryview(bytearray(batch)), leader_epoch=0, now_ms=NOW_MS)
+    append_batch(log, memoryview(bytearray(batch)), leader_epoch=0, now_ms=NOW_MS)
     disk.now_ms = NOW_MS + HOUR_MS
     assert clean(disk, log, disk.now_ms)
     assert [segment.size > 0 for segment in log.segments] == [False, True, True]

@@ -32,6 +32,7 @@ from kbroker.storage.log_dir.startup import open_log_dir
 from kbroker.storage.record.batch import BatchHeader
 from kbroker.storage.record.builder import NewRecord, build_batch
 from tests.sim.disk import PowerLoss, SimDisk
+from tests.storage.logs import append_batch
 
 if TYPE_CHECKING:
     from kbroker.storage.log.unified_log import Log
@@ -143,7 +144,9 @@ class World:
             sequence + count - 1 if producer_id >= 0 else -1,
         )
         self.doubtful = appended
-        info = self.log.append(memoryview(batch), leader_epoch=self.epoch, now_ms=self.now_ms)
+        info = append_batch(
+            self.log, memoryview(batch), leader_epoch=self.epoch, now_ms=self.now_ms
+        )
         assert (info.first_offset, info.last_offset) == (self.end, self.end + count - 1)
         assert not info.duplicate
         self.doubtful = None
@@ -353,7 +356,7 @@ def test_a_failed_disk_call_takes_the_log_offline_and_leaves_it_valid(seed: int)
         if world.log.is_offline:
             batch = build_batch([NewRecord(world.now_ms, None, b"")])
             with pytest.raises(DiskError):
-                world.log.append(memoryview(batch), leader_epoch=0, now_ms=world.now_ms)
+                append_batch(world.log, memoryview(batch), leader_epoch=0, now_ms=world.now_ms)
             with pytest.raises(DiskError):
                 begin_flush(world.log)
         world.recover()

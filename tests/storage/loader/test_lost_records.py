@@ -26,6 +26,7 @@ from tests.storage.logs import (
     NOW_MS,
     abort_of,
     append,
+    append_batch,
     base_offsets,
     batch_of,
     new_disk,
@@ -243,7 +244,9 @@ def test_that_recovery_reopens_no_transaction_of_deleted_segments_whose_marker_i
     log.roll(NOW_MS)
     if is_committed:
         marker = build_marker(7, 0, is_commit=True, coordinator_epoch=0, timestamp=NOW_MS)
-        log.append(memoryview(marker), leader_epoch=0, now_ms=NOW_MS, origin=Origin.COORDINATOR)
+        append_batch(
+            log, memoryview(marker), leader_epoch=0, now_ms=NOW_MS, origin=Origin.COORDINATOR
+        )
     increment_log_start_offset(log, 1)
     delete_old_segments(log, NOW_MS)
     for now_ms in range(NOW_MS, NOW_MS + 8 * HOUR_MS, 2 * HOUR_MS):

@@ -24,7 +24,7 @@ from kbroker.storage.record.batch import BatchHeader, set_base_offset, set_leade
 from kbroker.storage.record.builder import NewRecord, build_batch, build_marker
 from tests.storage.compacting import COMPACT, HOUR_MS, clean
 from tests.storage.log_dirs import ID, start
-from tests.storage.logs import NOW_MS, new_disk
+from tests.storage.logs import NOW_MS, append_batch, new_disk
 
 SEEDS = int(os.environ.get("KBROKER_RESTART_SEEDS", "30"))
 STEPS = 150
@@ -77,8 +77,8 @@ class History:
         """Append a batch as the leader, or as a follower whose leader may have compacted some."""
         batch, log = memoryview(bytearray(batch)), self.log
         if self.epoch % 3:
-            log.append(
-                batch, leader_epoch=self.epoch, now_ms=self.now_ms, origin=Origin.COORDINATOR
+            append_batch(
+                log, batch, leader_epoch=self.epoch, now_ms=self.now_ms, origin=Origin.COORDINATOR
             )
             return
         skipped = (

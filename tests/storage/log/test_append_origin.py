@@ -6,7 +6,7 @@ import pytest
 
 from kbroker.storage.append_origin import Origin
 from kbroker.storage.errors import InvalidRecord
-from kbroker.storage.log.validator import prepare
+from kbroker.storage.log.validator import validate
 from kbroker.storage.log_config import LogConfig
 from kbroker.storage.record.builder import NewRecord, build_batch
 
@@ -20,7 +20,7 @@ def test_only_coordinators_write_control_records() -> None:
     control = build_batch(
         [NewRecord(1, b"k", None)], is_control=True, producer_id=1, producer_epoch=0
     )
-    prepared = prepare(memoryview(control), LogConfig(), 1, origin=Origin.COORDINATOR)
-    assert prepared.batch == control
+    validated = validate(memoryview(control), LogConfig(), 1, origin=Origin.COORDINATOR)
+    assert validated.batch == control
     with pytest.raises(InvalidRecord, match="control"):
-        prepare(memoryview(control), LogConfig(), 1, origin=Origin.CLIENT)
+        validate(memoryview(control), LogConfig(), 1, origin=Origin.CLIENT)

@@ -19,6 +19,7 @@ from tests.storage.logs import (
     NOW_MS,
     SMALL,
     append,
+    append_batch,
     new_disk,
     open_at,
 )
@@ -31,7 +32,7 @@ def test_the_first_record_at_or_after_a_timestamp_is_found_within_its_batch(code
     for base in range(0, 8, 2):
         new = [NewRecord(stamp, None, b"v" * 50) for stamp in stamps[base : base + 2]]
         batch = memoryview(build_batch(new, codec=codec))
-        log.append(batch, leader_epoch=base // 4, now_ms=NOW_MS)
+        append_batch(log, batch, leader_epoch=base // 4, now_ms=NOW_MS)
     for wanted in range(90, 301):
         offset = next(i for i, stamp in enumerate(stamps) if stamp >= wanted)
         expected = TimestampOffset(offset, stamps[offset], offset // 4)
@@ -53,7 +54,7 @@ def test_a_search_by_timestamp_begins_at_the_log_start() -> None:
 def test_a_search_by_timestamp_ignores_a_newer_record_of_its_batch_below_the_log_start() -> None:
     log = open_at(new_disk())
     batch = build_batch([NewRecord(stamp, None, b"v") for stamp in (900, 100, 500)])
-    log.append(memoryview(batch), leader_epoch=0, now_ms=NOW_MS)
+    append_batch(log, memoryview(batch), leader_epoch=0, now_ms=NOW_MS)
     increment_log_start_offset(log, 1)
     assert offset_for_timestamp(log, 400) == TimestampOffset(2, 500, 0)
 
@@ -86,7 +87,7 @@ def test_a_timestamp_search_raises_at_an_oversized_record_in_a_compressed_batch(
 ) -> None:
     log = open_at(new_disk())
     new = [NewRecord(100, None, b"a"), NewRecord(300, None, b"b" * 200), NewRecord(300, None, b"c")]
-    log.append(memoryview(build_batch(new, codec=codec)), leader_epoch=0, now_ms=NOW_MS)
+    append_batch(log, memoryview(build_batch(new, codec=codec)), leader_epoch=0, now_ms=NOW_MS)
     append(log, timestamp=200)
     log.update_config(replace(SMALL, max_decompressed_message_bytes=100))
     assert offset_for_timestamp(log, 50) == TimestampOffset(0, 100, 0)
@@ -103,7 +104,7 @@ def test_a_timestamp_search_raises_at_an_oversized_record_in_a_compressed_batch(
 def test_the_max_timestamp_search_stops_before_a_later_oversized_record() -> None:
     log = open_at(new_disk())
     new = [NewRecord(100, None, b"a"), NewRecord(300, None, b"b"), NewRecord(200, None, b"c" * 200)]
-    log.append(memoryview(build_batch(new, codec=Codec.GZIP)), leader_epoch=0, now_ms=NOW_MS)
+    append_batch(log, memoryview(build_batch(new, codec=Codec.GZIP)), leader_epoch=0, now_ms=NOW_MS)
     log.update_config(replace(SMALL, max_decompressed_message_bytes=100))
     assert offset_of_max_timestamp(log) == TimestampOffset(1, 300, 0)
 
@@ -113,7 +114,7 @@ def test_a_timestamp_search_accounts_for_advances_of_the_test_clock():
     stamps = [100, 130, 101, 120, 110, 140, 105, 135]
     for stamp in stamps:
         batch = memoryview(build_batch([NewRecord(stamp, None, b"v" * 100)]))
-        log.append(batch, leader_epoch=0, now_ms=NOW_MS)
+        append_batch(log, batch, leader_epoch=0, now_ms=NOW_MS)
     ages = log.ages = AgedRecords([(2, 15), (6, 20)])
     for wanted in range(60, 145):
         newer = (i for i, stamp in enumerate(stamps[:7]) if stamp - ages.added_ms(i) >= wanted)

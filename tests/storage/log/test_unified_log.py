@@ -39,6 +39,7 @@ from tests.storage.logs import (
     SMALL,
     abort_of,
     append,
+    append_batch,
     assigned,
     base_offsets,
     batch_of,
@@ -79,7 +80,7 @@ def test_a_read_only_batch_is_copied() -> None:
     log = open_at(new_disk())
     append(log)
     batch = bytes(batch_of())
-    info = log.append(memoryview(batch), leader_epoch=0, now_ms=NOW_MS)
+    info = append_batch(log, memoryview(batch), leader_epoch=0, now_ms=NOW_MS)
     assert info.first_offset == 1
     assert BatchHeader(batch).base_offset == 0
 
@@ -122,7 +123,7 @@ def test_a_corrupt_batch_is_refused_and_leaves_no_trace() -> None:
     batch = batch_of()
     batch[-1] ^= 1
     with pytest.raises(CorruptBatch):
-        log.append(batch, leader_epoch=9, now_ms=NOW_MS)
+        append_batch(log, batch, leader_epoch=9, now_ms=NOW_MS)
     assert log.log_end_offset == log.size == 0
     assert log.epochs.latest_epoch is None
 
@@ -145,10 +146,10 @@ def test_a_duplicate_sequence_returns_the_original_offsets() -> None:
 def test_a_coordinator_append_skips_client_batch_validation() -> None:
     log = open_at(new_disk())
     batch = batch_of(2, base_offset=99)
-    log.append(batch, leader_epoch=0, now_ms=NOW_MS, origin=Origin.COORDINATOR)
+    append_batch(log, batch, leader_epoch=0, now_ms=NOW_MS, origin=Origin.COORDINATOR)
     assert log.log_end_offset == 2
     with pytest.raises(InvalidRecord):
-        log.append(batch_of(base_offset=99), leader_epoch=0, now_ms=NOW_MS)
+        append_batch(log, batch_of(base_offset=99), leader_epoch=0, now_ms=NOW_MS)
 
 
 # Rolling.
@@ -424,9 +425,9 @@ def test_an_aborted_transaction_is_unstable_until_its_marker_and_is_then_indexed
         disk.fail_next("create", errno.EMFILE, file_names.TXN_INDEX)
     append(log)
     batch = batch_of(2, producer_id=7, sequence=0, is_transactional=True)
-    log.append(batch, leader_epoch=0, now_ms=NOW_MS)
+    append_batch(log, batch, leader_epoch=0, now_ms=NOW_MS)
     assert log.first_unstable_offset(3) == 1
-    log.append(abort_of(7), leader_epoch=0, now_ms=NOW_MS, origin=Origin.COORDINATOR)
+    append_batch(log, abort_of(7), leader_epoch=0, now_ms=NOW_MS, origin=Origin.COORDINATOR)
     assert log.first_unstable_offset(3) == 1
     assert log.first_unstable_offset(4) is None
     aborted = AbortedTransaction(7, 1, 3, 4)
@@ -443,8 +444,11 @@ def test_an_aborted_transaction_is_unstable_until_its_marker_and_is_then_indexed
 def test_an_abort_marker_that_fails_for_lack_of_descriptors_is_indexed_once_on_retry() -> None:
     disk = new_disk()
     log = open_at(disk)
-    log.append(
-        batch_of(producer_id=7, sequence=0, is_transactional=True), leader_epoch=0, now_ms=NOW_MS
+    append_batch(
+        log,
+        batch_of(producer_id=7, sequence=0, is_transactional=True),
+        leader_epoch=0,
+        now_ms=NOW_MS,
     )
     release_descriptors(log)
 
@@ -455,9 +459,9 @@ def test_an_abort_marker_that_fails_for_lack_of_descriptors_is_indexed_once_on_r
     log.owner.release_descriptors = finds_none
     disk.fail_next("open", errno.EMFILE, file_names.LOG)
     with pytest.raises(OutOfDescriptors):
-        log.append(abort_of(7), leader_epoch=0, now_ms=NOW_MS, origin=Origin.COORDINATOR)
+        append_batch(log, abort_of(7), leader_epoch=0, now_ms=NOW_MS, origin=Origin.COORDINATOR)
     disk.forget_failures()
-    log.append(abort_of(7), leader_epoch=0, now_ms=NOW_MS, origin=Origin.COORDINATOR)
+    append_batch(log, abort_of(7), leader_epoch=0, now_ms=NOW_MS, origin=Origin.COORDINATOR)
     assert log.segments.active.txn_index.records() == [AbortedTransaction(7, 0, 1, 2)]
 
 
@@ -466,15 +470,15 @@ def test_an_abort_marker_that_hits_a_full_disk_changes_neither_log_nor_index(fil
     disk = new_disk()
     log = open_at(disk)
     batch = batch_of(2, producer_id=7, sequence=0, is_transactional=True)
-    log.append(batch, leader_epoch=0, now_ms=NOW_MS)
+    append_batch(log, batch, leader_epoch=0, now_ms=NOW_MS)
     disk.fail_next("append", errno.ENOSPC, file)
     with pytest.raises(DiskFull):
-        log.append(abort_of(7), leader_epoch=0, now_ms=NOW_MS, origin=Origin.COORDINATOR)
+        append_batch(log, abort_of(7), leader_epoch=0, now_ms=NOW_MS, origin=Origin.COORDINATOR)
     assert not log.is_offline
     assert log.log_end_offset == 2
     assert log.segments.active.txn_index.records() == []
     assert log.first_unstable_offset(2) == 0
-    log.append(abort_of(7), leader_epoch=0, now_ms=NOW_MS, origin=Origin.COORDINATOR)
+    append_batch(log, abort_of(7), leader_epoch=0, now_ms=NOW_MS, origin=Origin.COORDINATOR)
     assert log.segments.active.txn_index.records() == [AbortedTransaction(7, 0, 2, 3)]
     assert log.first_unstable_offset(3) is None
 
@@ -484,11 +488,11 @@ def test_an_abort_marker_that_rolls_the_segment_reports_the_roll() -> None:
     log = open_at(disk)
     log.owner.release_descriptors = lambda: True
     batch = batch_of(producer_id=7, sequence=0, is_transactional=True)
-    log.append(batch, leader_epoch=0, now_ms=NOW_MS)
+    append_batch(log, batch, leader_epoch=0, now_ms=NOW_MS)
     log.update_config(replace(SMALL, segment_bytes=len(batch)))
     # Succeeds after other logs free descriptors.
     disk.fail_next("create", errno.EMFILE, file_names.LOG)
-    info = log.append(abort_of(7), leader_epoch=0, now_ms=NOW_MS, origin=Origin.COORDINATOR)
+    info = append_batch(log, abort_of(7), leader_epoch=0, now_ms=NOW_MS, origin=Origin.COORDINATOR)
     assert info.rolled
     assert log.segments.active.txn_index.records() == [AbortedTransaction(7, 0, 1, 2)]
 
@@ -497,8 +501,8 @@ def test_a_read_lists_the_aborted_transactions_that_overlap_its_range() -> None:
     log = open_at(new_disk(), replace(SMALL, segment_bytes=100_000, index_interval_bytes=1))
     fill(log, 10)
     batch = batch_of(2, producer_id=7, sequence=0, is_transactional=True)
-    log.append(batch, leader_epoch=0, now_ms=NOW_MS)
-    log.append(abort_of(7), leader_epoch=0, now_ms=NOW_MS, origin=Origin.COORDINATOR)
+    append_batch(log, batch, leader_epoch=0, now_ms=NOW_MS)
+    append_batch(log, abort_of(7), leader_epoch=0, now_ms=NOW_MS, origin=Origin.COORDINATOR)
     fill(log, 10)
     aborted = AbortedTransaction(7, 10, 12, 13)
     for start, size, expected in (

@@ -17,7 +17,7 @@ from kbroker.storage.errors import (
     RecordTooLarge,
     UnsupportedCompression,
 )
-from kbroker.storage.log.validator import Prepared, prepare
+from kbroker.storage.log.validator import ValidatedBatch, validate
 from kbroker.storage.log_config import LogConfig
 from kbroker.storage.record.batch import (
     ATTRIBUTES_AT,
@@ -66,12 +66,12 @@ def patch(batch: bytes, position: int, value: int, size: int, *, fix_crc: bool =
     return bytes(out)
 
 
-def accept(batch: bytes, config: LogConfig = CONFIG, now_ms: int = NOW_MS) -> Prepared:
-    prepared = prepare(memoryview(bytearray(batch)), config, now_ms)
-    verify_crc(prepared.batch)
-    assert repr(BatchHeader(prepared.batch)) == repr(prepared.header)
-    assert prepared.header.size_bytes == len(prepared.batch)
-    return prepared
+def accept(batch: bytes, config: LogConfig = CONFIG, now_ms: int = NOW_MS) -> ValidatedBatch:
+    validated = validate(memoryview(bytearray(batch)), config, now_ms)
+    verify_crc(validated.batch)
+    assert repr(BatchHeader(validated.batch)) == repr(validated.header)
+    assert validated.header.size_bytes == len(validated.batch)
+    return validated
 
 
 def contents(batch: memoryview | bytes) -> list[Record]:
@@ -82,18 +82,18 @@ def contents(batch: memoryview | bytes) -> list[Record]:
 def test_a_valid_batch_is_accepted_without_a_copy(codec: Codec) -> None:
     batch = build_batch(RECORDS, codec=codec, producer_id=1, producer_epoch=0, base_sequence=0)
     given = memoryview(bytearray(batch))
-    prepared = prepare(given, CONFIG, NOW_MS)
-    assert prepared.batch is given
+    validated = validate(given, CONFIG, NOW_MS)
+    assert validated.batch is given
     assert given == batch
-    assert prepared.append_time_ms == -1
-    assert prepared.header.max_timestamp == 1006
-    assert not prepared.is_rebuilt
+    assert validated.append_time_ms == -1
+    assert validated.header.max_timestamp == 1006
+    assert not validated.is_rebuilt
 
 
 def test_a_read_only_batch_is_copied_so_that_its_offsets_can_be_assigned() -> None:
-    prepared = prepare(memoryview(BASE), CONFIG, NOW_MS)
-    assert not prepared.batch.readonly
-    assert prepared.batch == BASE
+    validated = validate(memoryview(BASE), CONFIG, NOW_MS)
+    assert not validated.batch.readonly
+    assert validated.batch == BASE
 
 
 @pytest.mark.parametrize("size", [0, 1, 11, 12, 16, 17, 60, 61, len(BASE) - 1])
@@ -106,7 +106,7 @@ def test_a_truncated_batch_is_refused_as_containing_no_batch(size: int) -> None:
 def test_a_batch_of_no_records_is_refused(origin: Origin) -> None:
     empty = patch(patch(BASE, LAST_OFFSET_DELTA_AT, -1, 4), RECORD_COUNT_AT, 0, 4)
     with pytest.raises(InvalidRecord):
-        prepare(memoryview(bytearray(empty)), CONFIG, NOW_MS, origin=origin)
+        validate(memoryview(bytearray(empty)), CONFIG, NOW_MS, origin=origin)
 
 
 @pytest.mark.parametrize("tail", [b"x", bytes(11), BASE[:12], BASE[:60], BASE[:-1]])
@@ -239,8 +239,8 @@ def test_clients_write_no_control_records_but_coordinators_do() -> None:
     with pytest.raises(InvalidRecord, match="control"):
         accept(control)
     gzipping = LogConfig(compression_type="gzip")
-    prepared = prepare(memoryview(control), gzipping, NOW_MS, origin=Origin.COORDINATOR)
-    assert prepared.batch == control
+    validated = validate(memoryview(control), gzipping, NOW_MS, origin=Origin.COORDINATOR)
+    assert validated.batch == control
 
 
 @pytest.mark.parametrize("sequence", [-1, -2])
@@ -248,7 +248,7 @@ def test_a_client_batch_with_a_producer_id_and_no_sequence_is_refused(sequence: 
     batch = build_batch(RECORDS, producer_id=1, producer_epoch=0, base_sequence=sequence)
     with pytest.raises(InvalidRecord, match="sequence"):
         accept(batch)
-    prepare(memoryview(batch), CONFIG, NOW_MS, origin=Origin.COORDINATOR)
+    validate(memoryview(batch), CONFIG, NOW_MS, origin=Origin.COORDINATOR)
 
 
 def test_a_transactional_batch_without_a_producer_id_is_refused() -> None:
@@ -283,10 +283,10 @@ def test_a_compressed_record_over_max_decompressed_message_bytes_is_refused(
         new = [NewRecord(1000, None, b"x"), NewRecord(1000, None, b"x" * size)]
         batch = memoryview(bytearray(build_batch(new, codec=codec)))
         if is_taken:
-            assert prepare(batch, config, NOW_MS, origin=origin).header.record_count == 2
+            assert validate(batch, config, NOW_MS, origin=origin).header.record_count == 2
             continue
         with pytest.raises(InvalidRecord, match="record 1 of a batch takes over 100") as refusal:
-            prepare(batch, config, NOW_MS, origin=origin)
+            validate(batch, config, NOW_MS, origin=origin)
         assert refusal.value.record_errors == ()
 
 
@@ -320,15 +320,15 @@ def test_a_batch_is_stored_with_the_topics_compression_type(
         is_transactional=True,
     )
     config = LogConfig(compression_type=wanted, message_timestamp_type=config_type)
-    prepared = accept(batch, config)
+    validated = accept(batch, config)
     target = STORED_AS.get(wanted, source)
-    header = prepared.header
+    header = validated.header
     assert header.codec is target
-    assert prepared.is_rebuilt is (target is not source)
+    assert validated.is_rebuilt is (target is not source)
     assert (header.producer_id, header.producer_epoch, header.base_sequence) == (9, 2, 4)
     assert header.is_transactional
     assert header.record_count == len(RECORDS)
-    stored = contents(prepared.batch)
+    stored = contents(validated.batch)
     assert [record.value for record in stored] == [record.value for record in RECORDS]
     if config_type == "LogAppendTime":
         assert {record.timestamp for record in stored} == {NOW_MS}
@@ -419,9 +419,9 @@ def test_a_record_without_a_key_is_reported_for_that_rather_than_for_its_timesta
 
 
 def test_a_max_timestamp_below_the_first_timestamp_is_corrected() -> None:
-    prepared = accept(patch(BASE, MAX_TIMESTAMP_AT, 3, 8))
-    assert prepared.batch == BASE
-    assert prepared.header.max_timestamp == 1006
+    validated = accept(patch(BASE, MAX_TIMESTAMP_AT, 3, 8))
+    assert validated.batch == BASE
+    assert validated.header.max_timestamp == 1006
 
 
 def test_a_max_timestamp_far_ahead_of_all_records_is_corrected() -> None:
@@ -489,10 +489,10 @@ def test_recompression_refuses_timestamps_that_overflow_64_bits(
 
 @pytest.mark.parametrize("codec", Codec)
 def test_a_log_append_time_topic_stamps_every_record_with_the_brokers_time(codec: Codec) -> None:
-    prepared = accept(build_batch(RECORDS, codec=codec), APPEND_TIME, now_ms=10**9)
-    assert prepared.append_time_ms == 10**9
-    assert prepared.header.timestamp_type is TimestampType.LOG_APPEND_TIME
-    assert {record.timestamp for record in contents(prepared.batch)} == {10**9}
+    validated = accept(build_batch(RECORDS, codec=codec), APPEND_TIME, now_ms=10**9)
+    assert validated.append_time_ms == 10**9
+    assert validated.header.timestamp_type is TimestampType.LOG_APPEND_TIME
+    assert {record.timestamp for record in contents(validated.batch)} == {10**9}
 
 
 def test_a_producer_must_not_claim_log_append_time() -> None:

@@ -19,7 +19,7 @@ from kbroker.storage.record.batch import (
 )
 from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.storage.record.compression import Codec
-from tests.storage.logs import NOW_MS, new_disk, open_at
+from tests.storage.logs import NOW_MS, append_batch, new_disk, open_at
 
 MINUTE_MS = 60_000
 HOUR_MS = 60 * MINUTE_MS
@@ -39,7 +39,7 @@ def batch_with(ages_ms, count=3, codec=Codec.NONE):
 
 def log_with(batch, config=DEFAULT):
     log = open_at(new_disk(), config)
-    log.append(batch, leader_epoch=0, now_ms=NOW_MS)
+    append_batch(log, batch, leader_epoch=0, now_ms=NOW_MS)
     return log
 
 
@@ -76,7 +76,7 @@ def test_a_recent_batch_expires_on_time_after_a_restart_and_on_a_follower(
     config = replace(DEFAULT, retention_ms=retention_ms)
     disk, batch = new_disk(), batch_with([0, -MINUTE_MS, 0], count, codec)
     leader = open_at(disk, config)
-    leader.append(batch, leader_epoch=0, now_ms=NOW_MS)  # corrects `batch` in place
+    append_batch(leader, batch, leader_epoch=0, now_ms=NOW_MS)  # corrects `batch` in place
     close(leader)
     for log in (open_at(disk, config), follower_with(batch, config)):
         assert delete_old_segments(log, NOW_MS + MINUTE_MS + retention_ms) == 0

@@ -22,6 +22,7 @@ from tests.storage.logs import (
     SMALL,
     abort_of,
     append,
+    append_batch,
     batch_of,
     new_disk,
     open_at,
@@ -197,7 +198,7 @@ def test_after_a_restart_an_open_transaction_deduplicates_retries_and_holds_the_
 
     for sequence in RETRIABLE:
         retry = batch_of(producer_id=PRODUCER, sequence=sequence, is_transactional=True)
-        assert log.append(retry, leader_epoch=0, now_ms=NOW_MS).first_offset == sequence
+        assert append_batch(log, retry, leader_epoch=0, now_ms=NOW_MS).first_offset == sequence
     assert log.first_unstable_offset(6) == 0
     replicate(log, abort_of(PRODUCER, base_offset=6))
     assert log.first_unstable_offset(7) is None

@@ -14,7 +14,7 @@ from kbroker.storage.errors import (
 )
 from kbroker.storage.producer.transaction_verification import HAS_BEGUN, Verification
 from kbroker.storage.record.builder import NewRecord, build_batch, build_marker
-from tests.storage.logs import NOW_MS, new_disk, open_at
+from tests.storage.logs import NOW_MS, append_batch, new_disk, open_at
 
 if TYPE_CHECKING:
     from kbroker.storage.log.unified_log import Log
@@ -47,15 +47,16 @@ def append(
         base_sequence=sequence,
         is_transactional=True,
     )
-    info = log.append(
-        memoryview(bytearray(batch)), leader_epoch=0, now_ms=NOW_MS, verification=verification
+    info = append_batch(
+        log, memoryview(bytearray(batch)), leader_epoch=0, now_ms=NOW_MS, verification=verification
     )
     return info.first_offset
 
 
 def end(log: Log, *, epoch: int = 0, version: int = 1) -> None:
     marker = build_marker(PRODUCER, epoch, is_commit=False, coordinator_epoch=0, timestamp=NOW_MS)
-    log.append(
+    append_batch(
+        log,
         memoryview(marker),
         leader_epoch=0,
         now_ms=NOW_MS,

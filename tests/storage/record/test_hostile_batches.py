@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 from kbroker.storage.errors import StorageError
 from kbroker.storage.log.lifecycle import close
 from kbroker.storage.log.timestamp_search import offset_for_timestamp, offset_of_max_timestamp
-from kbroker.storage.log.validator import prepare
+from kbroker.storage.log.validator import validate
 from kbroker.storage.log_config import LogConfig
 from kbroker.storage.record.batch import (
     ATTRIBUTES_AT,
@@ -31,7 +31,7 @@ from kbroker.storage.record.batch import (
 )
 from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.storage.record.compression import Codec, compress
-from tests.storage.logs import NOW_MS, new_disk, open_at
+from tests.storage.logs import NOW_MS, append_batch, new_disk, open_at
 from tests.storage.record.damage import PIECES, edited
 
 if TYPE_CHECKING:
@@ -122,14 +122,14 @@ def test_a_malformed_batch_is_refused_with_a_storage_error_or_is_readable() -> N
     @given(hostile_batches(), st.sampled_from(CONFIGS))
     def check(batch: bytes, config: LogConfig) -> None:
         try:
-            prepared = prepare(memoryview(batch), config, NOW_MS)
+            validated = validate(memoryview(batch), config, NOW_MS)
         except StorageError as error:
             outcomes.add(type(error).__name__)
             return
         outcomes.add("taken")
-        stored = prepared.batch
+        stored = validated.batch
         assert batch_crc(stored) == BatchHeader(stored).crc
-        assert len(list(records(stored))) == prepared.header.record_count
+        assert len(list(records(stored))) == validated.header.record_count
 
     check()
     assert outcomes >= {"taken", "InvalidRecord"}
@@ -152,13 +152,13 @@ def test_a_log_stays_usable_after_accepting_or_refusing_any_malformed_batch() ->
         for batch in hostile:
             before = log.log_end_offset
             try:
-                log.append(memoryview(bytearray(batch)), leader_epoch=1, now_ms=NOW_MS)
+                append_batch(log, memoryview(bytearray(batch)), leader_epoch=1, now_ms=NOW_MS)
                 outcomes.add("taken")
             except StorageError:
                 outcomes.add("refused")
                 assert log.log_end_offset == before
         _look_up(log, timestamp)
-        log.append(memoryview(bytearray(good)), leader_epoch=1, now_ms=NOW_MS)
+        append_batch(log, memoryview(bytearray(good)), leader_epoch=1, now_ms=NOW_MS)
         end_offset = log.log_end_offset
         close(log)
         again = open_at(disk, config)

@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 
 from kbroker.storage.segment.log_segment import BOOKMARKS_MAX
 from kbroker.storage.segment.offset_index import OffsetIndex
-from tests.storage.logs import NOW_MS, SMALL, batch_of, new_disk, open_at
+from tests.storage.logs import NOW_MS, SMALL, append_batch, batch_of, new_disk, open_at
 
 
 def new_log():
@@ -16,7 +16,7 @@ def new_log():
 
 def append(log, count, size=10):
     for _ in range(count):
-        log.append(batch_of(2, value=bytes(size)), leader_epoch=0, now_ms=NOW_MS)
+        append_batch(log, batch_of(2, value=bytes(size)), leader_epoch=0, now_ms=NOW_MS)
 
 
 @settings(max_examples=25, deadline=None)

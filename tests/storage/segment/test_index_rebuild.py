@@ -24,6 +24,7 @@ from tests.storage.logs import (
     NOW_MS,
     SMALL,
     abort_of,
+    append_batch,
     base_offsets,
     batch_of,
     new_disk,
@@ -169,7 +170,7 @@ def test_deleting_all_transaction_indexes_loses_no_aborted_transaction(is_foreig
 def test_a_segment_that_turns_out_to_have_no_aborted_records_is_read_by_only_one_start():
     disk = new_disk()
     log = open_at(disk, CONFIG)
-    log.append(abort_of(7), leader_epoch=0, now_ms=NOW_MS, origin=Origin.COORDINATOR)
+    append_batch(log, abort_of(7), leader_epoch=0, now_ms=NOW_MS, origin=Origin.COORDINATOR)
     close(log)
     disk.open(path(0, ".aborts"), create=True)
     close(open_at(disk, CONFIG, clean=True, recovery_point=1))

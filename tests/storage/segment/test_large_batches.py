@@ -8,14 +8,14 @@ from random import Random
 import pytest
 
 from tests.sim.disk import SimFile
-from tests.storage.logs import NOW_MS, SMALL, batch_of, new_disk, open_at
+from tests.storage.logs import NOW_MS, SMALL, append_batch, batch_of, new_disk, open_at
 
 
 def segment_of(value_sizes, interval_bytes):
     config = replace(SMALL, segment_bytes=1 << 24, index_interval_bytes=interval_bytes)
     log = open_at(new_disk(), config)
     for size in value_sizes:
-        log.append(batch_of(3, value=bytes(size)), leader_epoch=0, now_ms=NOW_MS)
+        append_batch(log, batch_of(3, value=bytes(size)), leader_epoch=0, now_ms=NOW_MS)
     return log.segments.active
 
 

@@ -398,17 +398,17 @@ async def test_a_request_that_is_cancelled_between_parts_leaves_no_wait_behind(
     path, parts_of_two, monkeypatch
 ):
     partitions = [path.add("t", index, replicas=(1, 2)) for index in range(5)]
-    waits, append = [], old_produce.append
+    waits, append = [], old_produce.produce.handle
 
     def append_and_cancel(*arguments):
         scope.cancel()
         waits.append(append(*arguments))
         return waits[-1]
 
-    monkeypatch.setattr(old_produce, "append", append_and_cancel)
+    monkeypatch.setattr(old_produce.produce, "handle", append_and_cancel)
     with trio.CancelScope() as scope:
         await handle_entries(path, *to_each(partitions), acks=-1)
-    assert [each._watch for each in waits] == [None]
+    assert [each._callback for each in waits] == [None]
 
 
 async def test_with_acks_0_and_flush_messages_1_the_parts_last_until_the_flush(

@@ -20,6 +20,7 @@ from kbroker.wire.codes import ResourceType
 from tests.kbroker.broker.broker_parts import NOW_MS, WallClock, new_directory
 from tests.kbroker.broker.handlers.data_path import batch
 from tests.sim.disk import SimDisk
+from tests.storage.logs import append_batch
 
 COUNT = 5 * LOGS_A_THREAD
 
@@ -42,7 +43,7 @@ class UnsyncedLogs:
     def fill(self, store: LogStore) -> None:
         for index in range(COUNT):
             log = store.open("t", index, b"t" * 16, self.configs, UNASSIGNED_DIRECTORY)
-            log.append(batch(b"x"), leader_epoch=0, now_ms=NOW_MS)
+            append_batch(log, batch(b"x"), leader_epoch=0, now_ms=NOW_MS)
         self.disk.fsync_dir("/data")
 
 
@@ -110,10 +111,10 @@ async def test_logs_release_their_file_descriptors_in_bounded_rounds() -> None:
         return [i for i, log in enumerate(logs) if log.segments.active.is_open]
 
     for log in logs:
-        log.append(batch(b"x"), leader_epoch=0, now_ms=NOW_MS)
+        append_batch(log, batch(b"x"), leader_epoch=0, now_ms=NOW_MS)
     assert store.release_descriptors()
     assert opened() == list(range(RELEASED_LOGS_MAX, len(logs)))
-    logs[0].append(batch(b"y"), leader_epoch=0, now_ms=NOW_MS)
+    append_batch(logs[0], batch(b"y"), leader_epoch=0, now_ms=NOW_MS)
     assert store.release_descriptors()
     assert opened() == []
     assert not store.release_descriptors()
@@ -127,7 +128,7 @@ async def test_opening_a_log_without_a_free_descriptor_closes_the_files_of_other
     rig.disk.fail_next("create", errno.EMFILE, "/t-1/")
     second = store.open("t", 1, b"t" * 16, rig.configs, UNASSIGNED_DIRECTORY)
     assert not first.segments.active.is_open
-    assert second.append(batch(b"x"), leader_epoch=0, now_ms=NOW_MS).first_offset == 0
+    assert append_batch(second, batch(b"x"), leader_epoch=0, now_ms=NOW_MS).first_offset == 0
     rig.disk.fail_next("create", errno.EMFILE, "/u-0/")
     release_descriptors(first)
     release_descriptors(second)

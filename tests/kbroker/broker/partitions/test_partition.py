@@ -130,7 +130,7 @@ async def test_an_append_without_a_free_descriptor_closes_another_logs_files(
     rig.partition.log.segments.active.release()
     rig.disk.fail_next(operation, errno.EMFILE, "/t-0/")  # the second creates its time index
     for offset in range(2):
-        assert rig.partition.append(batch(b"y"), NOW_MS, Origin.CLIENT)[0].last_offset == offset
+        assert rig.partition.append(batch(b"y"), NOW_MS, Origin.CLIENT).last_offset == offset
     assert not other.log.segments.active.is_open
 
 
@@ -170,7 +170,7 @@ async def test_loading_producer_state_without_a_free_descriptor_closes_other_fil
         log.segments.active.release()
         log.loaded_producers = None
         rig.disk.fail_next("open", errno.EMFILE, "/t-0/")
-        assert rig.partition.append(batch(b"y"), NOW_MS, Origin.CLIENT)[0].last_offset == offset
+        assert rig.partition.append(batch(b"y"), NOW_MS, Origin.CLIENT).last_offset == offset
 
 
 async def test_an_append_without_any_descriptor_fails_and_may_be_tried_again() -> None:
@@ -181,7 +181,7 @@ async def test_an_append_without_any_descriptor_fails_and_may_be_tried_again() -
     rig.disk.fail_next("open", errno.EMFILE, "/t-0/")
     with pytest.raises(OutOfDescriptors):
         rig.partition.append(batch(b"y"), NOW_MS, Origin.CLIENT)
-    assert rig.partition.append(batch(b"y"), NOW_MS, Origin.CLIENT)[0].last_offset == 1
+    assert rig.partition.append(batch(b"y"), NOW_MS, Origin.CLIENT).last_offset == 1
 
 
 async def test_delete_records_fails_cleanly_without_a_free_descriptor_and_can_be_retried() -> None:

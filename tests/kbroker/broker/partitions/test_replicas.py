@@ -202,8 +202,8 @@ class Replicas(RuleBasedStateMachine):
             if self.sent % 2:
                 node.partition.append(batch, NOW_MS, Origin.CLIENT)  # with acks=1
             return
-        info, wait = node.partition.append(batch, NOW_MS, Origin.CLIENT)
-        self.waiting.append((wait or node.partition.log_end_future(), info.last_offset, value))
+        future = node.partition.append(batch, NOW_MS, Origin.CLIENT)
+        self.waiting.append((future, future.last_offset, value))
 
     # Replication
 

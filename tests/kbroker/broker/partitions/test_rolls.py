@@ -15,9 +15,16 @@ from kbroker.broker.requests.services import CloseConnection
 from kbroker.compat.kit import batches, request_for
 from kbroker.storage.append_origin import Origin
 from kbroker.storage.checkpoint.checkpoint_files import read_leader_epochs
+from kbroker.storage.log import validator
 from kbroker.storage.log.flush import flush
 from kbroker.storage.log_config import LogConfig
-from kbroker.storage.record.batch import ControlType, control_key, end_transaction_value
+from kbroker.storage.record.batch import (
+    BatchHeader,
+    ControlType,
+    control_key,
+    end_transaction_value,
+    verify_crc,
+)
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.produce import PartitionProduceData
 from tests.kbroker.broker.broker_parts import NOW_MS
@@ -116,6 +123,31 @@ async def test_finished_segments_are_flushed_after_the_last_roll_of_their_reques
         each.request_flush = lambda one: flushes.append((one.index, base_offsets(partitions[1])))
     await begin(path, 0, 1)
     assert flushes == [(0, [0, 2]), (1, [0, 2])]
+
+
+async def test_a_batch_that_waits_for_a_roll_is_validated_once_and_stamped_at_its_append(
+    path, monkeypatch
+):
+    partition = due_to_roll(path, message_timestamp_type="LogAppendTime")
+    waiting = begin(path, 0)
+    monkeypatch.delattr(validator, "check")  # a second validation would fail
+    path.clock.now_ms += 7
+    (topic,) = (await waiting).responses
+    (stored,) = partition.log.batches(2)
+    verify_crc(stored)
+    assert BatchHeader(stored).max_timestamp == NOW_MS + 7
+    assert topic.partition_responses[0].log_append_time_ms == NOW_MS + 7
+
+
+async def test_a_topic_that_is_created_again_before_the_roll_does_not_get_the_batch(path):
+    old = due_to_roll(path)
+    waiting = begin(path, 0)
+    old.remove()
+    path.directory /= "other"
+    path.disk.make_dir(str(path.directory))
+    new = path.add("t", 0)
+    assert await outcomes(waiting) == [(ErrorCode.NOT_LEADER_OR_FOLLOWER, -1)]
+    assert (old.log_end_offset, new.log_end_offset) == (2, 0)
 
 
 async def test_a_leader_that_is_replaced_before_the_roll_refuses_the_batch(path):

@@ -12,7 +12,7 @@ from kbroker.broker.partitions.commit_queue import CommitFuture, CommitQueue
 from kbroker.broker.partitions.deletion import delete_records
 from kbroker.broker.partitions.following import append_fetched
 from kbroker.broker.partitions.isr_upkeep import check_followers, isr_decided, note_follower_fetch
-from kbroker.broker.partitions.partition import ACKS_LEADER
+from kbroker.broker.partitions.partition import ACKS_ALL, ACKS_LEADER
 from kbroker.storage.append_origin import Origin
 from kbroker.storage.errors import InvalidRecord
 from kbroker.storage.log.flush import flush
@@ -27,8 +27,8 @@ from .topic_logs import new_topic_logs
 EPOCH = 10
 LOST = ErrorCode.NOT_LEADER_OR_FOLLOWER
 WRITES = {
-    "acks=all": lambda to: to.append(batch(b"x"), NOW_MS, Origin.CLIENT)[1],
-    "acks=1": lambda to: to.append(batch(b"x"), NOW_MS, Origin.CLIENT, acks=ACKS_LEADER)[1],
+    "acks=all": lambda to: produce(to, ACKS_ALL),
+    "acks=1": lambda to: produce(to, ACKS_LEADER),
     "coordinator": lambda to: to.append_local(batch(b"x"), NOW_MS),
     "marker": lambda to: to.append_marker(
         build_marker(7, 0, is_commit=True, coordinator_epoch=0, timestamp=NOW_MS), NOW_MS, 1
@@ -49,6 +49,12 @@ def catch_up(partition):
     partition.flushed(end)
     note_follower_fetch(partition, 2, 1, end_offset=end, start_offset=partition.log_start_offset)
     assert partition.high_watermark == end
+
+
+def produce(partition, acks):
+    validated = partition.validate(batch(b"x"), NOW_MS, Origin.CLIENT)
+    appended = partition.append_validated(validated, NOW_MS, None, may_roll=True)
+    return partition.acks_future(appended, acks)
 
 
 async def listen(nursery, wait, heard):

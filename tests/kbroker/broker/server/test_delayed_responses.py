@@ -183,8 +183,8 @@ async def test_a_produce_that_is_committed_before_its_handler_returns_does_not_w
             leader.partition.advance(1)
         return append(*arguments, **options)
 
-    append = type(other).append
-    monkeypatch.setattr(type(other), "append", append_and_commit)
+    append = type(other).append_validated
+    monkeypatch.setattr(type(other), "append_validated", append_and_commit)
     client = leader.connect()
     await client.send(write(0, 1))
     assert await client.produced() == [(0, 0), (0, 0)]

@@ -1,0 +1,90 @@
+"""A Produce whose batches are appended but cannot be acknowledged yet: Kafka's DelayedProduce.
+
+With acks=all it waits for the high watermark. Otherwise it waits only for a flush that
+`flush.messages` demands. With acks=0 that delays the connection's next request, with no timeout.
+"""
+
+from __future__ import annotations
+
+from math import inf
+from typing import TYPE_CHECKING
+
+import trio
+
+from kbroker.broker.partitions.partition import ACKS_NONE
+from kbroker.wire.errors import ErrorCode
+from kbroker.wire.messages.produce import (
+    PartitionProduceResponse,
+    ProduceRequest,
+    ProduceResponse,
+)
+
+from .delayed import DelayedOperation
+from .leaders import Leader
+from .produce_errors import add_leader_hint, close_if_failed, set_error_code
+
+if TYPE_CHECKING:
+    from kbroker.broker.partitions.commit_queue import CommitCallback, CommitFuture
+    from kbroker.broker.partitions.partition import Partition
+
+    from .services import RequestContext
+
+    # An appended batch: its partition, the future for its acks, and its part of the response.
+    PendingAck = tuple[Partition, CommitFuture, PartitionProduceResponse]
+
+
+class DelayedProduce(DelayedOperation[ProduceResponse | None]):
+    """Waits for the futures one after another, since the response needs all of them."""
+
+    __slots__ = ("_callback", "_ctx", "_done_count", "_has_response", "_pending", "_response")
+
+    def __init__(
+        self,
+        request: ProduceRequest,
+        response: ProduceResponse,
+        pending: list[PendingAck],
+        ctx: RequestContext,
+    ) -> None:
+        self._has_response = has_response = request.acks != ACKS_NONE
+        super().__init__(trio.current_time() + request.timeout_ms / 1000 if has_response else inf)
+        self._response = response
+        self._pending = pending
+        self._ctx = ctx
+        self._done_count = 0  # the futures at the start of `pending` that have an outcome
+        self._callback: CommitCallback | None = None  # on the first future without one
+        self.is_due = self.is_ready(is_expired=False)
+
+    def is_ready(self, *, is_expired: bool) -> bool:
+        self.stop_watching()
+        if is_expired:
+            return True
+        while self._done_count < len(self._pending):
+            _, future, _ = self._pending[self._done_count]
+            if future.outcome is None:
+                self.is_due = False
+                self._callback = future.add_callback(self.wake)
+                return False
+            self._done_count += 1
+        return True
+
+    def stop_watching(self) -> None:
+        if self._callback is not None:
+            self._callback.cancel()
+            self._callback = None
+
+    def on_complete(self) -> ProduceResponse | None:
+        """Return the response, with an error for each future that has failed or timed out."""
+        response = self._response
+        for partition, future, result in self._pending:
+            code = future.outcome
+            if code is None:
+                set_error_code(result, ErrorCode.REQUEST_TIMED_OUT)
+            elif code:
+                set_error_code(result, code)
+                if code is ErrorCode.NOT_LEADER_OR_FOLLOWER:
+                    leader = Leader(partition.leader_id, partition.leader_epoch)
+                    add_leader_hint(leader, result, response, self._ctx)
+        if self._has_response:
+            return response
+        close_if_failed(response)
+        return None

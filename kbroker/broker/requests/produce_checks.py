@@ -1,0 +1,157 @@
+"""The checks of a Produce that come before those of the log (`storage/log/validator.py`).
+
+Kafka makes them in KafkaApis, ProduceRequest.validateRecords and ReplicaManager.
+"""
+
+from __future__ import annotations
+
+from struct import Struct
+from typing import TYPE_CHECKING
+
+from kbroker.broker.partitions.partition import ACKS_ALL, ACKS_LEADER, NO_LEADER_EPOCH
+from kbroker.controller.topic_names import INTERNAL_TOPICS
+from kbroker.storage.errors import (
+    CorruptBatch,
+)
+from kbroker.storage.record.any_format import FRAME
+from kbroker.storage.record.batch import CODEC_MASK, HEADER, LOG_OVERHEAD, MAGIC, TRANSACTIONAL_MASK
+from kbroker.storage.record.compression import Codec
+from kbroker.storage.record.legacy_batch import LENGTH_MIN
+from kbroker.wire.errors import ErrorCode, RequestError
+
+from .transactional import (
+    TOPIC_IDS_VERSION,
+    VerifiedPartitions,
+)
+
+if TYPE_CHECKING:
+    from kbroker.broker.partitions.partition import Partition
+    from kbroker.wire.messages.produce import (
+        ProduceRequest,
+        TopicProduceData,
+    )
+
+    from .services import RequestContext
+
+
+# Kafka's AdminUtils.ADMIN_CLIENT_ID, which may write to internal topics.
+ADMIN_CLIENT_ID = "__admin_client"
+FORMAT_2_VERSION = 3
+ZSTD_MIN_VERSION = 7
+
+_ZSTD = Codec.ZSTD.value
+_BATCH_LENGTH = Struct(">8xi")
+_BATCH_HEAD = Struct(">8xi4xb")  # length, magic
+_unpack_head = Struct(">8xi4xb4xh").unpack_from  # length, magic, attributes
+_NO_HEAD = (0, -1, 0)
+
+
+class NothingToAppend(Exception):
+    """The records of an old request contain no whole message, which is no error."""
+
+
+class NoBatch:
+    """Records that `old_produce` could not convert. `reason` is raised in place of the append."""
+
+    def __init__(self, reason: Exception) -> None:
+        self.reason = reason
+
+    def __len__(self) -> int:
+        return 0
+
+
+def find_partition(topic: TopicProduceData, index: int, ctx: RequestContext) -> Partition:
+    """Return this broker's replica. Raises RequestError if it has none."""
+    partitions = ctx.services.partitions
+    if ctx.api_version >= TOPIC_IDS_VERSION:
+        partition = partitions.get_by_id(topic.topic_id, index)
+    else:
+        partition = partitions.get(topic.name, index)
+    if partition is None:
+        raise RequestError(partitions.why_missing(topic_name(topic, ctx), index))
+    return partition
+
+
+def topic_name(topic: TopicProduceData, ctx: RequestContext) -> str:
+    """Return the topic's name. Raises RequestError if its id is unknown."""
+    if ctx.api_version < TOPIC_IDS_VERSION:
+        return topic.name
+    known = ctx.services.image.topics_by_id.get(topic.topic_id)
+    if known is None:
+        raise RequestError(ErrorCode.UNKNOWN_TOPIC_ID)
+    return known.name
+
+
+def check_append(
+    records: object,
+    partition: Partition,
+    request: ProduceRequest,
+    ctx: RequestContext,
+    verified: VerifiedPartitions | None,
+) -> memoryview:
+    """Return the one batch in `records`. Raises an error if the request may not append it."""
+    partition.check_leader(NO_LEADER_EPOCH)
+    if not ACKS_ALL <= request.acks <= ACKS_LEADER:
+        raise RequestError(ErrorCode.INVALID_REQUIRED_ACKS)
+    if partition.topic in INTERNAL_TOPICS and ctx.client_id != ADMIN_CLIENT_ID:
+        raise RequestError(ErrorCode.INVALID_TOPIC_EXCEPTION)
+    if type(records) is not memoryview:
+        if isinstance(records, NoBatch):
+            if request.acks == ACKS_ALL:
+                partition.check_min_isr()
+            raise records.reason
+        raise RequestError(ErrorCode.INVALID_RECORD)
+    size = len(records)
+    length, magic, attributes = _unpack_head(records) if size >= HEADER else _NO_HEAD
+    if length + LOG_OVERHEAD != size or magic != MAGIC:
+        records = _first_batch(records)
+    if attributes & CODEC_MASK == _ZSTD and FORMAT_2_VERSION <= ctx.api_version < ZSTD_MIN_VERSION:
+        raise RequestError(ErrorCode.UNSUPPORTED_COMPRESSION_TYPE)
+    if attributes & TRANSACTIONAL_MASK:
+        if verified is None:
+            raise RequestError(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
+        verified.check(partition)
+    if request.acks == ACKS_ALL:
+        partition.check_min_isr()
+    return records
+
+
+def check_again(partition: Partition, acks: int) -> None:
+    """Repeat the checks of `check_append` whose outcome can change during a wait."""
+    partition.check_leader(NO_LEADER_EPOCH)
+    if acks == ACKS_ALL:
+        partition.check_min_isr()
+
+
+def _first_batch(records: memoryview) -> memoryview:
+    """Return the batch of format 2 that `records` begins with.
+
+    Raises RequestError or CorruptBatch if there is none, or if a second one follows.
+    """
+    # Kafka gives these errors no message, unless the bytes cannot be parsed.
+    if len(records) < FRAME:
+        raise RequestError(ErrorCode.INVALID_RECORD)
+    length, magic = _BATCH_HEAD.unpack_from(records)
+    if length < LENGTH_MIN:
+        raise RequestError(
+            ErrorCode.CORRUPT_MESSAGE,
+            f"Record size {length} is less than the minimum record overhead ({LENGTH_MIN})",
+        )
+    if not 0 <= magic <= MAGIC:
+        raise RequestError(ErrorCode.CORRUPT_MESSAGE, f"Invalid magic found in record: {magic}")
+    size = length + LOG_OVERHEAD
+    if size > len(records) or magic != MAGIC:
+        raise RequestError(ErrorCode.INVALID_RECORD)
+    if size < HEADER:
+        raise CorruptBatch(f"a record batch of {size} bytes")
+    if _has_batch(records[size:]):
+        raise RequestError(ErrorCode.INVALID_RECORD)
+    return records[:size]
+
+
+def _has_batch(rest: memoryview) -> bool:
+    """Return True if a whole batch follows.
+
+    Kafka ignores a partial one (ByteBufferLogInputStream).
+    """
+    return len(rest) >= FRAME and _BATCH_LENGTH.unpack_from(rest)[0] + LOG_OVERHEAD <= len(rest)
