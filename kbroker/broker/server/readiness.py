@@ -1,15 +1,17 @@
-"""Tells connections when there is something to read.
+"""The poller: calls a connection's `read` when its socket has input.
 
 All sockets are registered once, in one epoll set (Linux) or kqueue (macOS) for which one task
 waits. So an idle connection costs a descriptor and an object, and no request costs a call or a task
 to wait for the next. Without either (Windows), and for a transport without a descriptor, each
 connection has a task that waits.
 
-Connections that are readable together are handled in groups (`held_responses.py`).
+Either way, `_serve` does the rest: it lets the readers handle their input, sends their responses in
+groups (`held_responses.py`), and then sends the delayed responses that have become due.
 """
 
 from __future__ import annotations
 
+from collections import deque
 from typing import TYPE_CHECKING, Protocol
 
 import trio
@@ -19,11 +21,14 @@ from kbroker.system.sockets import open_poller
 from .held_responses import HELD_MAX, TURN_S, send_all
 
 if TYPE_CHECKING:
-    from kbroker.common.network.transport import Transport
+    from kbroker.common.network.transport import Pollable, Transport
     from kbroker.system.sockets.interface import Poller
 
     from .held_responses import Send
     from .purgatory import Purgatory
+
+    Key = int | Pollable  # a descriptor in the poller, or a transport that has a task
+    Event = tuple[Key, int]  # a readable connection, and the poller's flags
 
 
 class Reader(Protocol):
@@ -46,80 +51,73 @@ class ReadinessSource(Protocol):
 
 
 class Readiness:
-    """Watches a server's transports, using tasks in `nursery`.
-
-    These tasks also send the responses in `purgatory` that their requests have made due.
-    """
+    """Watches the connections of a node's clients and fetchers, using tasks in `nursery`."""
 
     def __init__(self, nursery: trio.Nursery, purgatory: Purgatory) -> None:
-        self._purgatory = purgatory
+        self.purgatory = purgatory
         self._nursery = nursery
-        self._readers: dict[int, Reader] = {}  # by descriptor
-        self._tasks: dict[Transport, trio.CancelScope] = {}
+        self._now_s = trio.lowlevel.current_clock().current_time
+        self._readers: dict[Key, Reader] = {}
+        self._tasks: dict[Pollable, trio.CancelScope] = {}  # of those that are not in the poller
         self._poller, self._readable = open_poller()
         if self._poller is not None:
             nursery.start_soon(self._watch_all, self._poller)
 
-    def add(self, transport: Transport, reader: Reader) -> None:
+    def add(self, transport: Pollable, reader: Reader) -> None:
         """Notify `reader` whenever the transport is readable, until `remove`."""
-        number = transport.fileno()
-        if self._poller is None or number < 0:
+        descriptor = transport.fileno()
+        if self._poller is None or descriptor < 0:
+            self._readers[transport] = reader
             scope = self._tasks[transport] = trio.CancelScope()
-            self._nursery.start_soon(self._watch, transport, reader, scope)
+            self._nursery.start_soon(self._watch_one, transport, scope)
         else:
-            self._readers[number] = reader
-            self._poller.register(number, self._readable)
+            self._readers[descriptor] = reader
+            self._poller.register(descriptor, self._readable)
 
-    def remove(self, transport: Transport) -> None:
+    def remove(self, transport: Pollable) -> None:
         """Stop watching the transport. Must be called before it is closed."""
-        scope = self._tasks.pop(transport, None)
-        if scope is not None:
-            scope.cancel()
+        if transport in self._tasks:
+            del self._readers[transport]
+            self._tasks.pop(transport).cancel()
         else:
             assert self._poller is not None
-            number = transport.fileno()
-            del self._readers[number]
-            self._poller.unregister(number)
+            descriptor = transport.fileno()
+            del self._readers[descriptor]
+            self._poller.unregister(descriptor)
 
     async def _watch_all(self, poller: Poller) -> None:
-        readers, purgatory = self._readers, self._purgatory
-        number = poller.fileno()
-        now_s = trio.lowlevel.current_clock().current_time
-        held: list[Send] = []
         while True:
-            await trio.lowlevel.wait_readable(number)
-            purgatory.attend()
-            turn_end_s = now_s() + TURN_S
-            for each, _ in poller.poll(0):
-                time_s = now_s()
-                if time_s > turn_end_s:
-                    send_all(held)
-                    purgatory.serve()
-                    await trio.lowlevel.checkpoint()
-                    purgatory.attend()
-                    turn_end_s = now_s() + TURN_S
-                reader = readers.get(each)  # None if it has been removed meanwhile
-                if reader is not None and (send := reader.read(time_s)) is not None:
-                    held.append(send)
-                    if len(held) == HELD_MAX:
-                        send_all(held)
-            send_all(held)
-            purgatory.serve()
+            await trio.lowlevel.wait_readable(poller.fileno())
+            await self._serve(deque(poller.poll(0)))
 
-    async def _watch(self, transport: Transport, reader: Reader, scope: trio.CancelScope) -> None:
+    async def _watch_one(self, transport: Pollable, scope: trio.CancelScope) -> None:
         with scope:
             # A removed transport may be closed, and would raise before the cancellation is seen.
             while not scope.cancel_called:
                 await transport.wait_readable()
-                if scope.cancel_called:  # cancelled after it became readable
-                    return
-                self._purgatory.attend()
-                read_and_send(reader)
-                self._purgatory.serve()
+                if not scope.cancel_called:  # else it was removed after it became readable
+                    await self._serve(deque([(transport, self._readable)]))
 
+    async def _serve(self, events: deque[Event]) -> None:
+        """Serve the readable connections, and let other tasks run between two turns."""
+        while True:
+            self.purgatory.serve_after(self._read_for_a_turn, events)
+            if not events:
+                return
+            await trio.lowlevel.checkpoint()
 
-def read_and_send(reader: Reader) -> None:
-    """Serve one readable connection by itself."""
-    send = reader.read(trio.current_time())
-    if send is not None:
-        send()
+    def _read_for_a_turn(self, events: deque[Event]) -> None:
+        """Take events from the queue and call their readers, for up to TURN_S."""
+        held: list[Send] = []
+        now_s = self._now_s()
+        turn_end_s = now_s + TURN_S
+        while events and now_s <= turn_end_s:
+            key, _ = events.popleft()
+            reader = self._readers.get(key)  # None if it has been removed meanwhile
+            if reader is not None and (send := reader.read(now_s)) is not None:
+                held.append(send)
+                if len(held) == HELD_MAX:
+                    send_all(held)
+            if events:
+                now_s = self._now_s()
+        send_all(held)

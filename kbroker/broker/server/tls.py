@@ -11,8 +11,6 @@ from kbroker.security.authentication.errors import AuthenticationError, TlsError
 from kbroker.security.authentication.tls import PIECE_BYTES
 from kbroker.storage.errors import DiskError
 
-from .readiness import read_and_send
-
 if TYPE_CHECKING:
     from cryptography.x509 import Certificate
 
@@ -267,6 +265,7 @@ class TlsReadiness:
     async def _drain(self) -> None:
         await trio.lowlevel.checkpoint_if_cancelled()
         while self._reader is not None and self._transport.has_buffered:
-            read_and_send(self._reader)
+            if send := self._reader.read(trio.current_time()):
+                send()
             await trio.lowlevel.checkpoint()
         self._is_draining = False

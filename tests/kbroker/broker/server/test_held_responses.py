@@ -3,7 +3,7 @@
 import pytest
 import trio.testing
 
-from kbroker.broker.server import readiness
+from kbroker.broker.server.connection import Connection
 
 from .harness import Harness, produce
 
@@ -12,12 +12,13 @@ from .harness import Harness, produce
 async def test_a_stopped_connection_sends_its_ready_response_and_a_closed_one_drops_it(
     event, is_answered, nursery, monkeypatch
 ):
-    def interrupted(connection):
-        send = connection.read(0.0)
+    def interrupted(connection, now_s):
+        send = read(connection, now_s)
         getattr(connection, event)()
-        send()
+        return send
 
-    monkeypatch.setattr(readiness, "read_and_send", interrupted)
+    read = Connection.read
+    monkeypatch.setattr(Connection, "read", interrupted)
     harness = Harness()
     nursery.start_soon(harness.run)
     await harness.send(produce(), 9, 7)
