@@ -7,6 +7,8 @@ from typing import TYPE_CHECKING
 
 import trio
 
+from kbroker.broker.server.purgatory import Purgatory
+from kbroker.broker.server.readiness import Readiness
 from kbroker.wire.messages.fetch import EpochEndOffset, PartitionData
 from kbroker.wire.records.partition_change_record import PartitionChangeRecord
 from tests.kbroker.broker.cluster_image import NODE_ID
@@ -60,7 +62,7 @@ async def following(
     )
     async with trio.open_nursery() as nursery:
         await nursery.start(rig.flusher.run)
-        await nursery.start(rig.fetchers.run)
+        await nursery.start(rig.fetchers.run, Readiness(nursery, Purgatory(nursery)))
         yield rig
         nursery.cancel_scope.cancel()
 

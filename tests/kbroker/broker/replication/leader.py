@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
+from kbroker.common.network.transport import TransportStream
 from kbroker.compat.kit.frames import sized
 from kbroker.wire import codec, frame
 from kbroker.wire.api_keys import ApiKey
@@ -94,7 +95,7 @@ class Asked:
 
 
 class Line:
-    """The leader's end of a connection (a Stream of the fetcher's)."""
+    """The leader's end of a connection (the fetcher's transport)."""
 
     def __init__(self, leader: Leader) -> None:
         self._leader = leader
@@ -110,28 +111,41 @@ class Line:
         self._is_over = True
         self._news.set()
 
-    async def send_all(self, data: bytes) -> None:
-        await trio.lowlevel.checkpoint()
+    def send_nowait(self, data: bytes, more: bool) -> int:
+        if self._leader.is_full:
+            raise BlockingIOError
         view = memoryview(data)[4:]
         header = frame.parse_request_header(view)
         if header.api_key == ApiKey.API_VERSIONS:
             self.say(api_versions(header.correlation_id, header.api_version, VERSIONS))
-            return
+            return len(data)
         request = codec.decode(
             REQUESTS[header.api_key], header.api_version, view, header.body_position
         )
         self._leader.put(Asked(self, header, request))
+        return len(data)
 
-    async def receive_some(self, max_bytes: int | None = None) -> bytes:
+    def receive_nowait(self, buffer: memoryview) -> int:
+        if not (self._said or self._is_over):
+            raise BlockingIOError
+        size = min(len(buffer), len(self._said))
+        buffer[:size], self._said = self._said[:size], self._said[size:]
+        return size
+
+    def fileno(self) -> int:
+        return -1
+
+    async def wait_readable(self) -> None:
+        await trio.lowlevel.checkpoint()
         while not (self._said or self._is_over):
             self._news = trio.Event()
             await self._news.wait()
-        await trio.lowlevel.checkpoint()
-        content, self._said = bytes(self._said), bytearray()
-        return content
 
-    async def aclose(self) -> None:
-        await trio.lowlevel.checkpoint()
+    async def wait_writable(self) -> None:
+        await trio.sleep(1)
+
+    def close(self) -> None:
+        self.end()
 
 
 class Leader:
@@ -140,11 +154,12 @@ class Leader:
     def __init__(self) -> None:
         self._put, self._take = trio.open_memory_channel[Asked](100)
         self.connections = 0
+        self.is_full = False  # its sockets take no bytes
 
     async def connect(self, host: str, port: int) -> Stream:
         await trio.lowlevel.checkpoint()
         self.connections += 1
-        return Line(self)
+        return TransportStream(Line(self))
 
     def put(self, asked: Asked) -> None:
         self._put.send_nowait(asked)

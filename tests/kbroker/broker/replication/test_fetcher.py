@@ -150,12 +150,12 @@ async def test_a_pending_interruption_is_dropped_when_the_fetch_response_arrives
 async def test_a_response_that_arrives_with_the_interruption_is_fetched_again(
     autojump_clock, monkeypatch
 ):
-    async def receive_despite_cancellation(line):
+    async def wait_despite_cancellation(line):
         with trio.CancelScope(shield=True):
-            return await receive_some(line)
+            await wait_readable(line)
 
-    receive_some = Line.receive_some
-    monkeypatch.setattr(Line, "receive_some", receive_despite_cancellation)
+    wait_readable = Line.wait_readable
+    monkeypatch.setattr(Line, "wait_readable", wait_despite_cancellation)
     async with following(2) as rig:
         asked = await rig.leader.asked()
         await rig.hear(LEADER, EPOCH + 1, index=1)
