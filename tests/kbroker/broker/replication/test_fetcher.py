@@ -171,6 +171,7 @@ async def test_a_response_that_arrives_with_the_interruption_is_fetched_again(
 async def test_a_round_of_replication_opens_no_cancel_scope(autojump_clock, monkeypatch):
     async with following() as rig:
         asked = await rig.leader.asked()
+        await trio.testing.wait_all_tasks_blocked()  # the connection is watched from now on
         with monkeypatch.context() as patch:
             patch.delattr(trio.CancelScope, "__enter__")
             asked.answer(some((0, 1, 7)))
