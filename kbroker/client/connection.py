@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+from contextlib import nullcontext
 from functools import cache
 from math import inf
 from struct import Struct
-from typing import TYPE_CHECKING, Protocol, Self, TypeVar
+from typing import TYPE_CHECKING, Protocol, TypeVar
 
 import trio
 
@@ -20,7 +21,7 @@ from .errors import ClientError, Disconnected, Refused, Unsupported, check
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Mapping
 
-    from kbroker.common.network.transport import PollableStream, Stream
+    from kbroker.common.network.transport import Stream
     from kbroker.common.releases.release import Release
     from kbroker.wire.message import Message
 
@@ -33,8 +34,8 @@ LAUNCHER_CLIENT_ID = "kbroker-launcher"  # the process that starts, watches or c
 REQUEST_TIMEOUT_S = 30.0
 CONNECT_TIMEOUT_S = 10.0  # Apache Kafka's socket.connection.setup.timeout.ms
 RESPONSE_BYTES_MAX = 256 * 1024 * 1024
-STREAM_ERRORS = (trio.BrokenResourceError, trio.ClosedResourceError)
 
+_NO_TIMEOUT = nullcontext()  # cheaper than a cancel scope without a deadline
 _SIZE = Struct(">i")
 _TLS_ALERT = b"\x15\x03"  # as a size, this is above RESPONSE_BYTES_MAX
 
@@ -64,7 +65,6 @@ COMMAND_VERSIONS: Mapping[int, tuple[int, int]] = {
 
 if TYPE_CHECKING:
     Connect = Callable[[str, int], Awaitable[Stream]]
-    ConnectPollable = Callable[[str, int], Awaitable[PollableStream]]
 
     class Ask(Protocol):
         async def __call__(
@@ -86,7 +86,6 @@ class LoginStream:
 
     def __init__(self, stream: Stream, log_in: Callable[[Ask], Awaitable[float]]) -> None:
         """`log_in` returns the time on Trio's clock from which the login must be repeated."""
-        self.inner = stream
         self.send_all = stream.send_all
         self.receive_some = stream.receive_some
         self.aclose = stream.aclose
@@ -114,8 +113,6 @@ class Connection:
         self._correlation_id = 0
         self._turn = trio.Lock()
         self._login_due_s = inf
-        self._parts: list[bytes] = []  # of the response that is arriving
-        self._missing_bytes: int | None = None  # of that response, once its size is known
 
     @classmethod
     async def open(
@@ -127,7 +124,7 @@ class Connection:
         spoken: Mapping[int, tuple[int, int]] = COMMAND_VERSIONS,
         timeout_s: float = REQUEST_TIMEOUT_S,
         client_id: str = CLIENT_ID,
-    ) -> Self:
+    ) -> Connection:
         """`spoken`: the versions of each API that the caller can use, if not all. `timeout_s`: for
         each request, and for the connection itself if it is less than CONNECT_TIMEOUT_S.
 
@@ -175,18 +172,10 @@ class Connection:
         self, body: memoryview, api_key: int, version: int, response_class: type[ResponseT]
     ) -> ResponseT:
         try:
-            return self._parse(body, api_key, version, response_class)
-        except ClientError:
-            await self.close()
-            raise
-
-    def _parse(
-        self, body: memoryview, api_key: int, version: int, response_class: type[ResponseT]
-    ) -> ResponseT:
-        try:
             _, position = frame.parse_response_header(api_key, version, body)
             return codec.decode(response_class, version, body, position)
         except ProtocolError as error:
+            await self.close()
             name = API_TABLE[api_key].name
             raise ClientError(
                 f"{self.address} sent a malformed {name} response: {error}."
@@ -196,7 +185,7 @@ class Connection:
         """Send a request that has no response (Produce with acks=0). Raises like `ask`."""
         assert request.API_KEY is not None
         version = self.version(request.API_KEY)
-        payload = encoded(request, request.API_KEY, version)
+        payload = _encoded(request, request.API_KEY, version)
         await self._in_turn(request.API_KEY, version, payload, self._timeout_s, is_answered=False)
 
     async def close(self) -> None:
@@ -254,14 +243,14 @@ class Connection:
         api_key = request.API_KEY
         assert api_key is not None
         version = self.version(api_key)
-        await self._send(api_key, version, encoded(request, api_key, version))
+        await self._send(api_key, version, _encoded(request, api_key, version))
         return await self._decode(await self._receive(), api_key, version, response_class)
 
     async def _exchange(
         self, request: Message, api_key: int, version: int, timeout_s: float | None = None
     ) -> memoryview:
         """Send one request and return the bytes of its response, header included."""
-        payload = encoded(request, api_key, version)
+        payload = _encoded(request, api_key, version)
         within_s = self._timeout_s if timeout_s is None else timeout_s
         body = await self._in_turn(api_key, version, payload, within_s, is_answered=True)
         assert body is not None
@@ -280,7 +269,11 @@ class Connection:
         else:
             self._turn.acquire_nowait()  # without a pass of the event loop
         try:
-            with trio.move_on_at(trio.current_time() + timeout_s):
+            with (
+                _NO_TIMEOUT
+                if timeout_s == inf
+                else trio.move_on_at(trio.current_time() + timeout_s)
+            ):
                 if self._login_due_s != inf and trio.current_time() >= self._login_due_s:
                     await self._log_in()
                 await self._send(api_key, version, payload)
@@ -297,55 +290,44 @@ class Connection:
             self._turn.release()
 
     async def _send(self, api_key: int, version: int, payload: bytes) -> None:
+        self._correlation_id += 1
+        header = frame.request_header(api_key, version, self._correlation_id, self._client_id)
         try:
-            await self._stream.send_all(self._frame(api_key, version, payload))
-        except STREAM_ERRORS as error:
+            await self._stream.send_all(_SIZE.pack(len(header) + len(payload)) + header + payload)
+        except (trio.BrokenResourceError, trio.ClosedResourceError) as error:
             raise self._lost() from error
 
     async def _receive(self) -> memoryview:
-        body = None
-        try:
-            while body is None:
-                body = self._collect(await self._stream.receive_some())
-        except STREAM_ERRORS as error:
-            raise self._lost() from error
-        return body
-
-    def _frame(self, api_key: int, version: int, payload: bytes) -> bytes:
-        """Add the size and the header to the next request."""
-        self._correlation_id += 1
-        header = frame.request_header(api_key, version, self._correlation_id, self._client_id)
-        return _SIZE.pack(len(header) + len(payload)) + header + payload
-
-    def _collect(self, received: bytes) -> memoryview | None:
-        """Add bytes to the response, and return it with its header once it is complete."""
-        if not received:
-            raise self._lost()
-        self._parts.append(received)
-        if self._missing_bytes is None:
-            self._missing_bytes = self._missing_after(b"".join(self._parts))
-        else:
-            self._missing_bytes -= len(received)
-        if self._missing_bytes is None or self._missing_bytes > 0:
-            return None
-        body = memoryview(b"".join(self._parts))[_SIZE.size :]  # no second response can follow
-        self._parts, self._missing_bytes = [], None
+        received = await self._receive_some()
+        while len(received) < _SIZE.size:
+            received += await self._receive_some()
+        (size,) = _SIZE.unpack_from(received)
+        if received.startswith(_TLS_ALERT):
+            raise ClientError(f"The broker at {self.address} needs TLS.")
+        if not _SIZE.size <= size <= RESPONSE_BYTES_MAX:
+            raise ClientError(f"{self.address} does not speak Kafka's protocol.")
+        missing = _SIZE.size + size - len(received)  # no second response can follow
+        if missing > 0:
+            parts = [received]
+            while missing > 0:
+                parts.append(await self._receive_some())
+                missing -= len(parts[-1])
+            received = b"".join(parts)
+        body = memoryview(received)[_SIZE.size :]
         if int.from_bytes(body[:4], "big") != self._correlation_id:
             raise ClientError(
                 f"{self.address} answered a different request than the one it was sent."
             )
         return body
 
-    def _missing_after(self, start: bytes) -> int | None:
-        """Return how many bytes of a response follow `start`, or None if it lacks the size."""
-        if len(start) < _SIZE.size:
-            return None
-        size: int = _SIZE.unpack_from(start)[0]
-        if _SIZE.size <= size <= RESPONSE_BYTES_MAX:
-            return _SIZE.size + size - len(start)
-        if start.startswith(_TLS_ALERT):
-            raise ClientError(f"The broker at {self.address} needs TLS.")
-        raise ClientError(f"{self.address} does not speak Kafka's protocol.")
+    async def _receive_some(self) -> bytes:
+        try:
+            data = await self._stream.receive_some()
+        except (trio.BrokenResourceError, trio.ClosedResourceError) as error:
+            raise self._lost() from error
+        if not data:
+            raise self._lost()
+        return data
 
     def _lost(self) -> Disconnected:
         # A secure listener closes at the first request (TLS) or at the second (SASL).
@@ -353,7 +335,7 @@ class Connection:
         return Disconnected(f"The broker at {self.address} closed the connection.{hint}")
 
 
-def encoded(request: Message, api_key: int, version: int) -> bytes:
+def _encoded(request: Message, api_key: int, version: int) -> bytes:
     try:
         return codec.encode(request, version)
     except UnsupportedFieldError as error:

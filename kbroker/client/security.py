@@ -26,12 +26,12 @@ from .errors import AuthenticationFailed, error_code
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from kbroker.common.network.transport import PollableStream, Stream
+    from kbroker.common.network.transport import Stream
     from kbroker.security.authentication.sasl.clients import SaslClient
     from kbroker.security.authentication.sides import ClientSecurity
     from kbroker.security.authentication.tls.session import Session
 
-    from .connection import Ask, Connect, ConnectPollable
+    from .connection import Ask, Connect
 
     Failure = Callable[[str], AuthenticationFailed]
 
@@ -40,7 +40,7 @@ RENEWAL_SHARE: Final = 0.85
 
 
 def secured(
-    connect: ConnectPollable,
+    connect: Connect,
     security: ClientSecurity,
     on_failure: Callable[[AuthenticationFailed], None] | None = None,
 ) -> Connect:
@@ -57,7 +57,7 @@ def secured(
         if security.tls is not None:
             stream = _TlsStream(stream, security.tls.connect(host), failure)
         if sasl is not None:
-            return LoginStream(stream, lambda ask: log_in(sasl, ask, failure))
+            stream = LoginStream(stream, lambda ask: log_in(sasl, ask, failure))
         return stream
 
     return connect_securely
@@ -91,11 +91,10 @@ async def log_in(sasl: SaslClient, ask: Ask, failure: Failure) -> float:
 class _TlsStream:
     """A stream with TLS, for one task at a time.
 
-    Unlike `trio.SSLStream`, it does not spend a pass of the event loop on each TLS record. The
-    `*_nowait` methods need the handshake, which the first `send_all` or `receive_some` does.
+    Unlike `trio.SSLStream`, it does not spend a pass of the event loop on each TLS record.
     """
 
-    def __init__(self, inner: PollableStream, session: Session, failure: Failure) -> None:
+    def __init__(self, inner: Stream, session: Session, failure: Failure) -> None:
         self._inner = inner
         self._failure = failure
         self._tls = session
@@ -103,45 +102,28 @@ class _TlsStream:
         self._record = memoryview(bytearray(RECORD_BYTES))
 
     async def send_all(self, data: bytes) -> None:
-        await self._establish()
-        for start in range(0, len(data), PIECE_BYTES):
-            if not self.send_nowait(data[start : start + PIECE_BYTES]):
-                await self.flush()
-
-    def send_nowait(self, data: bytes) -> bool:
-        rest, encrypted = memoryview(data), []
+        rest = memoryview(data)
         try:
+            await self._establish()
             while rest:
                 rest = rest[self._tls.write(rest[:PIECE_BYTES]) :]
-                encrypted.append(self._tls.take_output())
+                await self._flush()
         except TlsError as error:
             raise self._failure(f"TLS failed: {error}") from error
-        return self._inner.send_nowait(b"".join(encrypted))
-
-    async def flush(self) -> None:
-        await self._inner.flush()
 
     async def receive_some(self) -> bytes:
-        await self._establish()
-        while (plaintext := self._decrypt()) is None:
-            await self._send_output()  # the server may wait for a reply, such as an alert
-            self._feed(await self._inner.receive_some())
-        return plaintext
-
-    def receive_nowait(self) -> bytes | None:
-        while (received := self._inner.receive_nowait()) is not None:
-            self._feed(received)
-            if (plaintext := self._decrypt()) is not None:
-                return plaintext
-            if reply := self._tls.take_output():
-                self._inner.send_nowait(reply)  # any rest precedes the next request
-        return None
-
-    def fileno(self) -> int:
-        return self._inner.fileno()
-
-    async def wait_readable(self) -> None:
-        await self._inner.wait_readable()
+        parts = []
+        try:
+            await self._establish()
+            while True:
+                while count := self._tls.read_into(self._record):
+                    parts.append(bytes(self._record[:count]))
+                if parts or count == 0:
+                    return b"".join(parts)
+                await self._flush()  # the server may wait for a reply, such as an alert
+                await self._fill()
+        except TlsError as error:
+            raise self._failure(f"TLS failed: {error}") from error
 
     async def aclose(self) -> None:
         await self._inner.aclose()
@@ -152,30 +134,16 @@ class _TlsStream:
                 self._is_established = self._tls.shake_hands()
             except ConnectionResetError as error:
                 raise trio.BrokenResourceError from error
-            except TlsError as error:
-                raise self._failure(f"TLS failed: {error}") from error
-            await self._send_output()
+            await self._flush()
             if not self._is_established:
-                self._feed(await self._inner.receive_some())
+                await self._fill()
 
-    def _decrypt(self) -> bytes | None:
-        """Return the plaintext of all complete records, b"" at EOF, or None if there is none.
-
-        Nothing may stay behind, because a poller would not report it.
-        """
-        parts = []
-        try:
-            while count := self._tls.read_into(self._record):
-                parts.append(bytes(self._record[:count]))
-        except TlsError as error:
-            raise self._failure(f"TLS failed: {error}") from error
-        return b"".join(parts) if parts or count == 0 else None
-
-    async def _send_output(self) -> None:
+    async def _flush(self) -> None:
         if output := self._tls.take_output():
             await self._inner.send_all(output)
 
-    def _feed(self, received: bytes) -> None:
+    async def _fill(self) -> None:
+        received = await self._inner.receive_some()
         if not received:
             raise trio.BrokenResourceError
         self._tls.feed(received)

@@ -308,7 +308,7 @@ MUTANTS = [
     ),
     Mutant(
         "a new follower cuts its log to its high watermark",
-        "kbroker/broker/replication/session.py",
+        "kbroker/broker/replication/fetcher.py",
         "            following.is_asked = True\n",
         "            if not following.is_asked:\n"
         "                from kbroker.storage.log.truncation import truncate_to\n"

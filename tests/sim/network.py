@@ -10,8 +10,6 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from kbroker.common.network.transport import TransportStream
-
 if TYPE_CHECKING:
     from collections.abc import Callable
 
@@ -213,8 +211,8 @@ class MemoryNetwork:
     def forget(self, address: tuple[str, int]) -> None:
         self._listeners.pop(address, None)
 
-    async def open_stream(self, host: str, port: int, receive_buffer: int = -1) -> TransportStream:
-        return TransportStream((await self.connect(host, port)).transport)
+    async def open_stream(self, host: str, port: int, receive_buffer: int = -1) -> MemoryStream:
+        return await self.connect(host, port)
 
     async def connect(self, host: str, port: int, from_host: str = "client") -> MemoryStream:
         listener = self._listeners.get((host, port))

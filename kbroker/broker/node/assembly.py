@@ -42,7 +42,7 @@ if TYPE_CHECKING:
     from kbroker.broker.log_dirs.moves import Moves
     from kbroker.broker.log_dirs.store import LogStore
     from kbroker.broker.server.binding import BoundListeners
-    from kbroker.client.connection import Connect, ConnectPollable
+    from kbroker.client.connection import Connect
     from kbroker.common.clock import Clock
     from kbroker.common.network.transport import Network
     from kbroker.config import BrokerConfig
@@ -96,7 +96,7 @@ def assemble(
     member = QuorumMember(node, of_controllers, configs, network)
     table = PartitionTable(image)
 
-    def to_brokers(connect: ConnectPollable) -> Connect:
+    def to_brokers(connect: Connect) -> Connect:
         if authentication is None:
             return connect
         return authentication.secure(connect, inter_broker_listener(config))

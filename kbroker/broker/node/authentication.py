@@ -35,7 +35,7 @@ from .errors import StartupError
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
-    from kbroker.client.connection import Connect, ConnectPollable
+    from kbroker.client.connection import Connect
     from kbroker.client.errors import AuthenticationFailed
     from kbroker.common.clock import Clock
     from kbroker.controller.image.delta import ImageDelta
@@ -90,7 +90,7 @@ class NodeAuthentication:
                 self._clients[name] = ClientSecurity(None, client)
             self._use_stores(name)
 
-    def secure(self, connect: ConnectPollable, listener: str) -> Connect:
+    def secure(self, connect: Connect, listener: str) -> Connect:
         """Return a `Connect` that authenticates with this listener of other nodes."""
         security = self._clients.get(listener)
         return connect if security is None else secured(connect, security, self._complain)

@@ -21,8 +21,6 @@ from typing import TYPE_CHECKING, Self
 import trio
 
 from kbroker.broker.server.binding import BoundListeners
-from kbroker.broker.server.purgatory import Purgatory
-from kbroker.broker.server.readiness import Readiness
 from kbroker.common.clock import SystemClock
 from kbroker.common.network.transport import SocketNetwork
 from kbroker.common.temporary import TemporaryDirectory, temporary_root
@@ -238,9 +236,7 @@ class Broker:
             paths = LogPaths([path], config.metadata_log_dir or path)
         connect: Connect = self._network.open_stream
         if self._authentication is not None:
-            connect = self._authentication.secure(
-                self._network.open_stream, config.controller_listener_names[0]
-            )
+            connect = self._authentication.secure(connect, config.controller_listener_names[0])
         try:
             return open_node(
                 self._disk,
@@ -329,8 +325,7 @@ class Broker:
         await state.start(parts.replicas.assignments.run)
         await state.start(parts.replicas.withdrawals.run)
         await state.start(parts.replicas.isr_changes.run)
-        readiness = Readiness(state, Purgatory(state))
-        await state.start(parts.replicas.fetchers.run, readiness)
+        await state.start(parts.replicas.fetchers.run)
         parts.store.set_strays_aside(partial(_has_replica, controller.image, self._config.node_id))
         await self._create_topics(parts, state)
         if users := self._config.kbroker_scram_users:
@@ -343,7 +338,7 @@ class Broker:
         await logs.start(parts.replicas.cleaner.run)
         await logs.start(parts.replicas.failures.run)
         await state.start(parts.replicas.moves.run)
-        async with self._serve_clients(parts, readiness):
+        async with self._serve_clients(parts):
             yield
             if _has_others(controller.image, self._config.node_id):
                 # Keep serving until other brokers lead, so that no request fails meanwhile.
@@ -351,14 +346,12 @@ class Broker:
         await registration.leave(LEAVE_ALONE_S)
 
     @contextlib.asynccontextmanager
-    async def _serve_clients(self, parts: Parts, readiness: Readiness) -> AsyncIterator[None]:
+    async def _serve_clients(self, parts: Parts) -> AsyncIterator[None]:
         async with trio.open_nursery() as clients:
             if parts.strictness is not None:
                 parts.strictness.nursery = clients
             try:
-                await clients.start(
-                    parts.server.run, self._config.socket_listen_backlog_size, readiness
-                )
+                await clients.start(parts.server.run, self._config.socket_listen_backlog_size)
             except OSError as error:
                 raise StartupError(f"cannot listen: {error.strerror}.") from error
             parts.groups.begin_large_loads()

@@ -1,238 +1,503 @@
-"""The state machine that follows one leader: it decides which partitions to fetch, and when.
+"""Follows one leader: fetches what this broker's replicas of its partitions lack.
 
-It does no I/O and reads no clock. `driver.py` sends its requests, and `applier.py` writes the
-results to the logs. One Fetch is in flight at a time. The next one tells the leader how far the
-replicas are, so it follows at once.
+One request at a time, over one connection, in an incremental fetch session (KIP-227): it names only
+partitions whose offsets have changed. The next request tells the leader how far the replicas are,
+so it follows at once. The fetcher decides where a log is truncated, and `truncator` does it.
 
-    DISCONNECTED --connected--> READY --next_request--> FETCHING --receive--> APPLYING
-                                  ^                                              |
-                                  +------------- next_result: None --------------+
+A request and its connection are given up after `replica.socket.timeout.ms`, or soon after the
+fetcher gets another partition. One alarm serves both, so a round opens no cancel scope.
 
-`disconnected` leads back from every state. A partition that fails, is throttled or waits for its
-disk is paused, so that the others continue.
-
-Source: ReplicaFetcherThread.
+Source: ReplicaFetcherThread, FetchSessionHandler.
 """
 
 from __future__ import annotations
 
-from collections import deque
-from enum import Enum, auto
-from math import inf
+import logging
+import math
 from typing import TYPE_CHECKING, Final
 
-from kbroker.client.errors import Disconnected, check
-from kbroker.wire.messages.fetch import FetchRequest, ReplicaState
+import trio
+
+from kbroker.broker.log_once import LogOnce
+from kbroker.broker.partitions.following import append_fetched, wait_flushed
+from kbroker.broker.partitions.turns import TimedTurn
+from kbroker.client.connection import NODE_CLIENT_ID, Connection, node_versions
+from kbroker.client.errors import ClientError, Disconnected, check, error_code
+from kbroker.common.alarm import Alarm
+from kbroker.common.containment import contain
+from kbroker.common.jobs import keep_running
+from kbroker.storage.errors import DiskError, DiskFull, StorageError
+from kbroker.storage.record.any_format import first_offset
+from kbroker.wire.api_keys import ApiKey
+from kbroker.wire.errors import ErrorCode
+from kbroker.wire.messages.fetch import (
+    FetchPartition,
+    FetchRequest,
+    FetchResponse,
+    FetchTopic,
+    ForgottenTopic,
+    PartitionData,
+    ReplicaState,
+)
 
 from .following import RETRY_S, Following
-from .session import EPOCH_INITIAL, NO_SESSION, Session
+from .leader_offsets import EARLIEST, LATEST, leader_offset
+from .truncation import may_hide_divergence, truncation_offset
+from .truncator import Truncator
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Iterable, Mapping
 
     from kbroker.broker.partitions.partition import Partition
-    from kbroker.config import BrokerConfig
-    from kbroker.wire.messages.fetch import FetchResponse, PartitionData
 
-    from .following import Key
+    from .surroundings import Surroundings
 
 # A fetch waiting at the leader is interrupted when partitions are added: after this delay, and at
 # most this often.
 INTERRUPTED_AFTER_S: Final = 0.02
 INTERRUPTED_EVERY_S: Final = 0.25
+# A partition whose `flush.messages` flush takes longer is paused, so that others can continue.
+FLUSHED_WITHIN_S: Final = 0.5
 # Bounds on a throttle pause. The maximum lets a changed rate take effect.
 THROTTLED_S_MIN, THROTTLED_S_MAX = 0.01, 1.0
+VERSIONS: Final[Mapping[int, tuple[int, int]]] = {
+    ApiKey.FETCH: (15, 18),
+    ApiKey.LIST_OFFSETS: (4, 11),
+}
+TURN_S: Final = 0.002  # of work between two checkpoints
+NO_SESSION: Final = 0
+EPOCH_INITIAL: Final = 0
 
+Key = tuple[bytes, int]  # topic id, partition
 
-class State(Enum):
-    DISCONNECTED = auto()
-    READY = auto()  # for the next Fetch
-    FETCHING = auto()  # a Fetch is in flight
-    APPLYING = auto()  # its results are being written to the logs
+log = logging.getLogger("kbroker.replication")
 
 
 class Fetcher:
-    """The partitions that are fetched over one connection to a leader."""
+    """Fetches partitions from one leader broker."""
 
-    def __init__(self, leader_id: int, config: BrokerConfig) -> None:
+    def __init__(self, leader_id: int, around: Surroundings) -> None:
         self.leader_id = leader_id
-        self.state = State.DISCONNECTED
-        self.following: dict[Key, Following] = {}
-        self.lagging: dict[Key, Following] = {}  # unpaused, and possibly out of sync
-        self.resume_at = inf  # when the first pause ends
-        self.results: deque[tuple[Key, PartitionData]] = deque()  # not yet applied
-        self.timeout_s = config.replica_socket_timeout_ms / 1000
-        self._config = config
-        self._session = Session()
-        self._paused: dict[Key, Following] = {}
-        self._retry_s = RETRY_S  # the next backoff after a failed request
-        self._times_out_at = self._interrupt_at = inf  # of the Fetch in flight
-        self._interrupted_at = -inf
+        self._around = around
+        self._following: dict[Key, Following] = {}
+        self._changed: dict[Key, Following] = {}  # offsets not yet sent to the leader
+        self._forgotten: dict[Key, None] = {}
+        self.truncator = Truncator(leader_id, around, self._following.values)
+        self._paused: dict[Key, Following] = {}  # after errors, or throttled
+        self._resume_at = math.inf  # when the first pause ends
+        self._behind: dict[Key, Following] = {}  # unpaused, and possibly out of sync
+        self._news = trio.Event()
+        self._retry_s = RETRY_S  # the next pause after a failed request
+        # The alarm cancels the scope if the Fetch in flight times out or is interrupted.
+        self._scope = trio.CancelScope()
+        self._alarm = Alarm(self._ring)
+        self._is_asking = False
+        self._times_out_at = self._interrupt_at = math.inf
+        self._interrupted_at = -math.inf
+        self._connection: Connection | None = None
+        self._session_id = NO_SESSION
+        self._session_epoch = EPOCH_INITIAL
+        self._log_once = LogOnce(trio.current_time)
+
+    def __len__(self) -> int:
+        return len(self._following)
 
     # Partitions
 
-    def add(self, partition: Partition, now_s: float) -> None:
-        """Start fetching the partition from its log end offset. This may advance `deadline_s`."""
+    def add(self, partition: Partition) -> None:
+        """Start fetching the partition from its log end offset."""
+        key = (partition.topic_id, partition.index)
         following = Following(partition)
-        self.following[following.key] = following
-        self._unpause(following)
+        self._following[key] = self._changed[key] = self._behind[key] = following
+        self._paused.pop(key, None)
+        self._forgotten.pop(key, None)
         if partition.flushing:
             # A fetch would claim that its records are durable.
-            self.pause(following, now_s + following.pause_s)
-        soon_s = max(now_s + INTERRUPTED_AFTER_S, self._interrupted_at + INTERRUPTED_EVERY_S)
-        self._interrupt_at = min(self._interrupt_at, soon_s)
+            self._pause(key, following, following.pause_s)
+        self._news.set()
+        if self._is_asking:
+            deadline = max(
+                trio.current_time() + INTERRUPTED_AFTER_S,
+                self._interrupted_at + INTERRUPTED_EVERY_S,
+            )
+            self._interrupt_at = min(self._interrupt_at, deadline)
+            self._alarm.set(deadline)
 
     def remove(self, partition: Partition) -> Following | None:
         """Stop fetching the partition.
 
-        Pass the result to `Truncator.settle` before anything else writes to the log.
+        Pass the result to `truncator.settle` before anything else writes to the log.
         """
-        following = self.following.pop((partition.topic_id, partition.index), None)
-        if following is not None:
-            self._paused.pop(following.key, None)
-            self.lagging.pop(following.key, None)
-            self._session.remove(following)
+        key = (partition.topic_id, partition.index)
+        following = self._following.pop(key, None)
+        if following is None:
+            return None
+        self._paused.pop(key, None)
+        self._behind.pop(key, None)
+        if self._changed.pop(key, None) is None or following.is_asked:
+            self._forgotten[key] = None
         return following
 
-    def follows(self, following: Following) -> bool:
-        """Return False if the replica has been removed, so that others may write to its log."""
-        return self.following.get(following.key) is following
-
-    def note_moved(self, partition: Partition) -> None:
-        """Report the partition's log start and end offsets in the next request."""
+    def note_start(self, partition: Partition) -> None:
+        """Include the partition's log start offset in the next request."""
         key = (partition.topic_id, partition.index)
         if key not in self._paused:
-            self._session.include(self.following[key])
+            self._changed[key] = self._following[key]
 
-    def note_lag(self, following: Following, leader_high_watermark: int) -> None:
-        """Record whether the replica lacks committed records."""
-        if leader_high_watermark <= following.partition.log_end_offset:
-            self.lagging.pop(following.key, None)
-        elif following.key not in self._paused:
-            self.lagging[following.key] = following
+    # The loop
 
-    # Pauses
+    async def run(self) -> None:
+        """Fetch until cancelled."""
+        async with trio.open_nursery() as nursery:
+            self.truncator.start(nursery)
+            nursery.start_soon(self._alarm.run)
+            await keep_running(f"fetching from broker {self.leader_id}", self._follow)
 
-    @property
-    def has_work(self) -> bool:
-        """Whether any partition is not paused."""
-        return len(self.following) > len(self._paused)
+    async def _follow(self) -> None:
+        if self.truncator.unsaved:  # an exception has interrupted `_take`
+            await self.truncator.save_until_done()
+        try:
+            while True:
+                try:
+                    await self._fetch()
+                except ClientError as error:
+                    if self._log_once.is_news(str(error)):
+                        log.info("cannot fetch from broker %d: %s", self.leader_id, error)
+                    await self._disconnect()
+                    await trio.sleep(self._retry_s)
+                    self._retry_s = self._longer(self._retry_s)
+                else:
+                    await self._disconnect()
+        finally:
+            await self._disconnect()
 
-    def pause(self, following: Following, until_s: float) -> None:
-        """Take the partition out of the fetch session for a while."""
-        following.retry_at = until_s
-        self.resume_at = min(self.resume_at, until_s)
-        self._paused[following.key] = following
-        self.lagging.pop(following.key, None)
-        self._session.exclude(following)
+    async def _fetch(self) -> None:
+        """Fetch until a request is interrupted. Raises ClientError if one fails or times out."""
+        timeout_s = self._around.config.replica_socket_timeout_ms / 1000
+        with trio.CancelScope() as self._scope:
+            while True:
+                if self._paused or self._behind or not self._following:
+                    await self._wait_for_work()
+                connection = self._connection
+                if connection is None or not connection.is_open:
+                    connection = self._connection = await self._connect(timeout_s)
+                    self._session_epoch = EPOCH_INITIAL  # also closes the previous session
+                request = self._request()
+                self._is_asking = True
+                self._interrupt_at = math.inf
+                self._times_out_at = trio.current_time() + timeout_s
+                self._alarm.set(self._times_out_at)
+                try:
+                    response = await connection.ask(request, FetchResponse, timeout_s=math.inf)
+                finally:
+                    self._is_asking = False
+                if self._scope.cancel_called:
+                    break  # as the response arrived. Taking it could be cancelled halfway.
+                is_valid = self._note_session(request, response)
+                self._retry_s = RETRY_S
+                if is_valid:
+                    await self._take(response)
+        if self._times_out_at < self._interrupt_at:
+            raise Disconnected(f"It has not answered a Fetch within {timeout_s:g} s.")
+        self._interrupted_at = trio.current_time()
+        self._retry_s = RETRY_S
 
-    def back_off(self, following: Following, now_s: float) -> None:
-        """Pause a partition after an error, for longer each time."""
-        self.pause(following, now_s + following.pause_s)
-        following.pause_s = self._longer(following.pause_s)
-
-    def throttle(self, covers: Callable[[str, int], bool], excess_s: float, now_s: float) -> None:
-        """Pause the out-of-sync replicas that an exceeded throttle `covers` (KIP-73)."""
-        until_s = now_s + min(max(excess_s, THROTTLED_S_MIN), THROTTLED_S_MAX)
-        for following in list(self.lagging.values()):
-            partition = following.partition
-            if partition.node_id not in partition.isr and covers(partition.topic, partition.index):
-                self.pause(following, until_s)
-
-    def resume(self, now_s: float) -> None:
-        """Resume the partitions whose pause is over."""
-        if now_s < self.resume_at:
-            return
-        for following in [each for each in self._paused.values() if each.retry_at <= now_s]:
-            if following.is_busy:
-                following.retry_at = now_s + following.pause_s
+    def _ring(self) -> None:
+        """Cancel the request in flight if its time is up."""
+        if self._is_asking:
+            deadline = min(self._times_out_at, self._interrupt_at)
+            if trio.current_time() >= deadline:
+                self._scope.cancel()
             else:
-                self._unpause(following)
-        self.resume_at = min((each.retry_at for each in self._paused.values()), default=inf)
+                self._alarm.set(deadline)
 
-    def _unpause(self, following: Following) -> None:
-        self._paused.pop(following.key, None)
-        self.lagging[following.key] = following
-        self._session.include(following)
+    async def _wait_for_work(self) -> None:
+        """Wait until there is a partition to fetch."""
+        while True:
+            self._resume()
+            self._hold_back()
+            if len(self._following) > len(self._paused):
+                return
+            self._news = trio.Event()
+            with trio.move_on_at(self._resume_at):
+                await self._news.wait()
+
+    def _resume(self) -> None:
+        """Resume the partitions whose pause is over."""
+        now = trio.current_time()
+        if now < self._resume_at:
+            return
+        for key, following in list(self._paused.items()):
+            if following.retry_at <= now and following.is_busy:
+                following.retry_at = now + following.pause_s
+            elif following.retry_at <= now:
+                del self._paused[key]
+                self._forgotten.pop(key, None)
+                self._changed[key] = self._behind[key] = following
+        self._resume_at = min((each.retry_at for each in self._paused.values()), default=math.inf)
+
+    def _judge(self, key: Key, following: Following, data: PartitionData) -> None:
+        """Count fetched bytes against the throttle, and record whether the replica lags."""
+        partition = following.partition
+        if data.records:
+            self._around.throttle.note(partition.topic, partition.index, len(data.records))
+        if key in self._paused or self._following.get(key) is not following:
+            return
+        if data.high_watermark > partition.log_end_offset:
+            self._behind[key] = following
+        else:
+            self._behind.pop(key, None)
+
+    def _hold_back(self) -> None:
+        """Pause throttled, out-of-sync replicas while the rate is exceeded (KIP-73)."""
+        throttle = self._around.throttle
+        excess_s = throttle.excess_s() if self._behind else 0.0
+        if not excess_s:
+            return
+        pause_s = min(max(excess_s, THROTTLED_S_MIN), THROTTLED_S_MAX)
+        for key, following in list(self._behind.items()):
+            partition = following.partition
+            if partition.node_id in partition.isr:
+                continue  # the leader waits for it
+            if throttle.covers(partition.topic, partition.index):
+                self._pause(key, following, pause_s)
 
     def _longer(self, pause_s: float) -> float:
-        return min(2 * pause_s, self._config.replica_fetch_backoff_ms / 1000)
+        return min(2 * pause_s, self._around.config.replica_fetch_backoff_ms / 1000)
 
-    # Rounds
+    # The session
 
-    def connected(self) -> None:
-        """Begin a new fetch session, which also closes the previous one."""
-        assert self.state is State.DISCONNECTED
-        self.state = State.READY
-        self._session.epoch = EPOCH_INITIAL
+    def _note_session(self, request: FetchRequest, response: FetchResponse) -> bool:
+        """Advance the fetch session. Return False if it has ended.
 
-    def next_request(self, broker_epoch: int, now_s: float) -> FetchRequest:
-        """Return the Fetch to send now. Its response is due by `deadline_s`."""
-        assert self.state is State.READY
-        self.state = State.FETCHING
-        self._times_out_at, self._interrupt_at = now_s + self.timeout_s, inf
-        config, session = self._config, self._session
-        if session.epoch == EPOCH_INITIAL:
-            session.include_only(
-                {key: each for key, each in self.following.items() if key not in self._paused}
-            )
+        Raises ClientError if the leader refuses a new one.
+        """
+        if response.error_code:
+            if request.session_epoch == EPOCH_INITIAL:
+                check(response.error_code, f"Broker {self.leader_id} refuses to be followed")
+            # The leader has evicted the session, or disagrees about its state.
+            self._session_id, self._session_epoch = NO_SESSION, EPOCH_INITIAL
+            return False
+        self._session_id = response.session_id
+        if self._session_id == NO_SESSION:
+            self._session_epoch = EPOCH_INITIAL
+        else:
+            self._session_epoch = max(1, (self._session_epoch + 1) & 0x7FFF_FFFF)
+        return True
+
+    async def _connect(self, timeout_s: float) -> Connection:
+        address = self._around.address_of(self.leader_id)
+        if address is None:
+            raise ClientError(f"Broker {self.leader_id} has no listener for other brokers.")
+        known = node_versions(self._around.config.release)
+        spoken = {key: (low, min(high, known[key][1])) for key, (low, high) in VERSIONS.items()}
+        return await Connection.open(
+            *address,
+            self._around.connect,
+            spoken=spoken,
+            timeout_s=timeout_s,
+            client_id=NODE_CLIENT_ID,
+        )
+
+    async def _disconnect(self) -> None:
+        connection, self._connection = self._connection, None
+        if connection is not None:
+            await connection.close()
+
+    def _request(self) -> FetchRequest:
+        config = self._around.config
+        if self._session_epoch == EPOCH_INITIAL:
+            wanted = {key: each for key, each in self._following.items() if key not in self._paused}
+            forgotten: Iterable[Key] = ()
+        else:
+            wanted, forgotten = self._changed, self._forgotten
+        topics: dict[bytes, FetchTopic] = {}
+        for (topic_id, _), following in wanted.items():
+            following.is_asked = True
+            topic = topics.get(topic_id)
+            if topic is None:
+                topic = topics[topic_id] = FetchTopic("", topic_id)
+            topic.partitions.append(position(following.partition, config.replica_fetch_max_bytes))
+        gone: dict[bytes, ForgottenTopic] = {}
+        for topic_id, index in forgotten:
+            gone.setdefault(topic_id, ForgottenTopic(topic_id=topic_id)).partitions.append(index)
+        self._changed, self._forgotten = {}, {}
         return FetchRequest(
-            replica_state=ReplicaState(config.node_id, broker_epoch),
+            replica_state=ReplicaState(
+                replica_id=config.node_id, replica_epoch=self._around.own_epoch()
+            ),
             max_wait_ms=config.replica_fetch_wait_max_ms,
             min_bytes=config.replica_fetch_min_bytes,
             max_bytes=config.replica_fetch_response_max_bytes,
-            session_id=session.id,
-            session_epoch=session.epoch,
-            topics=session.take_changed(config.replica_fetch_max_bytes),
-            forgotten_topics_data=session.take_forgotten(),
+            session_id=self._session_id,
+            session_epoch=self._session_epoch,
+            topics=list(topics.values()),
+            forgotten_topics_data=list(gone.values()),
         )
 
-    def receive(self, response: FetchResponse) -> None:
-        """Queue a response's results. Raises ClientError if the leader refuses a new session."""
-        assert self.state is State.FETCHING
-        self.state = State.APPLYING
-        if not response.error_code:
-            self._session.advance(response.session_id)
-            for topic in response.responses:
-                for result in topic.partitions:
-                    self.results.append(((topic.topic_id, result.partition_index), result))
-        elif self._session.epoch == EPOCH_INITIAL:
-            check(response.error_code, f"Broker {self.leader_id} refuses to be followed")
-        else:  # the leader has evicted the session, or disagrees about its state
-            self._session.advance(NO_SESSION)
-        self._retry_s = RETRY_S
+    # Responses
 
-    def next_result(self) -> tuple[Following, PartitionData] | None:
-        """Return the next result to apply and its replica, or None if the round is over."""
-        assert self.state is State.APPLYING
-        while self.results:
-            key, result = self.results.popleft()
-            following = self.following.get(key)
-            if following is not None and following.is_asked:  # else its leader epoch has changed
-                return following, result
-        self.state = State.READY
-        return None
+    async def _take(self, response: FetchResponse) -> None:
+        turn = TimedTurn(TURN_S)
+        flushing: dict[Key, Following] = {}
+        for topic in response.responses:
+            for data in topic.partitions:
+                await turn.next()
+                key = (topic.topic_id, data.partition_index)
+                following = self._following.get(key)
+                if following is None or not following.is_asked:
+                    continue  # its leader or epoch has changed since
+                await self._take_one(key, following, data)
+                self._judge(key, following, data)
+                if following.partition.flushing:
+                    flushing[key] = following
+        if self.truncator.unsaved:
+            await self.truncator.save_until_done()
+        if not flushing:
+            return
+        with trio.move_on_after(FLUSHED_WITHIN_S):
+            for following in flushing.values():
+                await wait_flushed(following.partition)
+        for key, following in flushing.items():
+            if following.partition.flushing and self._following.get(key) is following:
+                # A slow disk must not delay other partitions.
+                self._pause(key, following, following.pause_s)
 
-    # Failures
+    async def _take_one(self, key: Key, following: Following, data: PartitionData) -> None:
+        partition = following.partition
+        code = error_code(data.error_code)
+        why = code.name
+        try:
+            if _was_misreported(partition, data):
+                has_changed, code = True, ErrorCode.NONE
+            elif code is ErrorCode.NONE and data.diverging_epoch.epoch < 0:
+                has_changed = await self._append(key, following, data)
+                following.pause_s = RETRY_S
+            elif code in (ErrorCode.NONE, ErrorCode.OFFSET_OUT_OF_RANGE):
+                has_changed = await self._cut(key, following, data)
+                code = ErrorCode.NONE if has_changed else code
+            else:
+                has_changed = False
+            if self._following.get(key) is not following:
+                return  # removed meanwhile
+            if has_changed:
+                self._changed[key] = following
+            if code is ErrorCode.NONE:
+                return
+        except DiskFull as error:
+            self._around.store.report_trouble(f"{partition} cannot be written", error)
+            why = str(error)
+        except (StorageError, ClientError) as error:
+            why = str(error)
+            if self._log_once.is_news((key, why)):
+                log.error("%s cannot follow broker %d: %s", partition, self.leader_id, why)
+        except Exception as error:
+            contain(error, f"the replication of {partition}", log)
+            why = repr(error)
+            # The append may be half done, so a retry could store a batch twice.
+            partition.log.fail(DiskError(partition.log.directory.log_dir, why))
+            partition.go_offline()
+        if self._following.get(key) is following:
+            log.debug("%s waits to fetch from broker %d: %s", partition, self.leader_id, why)
+            self._pause(key, following, following.pause_s)
+            following.pause_s = self._longer(following.pause_s)
 
-    @property
-    def deadline_s(self) -> float:
-        """The time at which to give up the Fetch in flight, if there is one."""
-        return min(self._times_out_at, self._interrupt_at) if self.state is State.FETCHING else inf
+    def _pause(self, key: Key, following: Following, pause_s: float) -> None:
+        """Remove the partition from the fetch session for `pause_s`."""
+        following.retry_at = trio.current_time() + pause_s
+        self._resume_at = min(self._resume_at, following.retry_at)
+        self._paused[key] = following
+        self._changed.pop(key, None)
+        self._behind.pop(key, None)
+        self._forgotten[key] = None
 
-    def give_up(self, now_s: float) -> None:
-        """Give up a Fetch at its deadline. Raises Disconnected unless it is only interrupted."""
-        if self._times_out_at < self._interrupt_at:
-            raise Disconnected(f"It has not answered a Fetch within {self.timeout_s:g} s.")
-        self._interrupted_at = now_s
-        self._retry_s = RETRY_S
+    async def _append(self, key: Key, following: Following, data: PartitionData) -> bool:
+        """Append fetched records. Return True if the log start or end offset has changed.
 
-    def disconnected(self) -> None:
-        """Drop the current round. The next session fetches its records again."""
-        self.state = State.DISCONNECTED
-        self.results.clear()
+        Raises StorageError if the append fails.
+        """
+        partition = following.partition
+        before = (partition.log_start_offset, partition.log_end_offset)
+        now_ms = self._around.clock.wall_ms()
+        records = memoryview(data.records or b"")  # type: ignore[arg-type]
+        if not following.is_verified and may_hide_divergence(partition, data.log_start_offset):
+            await self.truncator.start_over_unverified(following, data.log_start_offset)
+            await self.truncator.save_until_done()
+            if self._following.get(key) is not following:
+                return False  # others may write to it now
+        following.is_verified = True
+        if records and not partition.log.segments.active.size and not partition.log_size:
+            begins_at = first_offset(records)
+            if begins_at < partition.log_end_offset:
+                # The leader's log starts within this batch.
+                await self.truncator.start_over(following, begins_at, now_ms)
+                await self.truncator.save_until_done()
+                if self._following.get(key) is not following:
+                    return False  # others may write to it now
+        append_fetched(partition, records, data.high_watermark, data.log_start_offset, now_ms)
+        return before != (partition.log_start_offset, partition.log_end_offset)
 
-    def next_backoff_s(self) -> float:
-        """Return how long to wait after a failed request or connection."""
-        backoff_s, self._retry_s = self._retry_s, self._longer(self._retry_s)
-        return backoff_s
+    async def _cut(self, key: Key, following: Following, data: PartitionData) -> bool:
+        """Truncate a log that diverges or is out of the leader's range. Return True if it did.
+
+        Raises StorageError if truncation fails, and ClientError if the leader's offsets cannot be
+        read.
+        """
+        partition = following.partition
+        end_offset = partition.log_end_offset
+        diverging = data.diverging_epoch
+        if diverging.epoch >= 0:
+            offset = truncation_offset(
+                partition.log.epochs, end_offset, diverging.epoch, diverging.end_offset
+            )
+            await self.truncator.truncate(following, offset, data.log_start_offset)
+            # Apache Kafka leaves an idle partition out of its next responses, so `_append` is late.
+            is_current = self._following.get(key) is following
+            if is_current and may_hide_divergence(partition, data.log_start_offset):
+                await self.truncator.start_over_unverified(following, data.log_start_offset)
+            return True
+        connection = self._connection
+        assert connection is not None
+        node_id = self._around.config.node_id
+        leader_end = await leader_offset(connection, partition, node_id, LATEST)
+        leader_start = await leader_offset(connection, partition, node_id, EARLIEST)
+        if self._following.get(key) is not following:
+            return False  # others may write to it now
+        if leader_start <= end_offset <= leader_end:
+            return False
+        await self.truncator.truncate(following, min(leader_end, end_offset), leader_start)
+        return True
+
+
+def _was_misreported(partition: Partition, data: PartitionData) -> bool:
+    """Verify a log before a response first changes it. Return True if the fetch must be repeated.
+
+    After a clean stop, the offset and epoch of a fetch come from checkpoints, which may be damaged.
+    A log with uncommitted records has been verified when it was opened.
+    """
+    log = partition.log
+    if log.is_tail_known or not (data.records or data.diverging_epoch.epoch >= 0):
+        return False
+    reported = log.log_end_offset, log.epochs.entries
+    try:
+        log.verify_tail()
+    except DiskError as error:
+        partition.note_failure(error)
+        raise
+    return reported != (log.log_end_offset, log.epochs.entries)
+
+
+def position(partition: Partition, bytes_max: int) -> FetchPartition:
+    """Build a fetch entry with the offset and last epoch that the leader checks for divergence."""
+    log = partition.log
+    end_offset = log.log_end_offset
+    is_empty = end_offset <= log.log_start_offset
+    epoch = None if is_empty else log.epochs.epoch_for_offset(end_offset - 1)
+    return FetchPartition(
+        partition.index,
+        partition.leader_epoch,
+        end_offset,
+        -1 if epoch is None else epoch,
+        log.log_start_offset,
+        bytes_max,
+    )

@@ -15,9 +15,8 @@ if TYPE_CHECKING:
     from collections.abc import Container
 
     from kbroker.broker.partitions.partition import Partition
-    from kbroker.broker.server.readiness import Readiness
 
-    from .driver import Driver
+    from .fetcher import Fetcher
     from .surroundings import Surroundings
 
 
@@ -26,22 +25,18 @@ class Fetchers:
 
     def __init__(self, around: Surroundings) -> None:
         self._around = around
-        self._drivers: dict[tuple[int, int], Driver] = {}  # by leader and number
-        self._of: dict[Partition, tuple[Driver, int]] = {}  # and the leader epoch
+        self._fetchers: dict[tuple[int, int], Fetcher] = {}  # by leader and number
+        self._of: dict[Partition, tuple[Fetcher, int]] = {}  # and the leader epoch
         self._nursery: trio.Nursery | None = None
-        self._readiness: Readiness  # once it runs
         self._is_resized = trio.Event()
         self._spreading = trio.Lock()  # held while a partition changes its fetcher
 
-    async def run(
-        self, readiness: Readiness, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED
-    ) -> None:
-        """Run the fetchers until cancelled. `readiness` watches their sockets."""
-        self._readiness = readiness
+    async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
+        """Run the fetchers until cancelled."""
         async with trio.open_nursery() as nursery:
             self._nursery = nursery
-            for driver in self._drivers.values():
-                nursery.start_soon(driver.run, self._readiness)
+            for fetcher in self._fetchers.values():
+                nursery.start_soon(fetcher.run)
             task_status.started()
             while True:
                 await self._is_resized.wait()
@@ -72,7 +67,7 @@ class Fetchers:
     async def _release(self, partition: Partition) -> None:
         found = self._of.pop(partition, None)
         if found is not None:
-            following = found[0].fetcher.remove(partition)
+            following = found[0].remove(partition)
             if following is not None:
                 await found[0].truncator.settle(following)
 
@@ -80,41 +75,39 @@ class Fetchers:
         """Follow the leader that the partition has now."""
         if partition.leader_id < 0 or partition.offline:
             return
-        driver = self._driver(partition)
-        self._of[partition] = (driver, partition.leader_epoch)
+        fetcher = self._fetcher(partition)
+        self._of[partition] = (fetcher, partition.leader_epoch)
         partition.on_offline = self._drop
         partition.on_start_moved = self._note_start
-        driver.add(partition)
+        fetcher.add(partition)
 
     def _drop(self, partition: Partition) -> None:
         """Stop fetching for a failed log, or the leader would still count it as a replica."""
         found = self._of.pop(partition, None)
         if found is not None:
-            found[0].fetcher.remove(partition)
+            found[0].remove(partition)
 
     def _note_start(self, partition: Partition) -> None:
         """Tell the fetcher that the log start offset has moved independently of the leader's."""
         found = self._of.get(partition)
         if found is not None:
-            found[0].fetcher.note_moved(partition)
+            found[0].note_start(partition)
 
     def is_right(self, partition: Partition, leader_id: int, leader_epoch: int) -> bool:
         """Return True if the partition already follows that leader in that epoch."""
         found = self._of.get(partition)
-        if found is None:
-            return False
-        return (found[0].fetcher.leader_id, found[1]) == (leader_id, leader_epoch)
+        return found is not None and (found[0].leader_id, found[1]) == (leader_id, leader_epoch)
 
-    def _driver(self, partition: Partition) -> Driver:
+    def _fetcher(self, partition: Partition) -> Fetcher:
         number = (31 * string_hash(partition.topic) + partition.index) % (
             self._around.config.num_replica_fetchers
         )
         key = (partition.leader_id, number)
-        driver = self._drivers.get(key)
-        if driver is None:
-            from .driver import Driver  # a broker without others starts without it
+        fetcher = self._fetchers.get(key)
+        if fetcher is None:
+            from .fetcher import Fetcher  # a broker without others starts without it
 
-            driver = self._drivers[key] = Driver(partition.leader_id, self._around)
+            fetcher = self._fetchers[key] = Fetcher(partition.leader_id, self._around)
             if self._nursery is not None:
-                self._nursery.start_soon(driver.run, self._readiness)
-        return driver
+                self._nursery.start_soon(fetcher.run)
+        return fetcher

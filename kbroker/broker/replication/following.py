@@ -14,17 +14,14 @@ if TYPE_CHECKING:
 # replica.fetch.backoff.ms.
 RETRY_S: Final = 0.01
 
-Key = tuple[bytes, int]  # topic id, partition
-
 
 class Following:
     """One replica, for as long as it follows one leader in one epoch."""
 
-    __slots__ = ("cut", "is_asked", "is_verified", "key", "partition", "pause_s", "retry_at")
+    __slots__ = ("cut", "is_asked", "is_verified", "partition", "pause_s", "retry_at")
 
     def __init__(self, partition: Partition) -> None:
         self.partition = partition
-        self.key: Key = (partition.topic_id, partition.index)
         self.is_asked = False  # included in a request to the leader
         self.is_verified = False  # known to have nothing but a prefix of this leader's log
         self.pause_s = RETRY_S

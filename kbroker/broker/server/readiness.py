@@ -21,13 +21,13 @@ from kbroker.system.sockets import open_poller
 from .held_responses import HELD_MAX, TURN_S, send_all
 
 if TYPE_CHECKING:
-    from kbroker.common.network.transport import Pollable, Transport
+    from kbroker.common.network.transport import Transport
     from kbroker.system.sockets.interface import Poller
 
     from .held_responses import Send
     from .purgatory import Purgatory
 
-    Key = int | Pollable  # a descriptor in the poller, or a transport that has a task
+    Key = int | Transport  # a descriptor in the poller, or a transport that has a task
     Event = tuple[Key, int]  # a readable connection, and the poller's flags
 
 
@@ -51,19 +51,19 @@ class ReadinessSource(Protocol):
 
 
 class Readiness:
-    """Watches the connections of a node's clients and fetchers, using tasks in `nursery`."""
+    """Watches a server's transports, using tasks in `nursery`."""
 
     def __init__(self, nursery: trio.Nursery, purgatory: Purgatory) -> None:
         self.purgatory = purgatory
         self._nursery = nursery
         self._now_s = trio.lowlevel.current_clock().current_time
         self._readers: dict[Key, Reader] = {}
-        self._tasks: dict[Pollable, trio.CancelScope] = {}  # of those that are not in the poller
+        self._tasks: dict[Transport, trio.CancelScope] = {}  # of those that are not in the poller
         self._poller, self._readable = open_poller()
         if self._poller is not None:
             nursery.start_soon(self._watch_all, self._poller)
 
-    def add(self, transport: Pollable, reader: Reader) -> None:
+    def add(self, transport: Transport, reader: Reader) -> None:
         """Notify `reader` whenever the transport is readable, until `remove`."""
         descriptor = transport.fileno()
         if self._poller is None or descriptor < 0:
@@ -74,7 +74,7 @@ class Readiness:
             self._readers[descriptor] = reader
             self._poller.register(descriptor, self._readable)
 
-    def remove(self, transport: Pollable) -> None:
+    def remove(self, transport: Transport) -> None:
         """Stop watching the transport. Must be called before it is closed."""
         if transport in self._tasks:
             del self._readers[transport]
@@ -90,7 +90,7 @@ class Readiness:
             await trio.lowlevel.wait_readable(poller.fileno())
             await self._serve(deque(poller.poll(0)))
 
-    async def _watch_one(self, transport: Pollable, scope: trio.CancelScope) -> None:
+    async def _watch_one(self, transport: Transport, scope: trio.CancelScope) -> None:
         with scope:
             # A removed transport may be closed, and would raise before the cancellation is seen.
             while not scope.cancel_called:

@@ -10,7 +10,7 @@ from __future__ import annotations
 import errno
 import os
 import socket
-from typing import TYPE_CHECKING, Protocol, runtime_checkable
+from typing import TYPE_CHECKING, Protocol
 
 import trio
 
@@ -32,17 +32,7 @@ if TYPE_CHECKING:
 RECEIVE_BYTES = 64 * 1024
 
 
-class Pollable(Protocol):
-    """A connection that can be watched for input."""
-
-    def fileno(self) -> int:
-        """Return the descriptor to poll for readability, or -1 if there is none."""
-        ...
-
-    async def wait_readable(self) -> None: ...
-
-
-class Transport(Pollable, Protocol):
+class Transport(Protocol):
     """One connection's bytes, both ways."""
 
     local_address: tuple[str, int]
@@ -66,6 +56,12 @@ class Transport(Pollable, Protocol):
     def send_file_nowait(self, file: File, position: int, size: int) -> int:
         """Send from `file`, zero-copy where possible, and return the byte count."""
         ...
+
+    def fileno(self) -> int:
+        """Return the descriptor to poll for readability, or -1 if there is none."""
+        ...
+
+    async def wait_readable(self) -> None: ...
 
     async def wait_writable(self) -> None: ...
 
@@ -98,21 +94,6 @@ class Stream(Protocol):
     async def aclose(self) -> None: ...
 
 
-@runtime_checkable
-class PollableStream(Stream, Pollable, Protocol):
-    """A stream that can also be used without a task. Failures raise trio.BrokenResourceError."""
-
-    def send_nowait(self, data: bytes) -> bool:
-        """Queue `data`, and send as much as possible. Return False if `flush` must send a rest."""
-        ...
-
-    async def flush(self) -> None: ...
-
-    def receive_nowait(self) -> bytes | None:
-        """Return the bytes that have arrived, b"" at EOF, or None if there are none yet."""
-        ...
-
-
 class Network(Protocol):
     """Creates listeners and connections."""
 
@@ -120,7 +101,7 @@ class Network(Protocol):
         """Bind one listener for each address of `host`, as `bind_sockets` does. Raises OSError."""
         ...
 
-    async def open_stream(self, host: str, port: int, receive_buffer: int = -1) -> PollableStream:
+    async def open_stream(self, host: str, port: int, receive_buffer: int = -1) -> Stream:
         """Connect to a node. `receive_buffer` is in bytes, or -1. Raises OSError on failure."""
         ...
 
@@ -191,62 +172,40 @@ class TransportStream:
     request.
     """
 
-    __slots__ = ("_buffer", "_transport", "_unsent")
+    __slots__ = ("_buffer", "_transport")
 
     def __init__(self, transport: Transport) -> None:
         self._transport = transport
         self._buffer = memoryview(bytearray(RECEIVE_BYTES))
-        self._unsent: bytes | memoryview = b""
 
     async def send_all(self, data: bytes) -> None:
-        if not self.send_nowait(data):
-            await self.flush()
-
-    def send_nowait(self, data: bytes) -> bool:
-        self._unsent = bytes(self._unsent) + data if self._unsent else data
-        return self._send_queued()
-
-    async def flush(self) -> None:
-        while not self._send_queued():
-            await self._transport.wait_writable()
-
-    def _send_queued(self) -> bool:
+        rest = memoryview(data)
         try:
-            while unsent := self._unsent:
-                count = self._transport.send_nowait(unsent, False)
-                self._unsent = memoryview(unsent)[count:] if count < len(unsent) else b""
-        except BlockingIOError:
-            return False
+            while rest:
+                try:
+                    rest = rest[self._transport.send_nowait(rest, False) :]
+                except BlockingIOError:
+                    await self._transport.wait_writable()
         except OSError as error:
             raise trio.BrokenResourceError from error
-        return True
 
     async def receive_some(self) -> bytes:
-        while (received := self.receive_nowait()) is None:
-            await self.wait_readable()
-        return received
-
-    def receive_nowait(self) -> bytes | None:
         buffer = self._buffer
         try:
-            return bytes(buffer[: self._transport.receive_nowait(buffer)])
-        except BlockingIOError:
-            return None
+            while True:
+                try:
+                    return bytes(buffer[: self._transport.receive_nowait(buffer)])
+                except BlockingIOError:
+                    await self._transport.wait_readable()
         except OSError as error:
             raise trio.BrokenResourceError from error
-
-    def fileno(self) -> int:
-        return self._transport.fileno()
-
-    async def wait_readable(self) -> None:
-        await self._transport.wait_readable()
 
     async def aclose(self) -> None:
         self._transport.close()
         await trio.lowlevel.checkpoint()
 
 
-async def open_stream(host: str, port: int, receive_buffer: int = -1) -> PollableStream:
+async def open_stream(host: str, port: int, receive_buffer: int = -1) -> Stream:
     """Open a TCP connection. Raises OSError on failure.
 
     `receive_buffer` is in bytes, or -1 for the system's default.
@@ -327,7 +286,7 @@ class SocketNetwork:
         reserved = reserve_port(self._create, host, port, both_families=both_families)
         return [SocketListener(each, self._send_buffer, host) for each in reserved]
 
-    async def open_stream(self, host: str, port: int, receive_buffer: int = -1) -> PollableStream:
+    async def open_stream(self, host: str, port: int, receive_buffer: int = -1) -> Stream:
         return await open_stream(host, port, receive_buffer)
 
     def look_up(self, host: str) -> Iterable[str]:

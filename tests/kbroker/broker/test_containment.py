@@ -180,7 +180,7 @@ async def test_a_coordinator_whose_replay_fails_loads_its_log_again(plant, caplo
 @pytest.mark.parametrize(
     "place",
     [
-        "broker.replication.session:position",
+        "broker.replication.fetcher:position",
         "broker.replication.isr_changes:isr_request",
         "broker.node.registration:Registration._beat",
         "broker.node.peers:Peers._asked",
@@ -208,7 +208,7 @@ def test_a_failed_append_of_a_follower_costs_only_that_replica(plant):
         await cluster.ready()
         await create_on(cluster, [1, 2], [1, 2])
         await trio.sleep(2)
-        plant("broker.replication.applier:append_fetched")
+        plant("broker.replication.fetcher:append_fetched")
         await produce_in_the_end(cluster, 1, b"a")
         assert (await produce(cluster, 1, b"b", index=1)).error_code == ErrorCode.NONE
         replicas = {each.index: each for each in cluster.node(2).partitions}

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 
     from kbroker.common.network.connection_info import ConnectionInfo
-    from kbroker.common.network.transport import Listener, Network, PollableStream, Transport
+    from kbroker.common.network.transport import Listener, Network, Stream, Transport
 
 PRUNE_MIN: Final = 64  # closed connections are forgotten each time the table has doubled
 
@@ -77,11 +77,8 @@ class ControlledNetwork:
         self._cut_changed.set()
         self._cut_changed = trio.Event()
 
-    def is_cut(self, port: int) -> bool:
-        return port in self._cut_ports
-
     async def wait_reachable(self, port: int) -> None:
-        while self.is_cut(port):
+        while port in self._cut_ports:
             await self._cut_changed.wait()
 
     def is_connected(self, connection: ConnectionInfo) -> bool:
@@ -104,7 +101,7 @@ class ControlledNetwork:
         self._handed_out += 1
         return self._bound[self._handed_out - 1]
 
-    async def open_stream(self, host: str, port: int, receive_buffer: int = -1) -> PollableStream:
+    async def open_stream(self, host: str, port: int, receive_buffer: int = -1) -> Stream:
         await self.wait_reachable(port)
         return _Stream(await self._inner.open_stream(host, port, receive_buffer), port, self)
 
@@ -174,44 +171,19 @@ class _Listener:
 
 
 class _Stream:
-    """A stream to another node, which neither sends nor receives during a cut."""
-
-    def __init__(self, inner: PollableStream, port: int, network: ControlledNetwork) -> None:
+    def __init__(self, inner: Stream, port: int, network: ControlledNetwork) -> None:
         self._inner = inner
         self._port = port
         self._network = network
-        self._held = b""
 
     async def send_all(self, data: bytes) -> None:
-        if not self.send_nowait(data):
-            await self.flush()
-
-    def send_nowait(self, data: bytes) -> bool:
-        self._held += data
-        if self._network.is_cut(self._port):
-            return False
-        held, self._held = self._held, b""
-        return self._inner.send_nowait(held)
-
-    async def flush(self) -> None:
         await self._network.wait_reachable(self._port)
-        held, self._held = self._held, b""
-        await self._inner.send_all(held)
+        await self._inner.send_all(data)
 
     async def receive_some(self) -> bytes:
         received = await self._inner.receive_some()
         await self._network.wait_reachable(self._port)
         return received
-
-    def receive_nowait(self) -> bytes | None:
-        return None if self._network.is_cut(self._port) else self._inner.receive_nowait()
-
-    def fileno(self) -> int:
-        return self._inner.fileno()
-
-    async def wait_readable(self) -> None:
-        await self._inner.wait_readable()
-        await self._network.wait_reachable(self._port)
 
     async def aclose(self) -> None:
         await self._inner.aclose()

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import pytest
 import trio
 
-from kbroker.broker.replication.driver import VERSIONS
+from kbroker.broker.replication.fetcher import VERSIONS
 from kbroker.client.topics import delete_records
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.fetch import (

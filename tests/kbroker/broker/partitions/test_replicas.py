@@ -2,7 +2,7 @@
 
 The leaders, followers and controller are real, but there is no network and no task between them.
 Hypothesis delays, drops and repeats requests, and lets brokers lag behind the metadata. The
-followers' steps between two requests follow `replication/applier.py`.
+followers' steps between two requests follow `replication/fetcher.py`.
 """
 
 from __future__ import annotations
@@ -25,8 +25,8 @@ from kbroker.broker.handlers import fetch
 from kbroker.broker.partitions.following import append_fetched
 from kbroker.broker.partitions.isr_upkeep import check_followers, isr_decided, isr_refused
 from kbroker.broker.partitions.partition import Partition
+from kbroker.broker.replication.fetcher import position
 from kbroker.broker.replication.isr_changes import FINAL, isr_request
-from kbroker.broker.replication.session import position
 from kbroker.broker.replication.truncation import truncation_offset
 from kbroker.broker.requests.services import RequestContext
 from kbroker.controller.image.metadata_image import MetadataImage

@@ -7,8 +7,6 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from kbroker.broker.server.purgatory import Purgatory
-from kbroker.broker.server.readiness import Readiness
 from kbroker.wire.messages.fetch import EpochEndOffset, PartitionData
 from kbroker.wire.records.partition_change_record import PartitionChangeRecord
 from tests.kbroker.broker.cluster_image import NODE_ID
@@ -62,7 +60,7 @@ async def following(
     )
     async with trio.open_nursery() as nursery:
         await nursery.start(rig.flusher.run)
-        await nursery.start(rig.fetchers.run, Readiness(nursery, Purgatory(nursery)))
+        await nursery.start(rig.fetchers.run)
         yield rig
         nursery.cancel_scope.cancel()
 

@@ -6,7 +6,6 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
-from kbroker.common.network.transport import TransportStream
 from kbroker.compat.kit.frames import sized
 from kbroker.wire import codec, frame
 from kbroker.wire.api_keys import ApiKey
@@ -95,7 +94,7 @@ class Asked:
 
 
 class Line:
-    """The leader's end of a connection (the fetcher's transport)."""
+    """The leader's end of a connection (a Stream of the fetcher's)."""
 
     def __init__(self, leader: Leader) -> None:
         self._leader = leader
@@ -111,41 +110,28 @@ class Line:
         self._is_over = True
         self._news.set()
 
-    def send_nowait(self, data: bytes, more: bool) -> int:
-        if self._leader.is_full:
-            raise BlockingIOError
+    async def send_all(self, data: bytes) -> None:
+        await trio.lowlevel.checkpoint()
         view = memoryview(data)[4:]
         header = frame.parse_request_header(view)
         if header.api_key == ApiKey.API_VERSIONS:
             self.say(api_versions(header.correlation_id, header.api_version, VERSIONS))
-            return len(data)
+            return
         request = codec.decode(
             REQUESTS[header.api_key], header.api_version, view, header.body_position
         )
         self._leader.put(Asked(self, header, request))
-        return len(data)
 
-    def receive_nowait(self, buffer: memoryview) -> int:
-        if not (self._said or self._is_over):
-            raise BlockingIOError
-        size = min(len(buffer), len(self._said))
-        buffer[:size], self._said = self._said[:size], self._said[size:]
-        return size
-
-    def fileno(self) -> int:
-        return -1
-
-    async def wait_readable(self) -> None:
-        await trio.lowlevel.checkpoint()
+    async def receive_some(self, max_bytes: int | None = None) -> bytes:
         while not (self._said or self._is_over):
             self._news = trio.Event()
             await self._news.wait()
+        await trio.lowlevel.checkpoint()
+        content, self._said = bytes(self._said), bytearray()
+        return content
 
-    async def wait_writable(self) -> None:
-        await trio.sleep(1)
-
-    def close(self) -> None:
-        self.end()
+    async def aclose(self) -> None:
+        await trio.lowlevel.checkpoint()
 
 
 class Leader:
@@ -154,12 +140,11 @@ class Leader:
     def __init__(self) -> None:
         self._put, self._take = trio.open_memory_channel[Asked](100)
         self.connections = 0
-        self.is_full = False  # its sockets take no bytes
 
     async def connect(self, host: str, port: int) -> Stream:
         await trio.lowlevel.checkpoint()
         self.connections += 1
-        return TransportStream(Line(self))
+        return Line(self)
 
     def put(self, asked: Asked) -> None:
         self._put.send_nowait(asked)

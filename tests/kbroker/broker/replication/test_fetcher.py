@@ -150,12 +150,12 @@ async def test_a_pending_interruption_is_dropped_when_the_fetch_response_arrives
 async def test_a_response_that_arrives_with_the_interruption_is_fetched_again(
     autojump_clock, monkeypatch
 ):
-    async def wait_despite_cancellation(line):
+    async def receive_despite_cancellation(line):
         with trio.CancelScope(shield=True):
-            await wait_readable(line)
+            return await receive_some(line)
 
-    wait_readable = Line.wait_readable
-    monkeypatch.setattr(Line, "wait_readable", wait_despite_cancellation)
+    receive_some = Line.receive_some
+    monkeypatch.setattr(Line, "receive_some", receive_despite_cancellation)
     async with following(2) as rig:
         asked = await rig.leader.asked()
         await rig.hear(LEADER, EPOCH + 1, index=1)
@@ -171,7 +171,6 @@ async def test_a_response_that_arrives_with_the_interruption_is_fetched_again(
 async def test_a_round_of_replication_opens_no_cancel_scope(autojump_clock, monkeypatch):
     async with following() as rig:
         asked = await rig.leader.asked()
-        await trio.testing.wait_all_tasks_blocked()  # the connection is watched from now on
         with monkeypatch.context() as patch:
             patch.delattr(trio.CancelScope, "__enter__")
             asked.answer(some((0, 1, 7)))
