@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
     from kbroker.broker.node.assembly import Parts
     from kbroker.broker.partitions.partition import Partition
-    from kbroker.broker.requests.api import Api
+    from kbroker.broker.requests.api import Api, Handle
 
     from .families import Sample
     from .pages import Bundles
@@ -43,10 +43,11 @@ class NodeMetrics:
         # A hub that gives up on a node in another process cannot cancel its call.
         self._one_scrape = trio.Lock()
         parts.table.count_in(self._counts)
-        parts.dispatcher.create_meter = self._create_meter
+        parts.dispatcher.add_metrics = self._add_meter
 
-    def _create_meter(self, api: Api, version: int) -> RequestMeter:
-        return self._meters.setdefault((api.name, version), meter_for(api, self._counts.topics))
+    def _add_meter(self, api: Api, version: int, handle: Handle) -> Handle:
+        meter = self._meters.setdefault((api.name, version), meter_for(api, self._counts.topics))
+        return meter.around(handle)
 
     async def pages(self) -> list[bytes]:
         """Read all samples, in turns. Those of different partitions are of different moments."""

@@ -6,9 +6,12 @@
 from __future__ import annotations
 
 from collections import Counter, deque
+from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
+from kbroker.broker.requests.results import AWAITABLE, then
 from kbroker.common.clock import stopwatch_s
+from kbroker.common.security.principal import CONTROL
 from kbroker.storage.disk.interface import FileRange
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.response_errors import error_codes
@@ -17,7 +20,9 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
 
     from kbroker.broker.partitions.counts import TopicCounts
-    from kbroker.broker.requests.api import Api
+    from kbroker.broker.requests.api import Api, Handle
+    from kbroker.broker.requests.results import Result
+    from kbroker.broker.requests.services import RequestContext
 
 TIMES_MAX: Final = 1024  # of each version of an API, for the quantiles
 # Timing costs more than counting, so only a sample is timed once there are TIMES_MAX times. The
@@ -35,6 +40,25 @@ class RequestMeter:
         self.errors: Counter[int] = Counter()
         self.times_s: deque[float] = deque(maxlen=TIMES_MAX)
         self._topics = topics
+
+    def around(self, handle: Handle) -> Handle:
+        """Return a handler that counts the requests, except those of the console and of scrapes."""
+
+        def handle_and_count(request: Any, ctx: RequestContext) -> Result:
+            if ctx.connection.principal is CONTROL:
+                return handle(request, ctx)
+            started_s = stopwatch_s() if self.requests >= self.next_timed else 0.0
+            result = handle(request, ctx)
+            if isinstance(result, AWAITABLE):
+                return then(result, partial(self._counted, request, started_s))
+            self.count(request, result, started_s)
+            return result
+
+        return handle_and_count
+
+    def _counted(self, request: Any, started_s: float, response: Any) -> Any:
+        self.count(request, response, started_s)
+        return response
 
     def count(self, request: Any, response: Any, started_s: float) -> None:
         """Count a finished request. `started_s` is 0 unless it is timed."""

@@ -13,6 +13,7 @@ from kbroker.broker.handlers import api_versions
 from kbroker.broker.log_once import LogOnce
 from kbroker.broker.requests.services import ControllerServices
 from kbroker.broker.server.dispatch import Dispatcher
+from kbroker.broker.server.envelopes import answer_enveloped
 from kbroker.broker.server.limits import ConnectionLimits
 from kbroker.broker.server.server import Server
 from kbroker.controller.features import CONTROLLER_REGISTRATION_SINCE, levels_of
@@ -76,7 +77,7 @@ def controller_server(
         connected=controller.connected,
         disconnected=controller.disconnected,
         answer_peer=peers.answer_peer,
-        answer_enveloped=lambda view, client: dispatcher.answer_enveloped(view, client),
+        answer_enveloped=lambda view, client: answer_enveloped(dispatcher, view, client),
     )
     dispatcher = Dispatcher(apis, config.socket_request_max_bytes, services, config.release.limits)
     return Server(listeners, dispatcher, ConnectionLimits(config, network.look_up), grace_s=GRACE_S)

@@ -14,6 +14,7 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 TURN_COST: Final = 128 * 1024  # about 500 records, or two milliseconds
+ELEMENT_COST: Final = TURN_COST // 2048  # of decoding or encoding one element of an array
 
 
 class Turn:

@@ -71,6 +71,9 @@ class Api:
         low, high = self.advertised_min_version, self.max_version
         return f"{low}-{high}" if low < high else str(high)
 
+    def serves(self, version: int) -> bool:
+        return self.min_version <= version <= self.max_version
+
     def within(self, oldest: int, latest: int) -> Api:
         """Return this row for a release that has the versions from `oldest` to `latest`."""
         if oldest == self.min_version and latest >= self.max_version:

@@ -143,9 +143,9 @@ class RequestContext:
 
     __slots__ = (
         "_large_responses",
+        "_turns",
         "api_key",
         "api_version",
-        "begun_turns",
         "client_id",
         "connection",
         "correlation_id",
@@ -153,10 +153,8 @@ class RequestContext:
         "on_appended",
         "partition_checks",
         "services",
-        "started_s",
         "usage",
     )
-    started_s: float  # by stopwatch_s, or 0 if it is not timed; only set while metrics are on
 
     def __init__(
         self,
@@ -166,7 +164,6 @@ class RequestContext:
         api_version: int,
         correlation_id: int,
         client_id: str | None,
-        is_wide: bool = False,
         large_responses: Queue | None = None,
     ) -> None:
         self.services = services
@@ -176,20 +173,25 @@ class RequestContext:
         self.correlation_id = correlation_id
         self.client_id = client_id
         # It was decoded in turns, so its records lie in a buffer that the connection won't reuse.
-        self.is_wide = is_wide
+        self.is_wide = False
         self.usage: Usage | None = None  # set while quotas exist
         self.partition_checks: tuple[Callable[[str, int], None], ...] = ()
         # Is told the partition and the first offset of each batch that a Produce stores.
         self.on_appended: Callable[[Partition, int], None] | None = None
-        self.begun_turns: Turns | None = None  # `turns`, if anything has used them
+        self._turns: Turns | None = None  # `turns`, if anything has used them
         self._large_responses = large_responses
 
     @property
     def turns(self) -> Turns:
         """The turns in which to build a response that grows with the node's state."""
-        if self.begun_turns is None:
-            self.begun_turns = Turns(self._large_responses)
-        return self.begun_turns
+        if self._turns is None:
+            self._turns = Turns(self._large_responses)
+        return self._turns
+
+    @property
+    def has_large_response(self) -> bool:
+        """Whether one of `turns` was not enough to build the response."""
+        return self._turns is not None and self._turns.has_paused
 
     def add_partition_check(self, check: Callable[[str, int], None]) -> None:
         """Let `check(topic, index)` refuse partitions, by raising RequestError.

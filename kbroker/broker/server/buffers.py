@@ -22,7 +22,7 @@ class BufferPool:
     __slots__ = ("_free", "lent")
 
     def __init__(self) -> None:
-        self._free: list[bytearray] = []
+        self._free: list[memoryview] = []
         self.lent = 0
 
     @property
@@ -30,17 +30,11 @@ class BufferPool:
         """Whether connections should return their buffer before they wait."""
         return self.lent > LENT_BUFFERS_MAX
 
-    def peek(self) -> memoryview:
-        """Return the buffer that `take` returns next, for bytes that are handled at once."""
-        if not self._free:
-            self._free.append(bytearray(POOLED_BUFFER_BYTES))
-        return memoryview(self._free[-1])
-
-    def take(self) -> bytearray:
+    def take(self) -> memoryview:
         self.lent += 1
-        return self._free.pop() if self._free else bytearray(POOLED_BUFFER_BYTES)
+        return self._free.pop() if self._free else memoryview(bytearray(POOLED_BUFFER_BYTES))
 
-    def give_back(self, buffer: bytearray) -> None:
+    def give_back(self, buffer: memoryview) -> None:
         """Return an unreferenced buffer to the pool. Buffers of other sizes are ignored."""
         if len(buffer) != POOLED_BUFFER_BYTES:
             return

@@ -1,22 +1,17 @@
-"""Bounds the memory of large responses, and encodes, frees and sends them in turns.
+"""Bounds the memory of large responses, while they are built and until they are sent.
 
 A response is large if one turn does not build it (`Turns`). Only one of each API goes on at
 a time, in the order of their arrival, since objects take many times the memory of their bytes and
 all turns share one CPU anyway. As in Kafka, none waits for another client to read.
-
-The dispatcher imports this module at the first large response or wide request.
 """
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Final
 
 import trio
 
-from kbroker.broker.partitions.turns import TURN_COST
 from kbroker.broker.requests.services import CloseConnection
-from kbroker.wire import codec
-from kbroker.wire.freeing import free_in_steps
 
 from .collector import COLLECTOR
 
@@ -24,10 +19,7 @@ if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
     from kbroker.broker.partitions.turns import Turns
-    from kbroker.wire.message import Blob, Message
 
-ELEMENT_COST: Final = TURN_COST // 2048  # of decoding or encoding one
-FREEING_COST: Final = TURN_COST // 8192  # of one struct
 SENT_A_TURN_BYTES: Final = 1 << 20
 PIECE_BYTES: Final = 64 * 1024
 # Apache Kafka's default heap. It has no such limit, and runs out of memory before this one.
@@ -117,13 +109,3 @@ class UnsentResponses:
             stalled = next(iter(self._sizes))
             self.size_bytes -= self._sizes.pop(stalled)
             stalled.cancel()
-
-
-async def encode_in_turns(response: Message, version: int, turns: Turns) -> list[bytes | Blob]:
-    """Return the chunks of a large response, or of the response to a wide request."""
-    return await turns.finish(codec.encode_in_steps(response, version, ELEMENT_COST))
-
-
-async def free_in_turns(messages: list[Any], turns: Turns) -> None:
-    """Empty a list that has the last references to its messages."""
-    await turns.finish(free_in_steps(messages, FREEING_COST))

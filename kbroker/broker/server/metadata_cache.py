@@ -8,17 +8,24 @@ controller id, which is a random broker.
 from __future__ import annotations
 
 from copy import copy
+from functools import partial
+from inspect import CORO_CREATED, getcoroutinestate
 from struct import Struct
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Any, Final
+
+import trio
 
 from kbroker.wire import codec
 
 if TYPE_CHECKING:
-    from collections.abc import Hashable
+    from collections.abc import Coroutine, Hashable
 
-    from kbroker.broker.requests.services import Services
+    from kbroker.broker.requests.services import RequestContext, Services
     from kbroker.common.network.connection_info import ConnectionInfo
     from kbroker.wire.messages.metadata import MetadataResponse
+
+    from .encoding import ResponseFrame
+    from .route import Dispatched, Route
 
     Key = tuple[bytes, int, str, tuple[str, int], Hashable]
 
@@ -27,6 +34,57 @@ BYTES_MAX: Final = 2 << 20
 ENTRIES_MAX: Final = 1024
 
 _INT32: Final = Struct(">i")
+
+
+class CachingRoute:
+    """Wraps a Metadata route. A request whose response is cached is not even decoded."""
+
+    def __init__(self, route: Route, cache: MetadataCache) -> None:
+        self.large_responses = route.large_responses
+        self._route = route
+        self._cache = cache
+
+    def dispatch(self, frame: memoryview, body_position: int, ctx: RequestContext) -> Dispatched:
+        """Do as `Route.dispatch` does."""
+        key = self._cache.key(frame[body_position:], ctx.api_version, ctx.connection)
+        cached = self._cache.get(key)
+        if cached is not None:
+            return self._route.encoder.frame(ctx, cached)
+        route = copy(self._route)
+        route.encode = partial(self._encode_and_keep, key)
+        route.encode_later = partial(self._encode_later_and_keep, key)
+        return route.dispatch(frame, body_position, ctx)
+
+    def _encode_and_keep(self, key: Key, ctx: RequestContext, response: Any) -> ResponseFrame:
+        chunks = [codec.encode(response, ctx.api_version)]
+        self._cache.put(key, response, chunks, ctx.services.image.offset)
+        return self._route.encoder.frame(ctx, chunks)
+
+    async def _encode_later_and_keep(
+        self, key: Key, ctx: RequestContext, handling: Coroutine[Any, Any, Any]
+    ) -> ResponseFrame:
+        """Finish a large response, or use one that was cached while it waited.
+
+        After a change, all clients ask at once, and only the first must pay for the response. The
+        handler reads the topics only after its first pause.
+        """
+        encoder = self._route.encoder
+        if not ctx.turns.is_over:  # it waits for something else, such as the creation of a topic
+            return await encoder.encode_later(ctx, handling)
+        try:
+            await self.large_responses.next_turn(ctx.turns)
+            cached = self._cache.get(key)
+            if cached is not None:
+                return encoder.frame(ctx, cached)
+            keep = partial(self._cache.put, key, offset=ctx.services.image.offset)
+            return await encoder.encode_later(ctx, handling, keep)
+        finally:
+            self.large_responses.leave(ctx.turns)
+            if getcoroutinestate(handling) == CORO_CREATED:
+                # Closing it would leave the coroutines that it wraps unawaited.
+                with trio.CancelScope() as scope:
+                    scope.cancel()
+                    await handling
 
 
 class MetadataCache:
@@ -47,7 +105,7 @@ class MetadataCache:
         access = None if authorizer is None else authorizer.access(connection)
         return body.tobytes(), version, connection.listener, connection.advertised, access
 
-    def get(self, key: Key) -> tuple[bytes, bytes] | None:
+    def get(self, key: Key) -> list[bytes] | None:
         """Return the encoded response without its header, or None if it is not cached.
 
         It has two parts. The second has the topics, and is not copied.
@@ -59,7 +117,7 @@ class MetadataCache:
         if entry is None:
             return None
         before, controller_ids, after = entry
-        return before + services.rng.choice(controller_ids), after
+        return [before + services.rng.choice(controller_ids), after]
 
     def put(self, key: Key, response: MetadataResponse, chunks: list[bytes], offset: int) -> None:
         """Keep a response, unless the metadata have changed since `get` missed at `offset`.

@@ -1,11 +1,11 @@
-"""Keeps a server's delayed responses until they are due, without a task or cancel scope for each.
+"""Keeps a server's delayed operations until they complete: Kafka's DelayedOperationPurgatory.
 
 Most become due through another request: an append completes fetches, and a follower's fetch
-completes a Produce. The task that has read that request then sends them before it yields, so a
-round of replication takes no pass of the event loop but those that read from sockets. An alarm
-serves deadlines, and whatever else makes a response due.
+completes a Produce. So requests are handled inside `serve_after`, which then sends those responses
+without another pass of the event loop. An alarm serves deadlines, and whatever else makes an
+operation due.
 
-Limit: a connection has at most one delayed response.
+Limit: a connection has at most one delayed operation.
 """
 
 from __future__ import annotations
@@ -13,13 +13,16 @@ from __future__ import annotations
 import heapq
 from collections import deque
 from functools import partial
-from typing import TYPE_CHECKING, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
 import trio
 
+from kbroker.broker.requests.delayed import DelayedCoroutine
 from kbroker.common.alarm import Alarm
+from kbroker.common.containment import contained
 
 from .held_responses import HELD_MAX, TURN_S, send_all
+from .workers import Worker, Workers
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -30,113 +33,140 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-# Deadlines of responses that have left are dropped once they outnumber the others by this many.
+# Deadlines of finished operations are dropped once they outnumber the others by this many.
 STALE_DEADLINES_MAX = 64
 
 
 class Owner(Protocol):
-    """A connection whose response is delayed."""
+    """A connection that waits for an operation."""
 
-    def resume(self, now_s: float, *, is_expired: bool) -> Send | None:
-        """Try to complete the response, and `remove` it from the purgatory on success.
+    def resume(self, result: Any, now_s: float) -> Send:
+        """Take the result, and return a function that sends it before the next await."""
+        ...
 
-        May return a function that sends it, to be called before the next await.
-        """
+    def fail(self, error: Exception) -> None:
+        """Take the error that the operation has raised."""
         ...
 
 
 class Purgatory:
-    """The delayed responses of one server, whose alarm runs in `nursery`."""
-
-    __slots__ = ("_alarm", "_deadlines", "_due", "_is_attended", "_now_s", "_parked", "_ticket")
+    """The delayed operations of one server. Its alarm and their coroutines run in `nursery`."""
 
     def __init__(self, nursery: trio.Nursery) -> None:
-        self._parked: dict[int, tuple[DelayedOperation[object], Owner]] = {}  # by ticket
-        self._ticket = 0
-        # These two hold tickets, which keep no request in memory after it has left.
+        # An operation is known by its ticket, a number. So entries that it leaves in `_due` and
+        # `_deadlines` keep no request in memory.
+        self._last_ticket = 0
+        self._operations: dict[int, tuple[DelayedOperation[Any], Owner]] = {}
         self._due: deque[int] = deque()
         self._deadlines: list[tuple[float, int]] = []  # a heap
-        self._is_attended = False  # `serve` is called before the next await
+        self._running: dict[int, Worker] = {}  # the tasks of DelayedCoroutines
+        self._workers = Workers(nursery)
+        self._is_serving = False  # inside `serve_after`
         self._now_s = trio.lowlevel.current_clock().current_time
-        self._alarm = Alarm(self._ring)
+        self._alarm = Alarm(partial(self.serve_after, self._note_expired))
         nursery.start_soon(self._alarm.run)
 
     def __len__(self) -> int:
-        return len(self._parked)
+        return len(self._operations)
 
-    def add(self, delayed: DelayedOperation[object], owner: Owner) -> int:
-        """Resume `owner` whenever `delayed` is due, and return a ticket for `remove`."""
-        ticket = self._ticket = self._ticket + 1
-        self._parked[ticket] = (delayed, owner)
-        delayed.on_change = partial(self._note, ticket)
-        self._add_deadline(delayed.deadline_s, ticket)
-        if delayed.is_due:
-            self._note(ticket)
+    def add(self, operation: DelayedOperation[Any], owner: Owner) -> int:
+        """Keep an operation until it completes, and return a ticket for `cancel`."""
+        ticket = self._last_ticket = self._last_ticket + 1
+        self._operations[ticket] = operation, owner
+        operation.on_change = partial(self._note_change, ticket)
+        if isinstance(operation, DelayedCoroutine):
+            self._running[ticket] = self._workers.begin(self._run(operation, owner, ticket))
+        else:
+            self._add_deadline(operation.deadline_s, ticket)
+        if operation.is_due:
+            self._note_change(ticket)
         return ticket
 
-    def remove(self, ticket: int) -> None:
-        del self._parked[ticket]
+    def cancel(self, ticket: int) -> None:
+        """Give up an operation, unless it has completed."""
+        if ticket in self._running:
+            self._running[ticket].cancel()
+        if ticket in self._operations:
+            operation, _ = self._operations.pop(ticket)
+            with contained("giving up a delayed response"):
+                operation.stop_watching()
 
     def serve_after(self, function: Callable[..., T], *arguments: object) -> T:
-        """Call a function that handles requests, and send the responses that those made due."""
-        self._is_attended = True
+        """Call a function, such as one that handles requests, and then complete what is due."""
+        self._is_serving = True
         result = function(*arguments)
-        self.serve()
+        if self._due:
+            self._complete_due()
+        self._is_serving = False
         return result
 
-    def attend(self) -> None:
-        """Promise to call `serve` before the next await, so that the alarm need not."""
-        self._is_attended = True
-
-    def serve(self) -> None:
-        """Send the responses that are due, for one turn. The alarm sends the rest."""
-        due = self._due
-        if due:
-            self._is_attended = True
-            held: list[Send] = []
-            now_s = self._now_s()
-            turn_end_s = now_s + TURN_S
-            while due and now_s <= turn_end_s:
-                for _ in range(min(len(due), HELD_MAX)):
-                    parked = self._parked.get(due.popleft())
-                    if parked is not None:
-                        delayed, owner = parked
-                        send = owner.resume(now_s, is_expired=now_s >= delayed.deadline_s)
-                        if send is not None:
-                            held.append(send)
-                send_all(held)  # their connections' next requests may make more responses due
-                now_s = self._now_s()
-            if due:
-                self._alarm.set(now_s)
-        self._is_attended = False
-
-    def _note(self, ticket: int) -> None:
-        """Note that a response is due, or has an earlier deadline."""
-        parked = self._parked.get(ticket)
-        if parked is None:
+    def _note_change(self, ticket: int) -> None:
+        """Note that an operation is due, or has an earlier deadline."""
+        if ticket not in self._operations:
             return
-        if not parked[0].is_due:
-            self._add_deadline(parked[0].deadline_s, ticket)
+        operation, _ = self._operations[ticket]
+        if not operation.is_due:
+            self._add_deadline(operation.deadline_s, ticket)
             return
         self._due.append(ticket)
-        if not self._is_attended:
+        if not self._is_serving:
             self._alarm.set(self._now_s())
 
+    def _complete_due(self) -> None:
+        """Complete operations and send their responses, for one turn. The alarm does the rest."""
+        due = self._due
+        held: list[Send] = []
+        now_s = self._now_s()
+        turn_end_s = now_s + TURN_S
+        while due and now_s <= turn_end_s:
+            for _ in range(min(len(due), HELD_MAX)):
+                if (send := self._try_complete(due.popleft(), now_s)) is not None:
+                    held.append(send)
+            send_all(held)  # their connections' next requests may make more operations due
+            now_s = self._now_s()
+        if due:
+            self._alarm.set(now_s)
+
+    def _try_complete(self, ticket: int, now_s: float) -> Send | None:
+        if ticket not in self._operations:
+            return None
+        operation, owner = self._operations[ticket]
+        try:
+            if operation.try_complete(is_expired=now_s >= operation.deadline_s):
+                self._operations.pop(ticket, None)
+                return owner.resume(operation.result, now_s)
+        except Exception as error:
+            self.cancel(ticket)
+            owner.fail(error)
+        return None
+
+    async def _run(self, operation: DelayedCoroutine[Any], owner: Owner, ticket: int) -> None:
+        try:
+            await operation.run()
+        except Exception as error:
+            self.cancel(ticket)
+            owner.fail(error)
+        else:
+            self.serve_after(operation.wake)
+        finally:
+            del self._running[ticket]
+
     def _add_deadline(self, deadline_s: float, ticket: int) -> None:
-        if len(self._deadlines) > 2 * len(self._parked) + STALE_DEADLINES_MAX:
-            self._deadlines = [(each.deadline_s, key) for key, (each, _) in self._parked.items()]
+        operations = self._operations
+        if len(self._deadlines) > 2 * len(operations) + STALE_DEADLINES_MAX:
+            self._deadlines = [(each.deadline_s, key) for key, (each, _) in operations.items()]
             heapq.heapify(self._deadlines)
         heapq.heappush(self._deadlines, (deadline_s, ticket))
         self._alarm.set(deadline_s)
 
-    def _ring(self) -> None:
+    def _note_expired(self) -> None:
+        """Make the operations due whose deadline has come, and set the alarm for the next one."""
         deadlines, now_s = self._deadlines, self._now_s()
         while deadlines:
             deadline_s, ticket = deadlines[0]
-            if ticket in self._parked:
+            if ticket in self._operations:
                 if deadline_s > now_s:
                     self._alarm.set(deadline_s)
-                    break
+                    return
                 self._due.append(ticket)
             heapq.heappop(deadlines)
-        self.serve()

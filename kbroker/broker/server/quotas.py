@@ -1,19 +1,30 @@
-"""The quotas of one broker's clients. Dispatch comes here only while some quota exists."""
+"""The quotas of one broker's clients. They wrap the routes only while some quota exists."""
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
+import trio
+
+from kbroker.broker.requests.results import timed
 from kbroker.broker.requests.transactional import ADD_PARTITIONS_BROKERS_VERSION
 from kbroker.broker.requests.usage import Accounts, Usage
 from kbroker.common.security.acl import AclOperation, AclResource
 from kbroker.wire.api_keys import ApiKey
+from kbroker.wire.message import Message
 
 from .address_quotas import AddressQuotas
 
 if TYPE_CHECKING:
+    from collections.abc import Awaitable
+
+    from kbroker.broker.requests.api import Handle
+    from kbroker.broker.requests.results import Result
     from kbroker.broker.requests.services import NodeServices, RequestContext
-    from kbroker.wire.message import Message
+
+    from .decoding import Decode, Decoded
+    from .route import Route
 
 
 class ClientQuotas:
@@ -24,7 +35,30 @@ class ClientQuotas:
         self._accounts = Accounts(config.quota_window_num, config.quota_window_size_seconds)
         self.addresses = AddressQuotas(services.image, self._accounts)
 
-    def usage(
+    def wrap(self, route: Route) -> None:
+        """Make a route measure its requests, and put the throttle time into their responses."""
+        route.decode = partial(self._decode, route.decode)
+        route.handle = partial(_handle_and_charge, route.handle)
+
+    def _decode(
+        self, decode: Decode, frame: memoryview, position: int, ctx: RequestContext
+    ) -> Decoded:
+        started_s = trio.current_time()
+        request = decode(frame, position, ctx)
+        if not isinstance(request, Message):
+            return self._decode_wide(request, len(frame), ctx)
+        ctx.usage = self._usage(request, ctx, len(frame), started_s)
+        return request
+
+    async def _decode_wide(
+        self, decoding: Awaitable[Message], size: int, ctx: RequestContext
+    ) -> Message:
+        turns_s: list[float] = []
+        request = await timed(decoding, turns_s.append)
+        ctx.usage = self._usage(request, ctx, size, trio.current_time() - sum(turns_s))
+        return request
+
+    def _usage(
         self, request: Message, ctx: RequestContext, size: int, started_s: float
     ) -> Usage | None:
         """Start to measure a request of `size` bytes. Return None if it is exempt from quotas."""
@@ -39,6 +73,11 @@ class ClientQuotas:
             produced_bytes=size if ctx.api_key == ApiKey.PRODUCE else None,
             started_s=None if _has_no_acks(request, ctx) else started_s,
         )
+
+
+def _handle_and_charge(handle: Handle, request: Message, ctx: RequestContext) -> Result:
+    result = handle(request, ctx)
+    return result if ctx.usage is None else ctx.usage.finish(result)
 
 
 def _has_no_acks(request: Any, ctx: RequestContext) -> bool:

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Final, TypeVar
 
 import trio
 
+from kbroker.broker.requests.delayed import DelayedCoroutine
 from kbroker.broker.requests.services import CloseConnection
 from kbroker.common.network.transport import TransportStream
 from kbroker.security.authentication.errors import AuthenticationError, PublicAuthenticationError
@@ -31,7 +32,7 @@ from kbroker.wire.messages.sasl_authenticate import (
 )
 from kbroker.wire.messages.sasl_handshake import SaslHandshakeRequest, SaslHandshakeResponse
 
-from .dispatch import Deferred
+from .decoding import DECODED_AT_ONCE_BYTES_MAX
 
 if TYPE_CHECKING:
     from kbroker.common.network.connection_info import ConnectionInfo
@@ -42,7 +43,8 @@ if TYPE_CHECKING:
     from kbroker.wire.limits import Limits
     from kbroker.wire.message import Message
 
-    from .dispatch import Dispatched, Dispatcher
+    from .dispatch import Dispatcher
+    from .route import Dispatched
 
 RequestT = TypeVar("RequestT", bound="Message")
 
@@ -122,19 +124,19 @@ class SaslSession:
         self.request_bytes_max = self._server.receive_bytes_max
         return _framed(header, response)
 
-    def _take_bare_token(self, view: memoryview, connection: ConnectionInfo) -> bytes | Deferred:
+    def _take_bare_token(self, view: memoryview, connection: ConnectionInfo) -> Dispatched:
         try:
             return _sized(self._advance(bytes(view), connection).auth_bytes)
         except AuthenticationError as error:
             return self._fail(_reason(error), b"")
 
-    def _take_token(self, view: memoryview, connection: ConnectionInfo) -> bytes | Deferred:
+    def _take_token(self, view: memoryview, connection: ConnectionInfo) -> Dispatched:
         limits = self._dispatcher.limits
         header = frame.parse_request_header(view, limits)
         if header.api_key != ApiKey.SASL_AUTHENTICATE and header.api_key in API_TABLE:
             name = ApiKey(header.api_key).name
             unexpected = f"Unexpected Kafka request of type {name} during SASL authentication."
-            refused = self._dispatcher.refuse(view, ErrorCode.ILLEGAL_SASL_STATE, unexpected)
+            refused = self._refuse(header, view, unexpected)
             return self._fail(f"expected a SaslAuthenticateRequest, not {name}", refused)
         request = _decode(SaslAuthenticateRequest, header, view, limits)
         try:
@@ -193,15 +195,28 @@ class SaslSession:
         self._expires_s = trio.current_time() + min(limits_ms, default=inf) / 1000
         return min(limits_ms, default=0)
 
-    def _fail(self, reason: str, response: bytes) -> Deferred:
+    def _refuse(self, header: RequestHeader, view: memoryview, message: str) -> bytes:
+        """Build the frame that refuses a request with ILLEGAL_SASL_STATE.
+
+        Returns no bytes if the request has no response, or is too large to decode in one turn.
+        Raises CloseConnection if it is unsupported, and ProtocolError if it is malformed.
+        """
+        api = self._dispatcher.plain_route(header.api_key, header.api_version).api
+        if len(view) > DECODED_AT_ONCE_BYTES_MAX:
+            return b""
+        request = _decode(api.request, header, view, self._dispatcher.limits)
+        response = api.refuse(request, header.api_version, ErrorCode.ILLEGAL_SASL_STATE, message)
+        return b"" if response is None else _framed(header, response)
+
+    def _fail(self, reason: str, response: bytes) -> Dispatched:
         # The connection has sent all earlier responses, and handles no frame while this waits.
-        async def respond_and_close() -> None:
+        async def respond_and_close() -> bytes:
             await trio.sleep(self._server.failure_delay_s)
             with suppress(trio.BrokenResourceError):  # the failure is logged all the same
                 await TransportStream(self._transport).send_all(response)
             raise CloseConnection(f"the SASL login failed: {reason}")
 
-        return Deferred(respond_and_close())
+        return DelayedCoroutine(respond_and_close())
 
 
 def _decode(

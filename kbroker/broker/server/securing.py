@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 from kbroker.security.authentication.errors import AuthenticationError
 
-from .connection import CLOSED
+from .connection import DISCONNECTED
 from .sasl_session import SaslSession
 from .tls import Handshakes, TlsReadiness
 
@@ -52,7 +52,7 @@ class Securing:
             except AuthenticationError as error:
                 log.info("closing the connection %s: %s", connection.connection_id, error)
                 return None
-            except CLOSED:
+            except DISCONNECTED:
                 return None
             readiness = TlsReadiness(encrypted, shared.readiness, self._nursery)
             transport, shared = encrypted, replace(shared, readiness=readiness)

@@ -19,7 +19,6 @@ from .connection import Connection, Shared
 from .heap import HeapTrimmer
 from .purgatory import Purgatory
 from .readiness import Readiness
-from .workers import Workers
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -125,7 +124,7 @@ class Server:
                     disk_threads=self._disk_threads,
                     readiness=readiness,
                     purgatory=readiness.purgatory,
-                    workers=Workers(serving),
+                    unsent=self._dispatcher.unsent,
                     closed=self._closed,
                 )
                 if any(settings.security for settings, _ in self._listeners):

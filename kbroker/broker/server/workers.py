@@ -6,7 +6,7 @@ are reused.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING
 
 import trio
 
@@ -16,21 +16,12 @@ if TYPE_CHECKING:
 IDLE_MAX = 64
 
 
-class Employer(Protocol):
-    """The owner of a worker's job."""
-
-    async def run(self, work: Awaitable[None]) -> None:
-        """Await `work`, which may be cancelled meanwhile. An exception stops the server."""
-        ...
-
-
 class Worker:
     """A reusable task."""
 
-    __slots__ = ("_employer", "_idle", "_scope", "_task", "_work")
+    __slots__ = ("_idle", "_scope", "_task", "_work")
 
-    def __init__(self, employer: Employer, work: Awaitable[None], idle: list[Worker]) -> None:
-        self._employer: Employer | None = employer
+    def __init__(self, work: Awaitable[None], idle: list[Worker]) -> None:
         self._work: Awaitable[None] | None = work
         self._idle = idle
         self._scope = trio.CancelScope()
@@ -40,10 +31,10 @@ class Worker:
         """Cancel the current work, even if it has not started."""
         self._scope.cancel()
 
-    def go_on(self, employer: Employer, work: Awaitable[None]) -> None:
+    def go_on(self, work: Awaitable[None]) -> None:
         """Wake the idle worker with new work."""
         assert self._task is not None
-        self._employer, self._work = employer, work
+        self._work = work
         trio.lowlevel.reschedule(self._task)
 
     async def run(self) -> None:
@@ -51,10 +42,9 @@ class Worker:
         self._task = trio.lowlevel.current_task()
         with self._scope:
             while True:
-                assert self._employer is not None
                 assert self._work is not None
-                await self._employer.run(self._work)
-                self._employer = self._work = None
+                await self._work
+                self._work = None
                 if len(self._idle) >= IDLE_MAX or self._scope.cancel_called:
                     return
                 self._idle.append(self)
@@ -72,12 +62,12 @@ class Workers:
         self._nursery = nursery
         self._idle: list[Worker] = []
 
-    def begin(self, employer: Employer, work: Awaitable[None]) -> Worker:
-        """Hand `work` to a worker, which starts once the calling task yields."""
+    def begin(self, work: Awaitable[None]) -> Worker:
+        """Hand `work` to a worker, which starts once the calling task yields. It must not raise."""
         if self._idle:
             worker = self._idle.pop()
-            worker.go_on(employer, work)
+            worker.go_on(work)
         else:
-            worker = Worker(employer, work, self._idle)
+            worker = Worker(work, self._idle)
             self._nursery.start_soon(worker.run)
         return worker

@@ -111,11 +111,11 @@ async def test_a_job_runs_again_after_a_failed_pass(place, plant, caplog, autoju
     [
         "broker.server.limits:ConnectionLimits.admit",
         "broker.server.server:Server._add",
-        "broker.server.connection:Connection._receive",
-        "broker.server.connection:Connection._begin",
-        "broker.server.connection:Connection._respond",
-        "broker.server.connection:Connection._send",
-        "broker.server.dispatch:Pending.complete",
+        "broker.server.receiving:ReceiveBuffer.receive",
+        "broker.server.connection:Connection._wait_for",
+        "broker.server.connection:Connection._send_response",
+        "broker.server.connection:Connection.resume",
+        "broker.requests.delayed:DelayedOperation.try_complete",
     ],
 )
 async def test_a_failure_in_a_connection_closes_only_that_one(place, plant, caplog, autojump_clock):

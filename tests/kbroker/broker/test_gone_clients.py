@@ -13,7 +13,7 @@ import pytest
 import trio
 import trio.testing
 
-from kbroker.broker.requests.delayed import Delayed
+from kbroker.broker.requests.delayed import DelayedOperation
 from kbroker.compat.kit import request_for
 from kbroker.config.topic_spec import TopicSpec
 from kbroker.wire.errors import ErrorCode
@@ -132,7 +132,7 @@ def held() -> tuple[int, int]:
     root = trio.lowlevel.current_root_task()
     assert root is not None
     events = sum(isinstance(each, trio.Event) for each in gc.get_objects())
-    delayed = sum(isinstance(each, Delayed) for each in gc.get_objects())
+    delayed = sum(isinstance(each, DelayedOperation) for each in gc.get_objects())
     return sum(1 for _ in _tasks(root)) + delayed, events
 
 

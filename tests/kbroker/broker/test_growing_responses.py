@@ -13,7 +13,7 @@ from kbroker.broker.apis import APIS
 from kbroker.broker.coordinators.transaction.state import State, Transaction
 from kbroker.broker.handlers import metadata
 from kbroker.broker.partitions import turns
-from kbroker.broker.server.dispatch import Deferred
+from kbroker.broker.requests.delayed import DelayedOperation
 from kbroker.common.security.acl import AclOperation, AclResource, PatternType, Permission
 from kbroker.common.security.principal import Principal
 from kbroker.common.steps import ENTRIES_A_STEP
@@ -83,7 +83,7 @@ class World:
         sys.setprofile(count)
         try:
             answer = self._dispatcher.dispatch(frame, self._client)
-            answer = await answer.coroutine if isinstance(answer, Deferred) else answer
+            answer = await answer if isinstance(answer, DelayedOperation) else answer
         finally:
             sys.setprofile(None)
         content = (answer if type(answer) is bytes else b"".join(answer))[4:]

@@ -7,8 +7,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from kbroker.broker.requests.delayed import DelayedOperation
 from kbroker.broker.requests.services import CloseConnection
-from kbroker.broker.server.dispatch import Deferred, Pending
+from kbroker.broker.server.encoding import SIZE_BYTES
 from kbroker.common.network.connection_info import ConnectionInfo
 from kbroker.common.security.principal import CONTROL
 from kbroker.config.listeners import inter_broker_listener
@@ -18,8 +19,6 @@ from kbroker.storage.disk.interface import FileRange
 
 if TYPE_CHECKING:
     from kbroker.broker.node.assembly import Parts
-
-SIZE_BYTES = 4
 
 
 async def exchange(parts: Parts, frame: bytes, address: tuple[str, int]) -> bytes:
@@ -35,16 +34,14 @@ async def exchange(parts: Parts, frame: bytes, address: tuple[str, int]) -> byte
     )
     try:
         answer = parts.dispatcher.dispatch(memoryview(bytearray(frame))[SIZE_BYTES:], connection)
-        if isinstance(answer, Deferred):
-            answer = await answer.coroutine
-        elif isinstance(answer, Pending):
-            answer = await answer.wait()
+        if isinstance(answer, DelayedOperation):
+            answer = await answer
     except CloseConnection as error:
         raise ControlError(f"The broker refused a request: {error}.") from error
-    assert answer is not None, "the hub does not produce with acks=0"
+    assert answer, "the hub does not produce with acks=0"
     if isinstance(answer, bytes):
         return answer
-    return b"".join(map(content_of, answer))
+    return b"".join(map(content_of, answer.chunks))
 
 
 def content_of(chunk: object) -> bytes | bytearray | memoryview:

@@ -13,7 +13,6 @@ from kbroker.broker.server.connection import Connection, Shared
 from kbroker.broker.server.dispatch import Dispatcher
 from kbroker.broker.server.purgatory import Purgatory
 from kbroker.broker.server.readiness import Readiness
-from kbroker.broker.server.workers import Workers
 from kbroker.compat.kit.frames import next_frame, receive_up_to, request_frame, sized
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.api_versions import ApiVersionsRequest
@@ -148,7 +147,7 @@ def new_shared(dispatcher, nursery, buffers=None, closed=lambda _: None) -> Shar
         disk_threads=trio.CapacityLimiter(1),
         readiness=Readiness(nursery, purgatory),
         purgatory=purgatory,
-        workers=Workers(nursery),
+        unsent=dispatcher.unsent,
         closed=closed,
     )
 

@@ -4,6 +4,7 @@ import pytest
 import trio.testing
 
 from kbroker.broker.server.connection import Connection
+from kbroker.broker.server.connection_state import CLOSED
 
 from .harness import Harness, produce
 
@@ -23,7 +24,7 @@ async def test_a_stopped_connection_sends_its_ready_response_and_a_closed_one_dr
     nursery.start_soon(harness.run)
     await harness.send(produce(), 9, 7)
     await trio.testing.wait_all_tasks_blocked()
-    assert harness.connection.is_closed
+    assert harness.connection.state is CLOSED
     if is_answered:
         assert await harness.next_correlation_id() == 7
     assert await harness.stream.receive_some(1) == b""

@@ -6,7 +6,7 @@ import pytest
 import trio
 
 from kbroker.broker.handlers import metadata
-from kbroker.broker.server.dispatch import Deferred
+from kbroker.broker.requests.delayed import DelayedOperation
 from kbroker.common.steps import ENTRIES_A_STEP
 from kbroker.wire import codec
 from kbroker.wire.errors import ErrorCode
@@ -30,7 +30,7 @@ def large_cluster(topics="bc"):
 
 
 async def response_to(outcome):
-    answer = await outcome.coroutine if isinstance(outcome, Deferred) else outcome
+    answer = await outcome if isinstance(outcome, DelayedOperation) else outcome
     content = answer if isinstance(answer, bytes) else b"".join(answer)
     assert int.from_bytes(content[:4]) == len(content) - 4
     return codec.decode(MetadataResponse, 12, content, 9)

@@ -8,9 +8,10 @@ import trio
 import trio.testing
 
 from kbroker.broker.requests.api import OPEN, serve
+from kbroker.broker.requests.delayed import DelayedOperation
 from kbroker.broker.server import large_responses
 from kbroker.broker.server.connection import Connection
-from kbroker.broker.server.dispatch import Deferred, Dispatcher
+from kbroker.broker.server.dispatch import Dispatcher
 from kbroker.broker.server.large_responses import IDLE_S, SENT_A_TURN_BYTES
 from kbroker.common.steps import ENTRIES_A_STEP, converted
 from kbroker.wire import codec
@@ -110,12 +111,12 @@ async def rig(nursery):
 async def test_a_small_response_is_built_and_encoded_at_once(rig, autojump_clock):
     assert type(rig.dispatch(ENTRIES_A_STEP - 1)) is bytes
     large = rig.dispatch(ENTRIES_A_STEP + 1)
-    assert isinstance(large, Deferred)
-    await large.coroutine
+    assert isinstance(large, DelayedOperation)
+    await large
 
 
 async def test_no_turn_builds_or_frees_more_than_its_share(rig, autojump_clock):
-    seen = await at_each_turn(rig.dispatch(30 * ENTRIES_A_STEP).coroutine, lambda: rig.alive)
+    seen = await at_each_turn(rig.dispatch(30 * ENTRIES_A_STEP), lambda: rig.alive)
     changes = [after - before for before, after in pairwise(seen)]
     assert (max(seen), seen[-1]) == (30 * ENTRIES_A_STEP, 0)
     assert max(changes) == ENTRIES_A_STEP
@@ -133,7 +134,7 @@ async def test_the_collector_never_scans_a_large_response(rig, autojump_clock):
     gc.set_threshold(700)  # as in a broker's process: the tests' is more than the response has
     gc.callbacks.append(note)
     try:
-        await rig.dispatch(LARGE).coroutine
+        await rig.dispatch(LARGE)
     finally:
         gc.set_threshold(*threshold)
         gc.callbacks.remove(note)
@@ -180,7 +181,7 @@ async def test_a_response_that_fails_in_a_later_turn_is_an_error_and_makes_way(r
 @pytest.mark.parametrize("turns", [1, 3, 9])
 async def test_a_cancelled_response_makes_way(rig, autojump_clock, turns):
     async def respond():
-        await rig.dispatch(LARGE).coroutine
+        await rig.dispatch(LARGE)
 
     async with trio.open_nursery() as nursery:
         nursery.start_soon(respond)
@@ -248,8 +249,8 @@ async def test_a_large_response_does_not_wait_for_those_of_another_api(
     streams = [await rig.send(LARGE, then="wait") for _ in range(2)]
     await trio.testing.wait_all_tasks_blocked()
     frame = memoryview(framed(MetadataRequest(topics=None), 12, 1))[4:]
-    answer = await rig.dispatcher.dispatch(frame, connection()).coroutine
+    answer = await rig.dispatcher.dispatch(frame, connection())
     assert trio.current_time() == 0
-    assert answer.responses is rig.dispatcher.unsent
+    assert answer.is_large
     rig.gate.set()
     assert [len((await receive(each)).groups) for each in streams] == [LARGE] * 2

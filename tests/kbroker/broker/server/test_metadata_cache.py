@@ -95,7 +95,7 @@ async def test_metadata_is_not_cached_with_errors_metrics_quotas_or_large_size(r
     cluster = three_brokers()
     broker = Broker(cluster)
     if reason == "metrics":
-        broker.dispatcher.create_meter = lambda api, _: meter_for(api, {})
+        broker.dispatcher.add_metrics = lambda api, _, handle: meter_for(api, {}).around(handle)
     elif reason == "quota":
         anybody = EntityData(entity_type="client-id", entity_name=None)
         cluster.replay(ClientQuotaRecord(entity=[anybody], key="request_percentage", value=100.0))

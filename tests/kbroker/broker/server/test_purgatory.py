@@ -16,12 +16,18 @@ class Parked(DelayedOperation):
         super().__init__(deadline_s)
         self.is_due = is_due
         self.resumed = []
-        self._purgatory, self._events, self._sent = purgatory, events, sent
+        self._events, self._sent = events, sent
         self.ticket = purgatory.add(self, self)
 
-    def resume(self, now_s, *, is_expired):
-        self.resumed.append((now_s, is_expired))
-        self._purgatory.remove(self.ticket)
+    def is_ready(self, *, is_expired):
+        self._is_expired = is_expired
+        return True
+
+    def on_complete(self):
+        return self._is_expired
+
+    def resume(self, result, now_s):
+        self.resumed.append((now_s, result))
         self._events.append("r")
         return self._send
 
@@ -37,7 +43,7 @@ async def purgatory(nursery):
 
 async def test_each_response_is_resumed_once_at_its_own_deadline(purgatory, autojump_clock):
     parked = [Parked(purgatory, [], deadline_s) for deadline_s in (3, 1, 2, 2, 9, 4)]
-    purgatory.remove(parked[1].ticket)
+    purgatory.cancel(parked[1].ticket)
     parked[4].expire_by(2.5)
     parked[5].expire_by(8)
     await trio.sleep(20)
@@ -54,8 +60,7 @@ async def test_each_response_is_resumed_once_at_its_own_deadline(purgatory, auto
 async def test_a_response_that_is_due_outside_a_request_is_sent_without_delay(
     purgatory, autojump_clock
 ):
-    purgatory.attend()
-    purgatory.serve()
+    purgatory.serve_after(lambda: None)
     at_once, later = Parked(purgatory, [], is_due=True), Parked(purgatory, [])
     await trio.sleep(1)
     later.wake()
@@ -67,8 +72,8 @@ async def test_a_response_that_is_due_outside_a_request_is_sent_without_delay(
 async def test_a_response_that_is_removed_is_not_resumed(purgatory, autojump_clock):
     before, after = Parked(purgatory, []), Parked(purgatory, [])
     before.wake()
-    purgatory.remove(before.ticket)
-    purgatory.remove(after.ticket)
+    purgatory.cancel(before.ticket)
+    purgatory.cancel(after.ticket)
     after.wake()
     await trio.sleep(2000)
     assert before.resumed == after.resumed == []
@@ -79,20 +84,18 @@ async def test_due_responses_are_sent_in_groups_and_so_are_those_that_they_make_
 ):
     events = []
     last = Parked(purgatory, events)
-    purgatory.attend()
     for _ in range(HELD_MAX + 2):
         Parked(purgatory, events, is_due=True)
     Parked(purgatory, events, is_due=True, sent=last.wake)
-    purgatory.serve()
+    purgatory.serve_after(lambda: None)
     assert "".join(events) == "".join("r" * size + "s" * size for size in (HELD_MAX, 3, 1))
 
 
 async def test_responses_that_do_not_fit_in_a_turn_are_sent_in_the_next(purgatory, mock_clock):
     events = []
-    purgatory.attend()
     for _ in range(3 * HELD_MAX):
         Parked(purgatory, events, is_due=True, sent=lambda: mock_clock.jump(TURN_S / 10))
-    purgatory.serve()
+    purgatory.serve_after(lambda: None)
     assert events.count("s") == HELD_MAX
     await trio.testing.wait_all_tasks_blocked()
     assert events.count("s") == 3 * HELD_MAX
@@ -104,7 +107,7 @@ async def test_deadlines_of_removed_responses_are_dropped_and_the_others_still_f
     staying = [Parked(purgatory, [], deadline_s) for deadline_s in (7, 6, 9, 5)]
     staying[2].expire_by(3)
     for _ in range(5 * STALE_DEADLINES_MAX):
-        purgatory.remove(Parked(purgatory, []).ticket)
+        purgatory.cancel(Parked(purgatory, []).ticket)
     assert len(purgatory._deadlines) < 2 * STALE_DEADLINES_MAX
     await trio.sleep(10)
     assert [each.resumed for each in staying] == [[(at_s, True)] for at_s in (7, 6, 3, 5)]

@@ -153,14 +153,14 @@ async def test_slow_readers_yield_to_other_tasks(
 
     def take_long() -> None:
         events.append("read")
-        assert links.purgatory._is_attended
+        assert links.purgatory._is_serving
         mock_clock.jump(2 * TURN_S)
 
     async def other() -> None:
         while True:
             await trio.lowlevel.checkpoint()
             events.append("other")
-            assert not links.purgatory._is_attended, "a response that is due now would not be sent"
+            assert not links.purgatory._is_serving, "a response that is due now would not be sent"
 
     with closing(Links(nursery)) as links:
         for _ in range(4):

@@ -10,12 +10,12 @@ import pytest
 import trio
 import trio.testing
 
-from kbroker.broker.server.connection import (
+from kbroker.broker.server.encoding import JOINED_BYTES_MAX, READ_BYTES_MAX
+from kbroker.broker.server.sending import (
     FILE_SEND_BYTES_MAX,
     READ_AHEAD_BYTES_MAX,
     RESIDENT_S,
 )
-from kbroker.broker.server.dispatch import JOINED_BYTES_MAX, READ_BYTES_MAX
 from kbroker.storage.disk.interface import FileRange
 from kbroker.storage.disk.os_disk import OsDisk
 from kbroker.wire import codec

@@ -10,14 +10,13 @@ import trio
 import trio.testing
 
 from kbroker.broker.handlers.produce import refuse
-from kbroker.broker.partitions.turns import TURN_COST
+from kbroker.broker.partitions.turns import ELEMENT_COST, TURN_COST
 from kbroker.broker.requests.api import OPEN, Handler, serve
 from kbroker.broker.requests.delayed import DelayedOperation
 from kbroker.broker.requests.services import CloseConnection
-from kbroker.broker.server import dispatch
-from kbroker.broker.server.dispatch import Deferred, Dispatcher
-from kbroker.broker.server.large_responses import ELEMENT_COST
-from kbroker.broker.server.wide_requests import WIDE_DECODINGS_MAX
+from kbroker.broker.server import decoding
+from kbroker.broker.server.decoding import WIDE_DECODINGS_MAX
+from kbroker.broker.server.dispatch import Dispatcher
 from kbroker.compat.kit.frames import request_frame
 from kbroker.wire import codec
 from kbroker.wire.errors import ErrorCode, RequestError
@@ -48,7 +47,7 @@ LARGE_BYTES = 1000
 
 @pytest.fixture(autouse=True)
 def small_frames_are_large(monkeypatch):
-    monkeypatch.setattr(dispatch, "DECODED_AT_ONCE_BYTES_MAX", LARGE_BYTES)
+    monkeypatch.setattr(decoding, "DECODED_AT_ONCE_BYTES_MAX", LARGE_BYTES)
 
 
 def produce(count, records=b"r", acks=1):
@@ -123,7 +122,7 @@ def decoded(answer, kind=ProduceResponse):
 @pytest.mark.parametrize("handle", [echo, echo_later, Ready])
 async def test_a_wide_request_gets_its_response_although_the_buffer_is_reused(handle):
     request = produce(2 * A_TURN)
-    assert decoded(await send(handle, request).coroutine) == echo(request)
+    assert decoded(await send(handle, request)) == echo(request)
 
 
 @pytest.mark.parametrize("handle", [echo, echo_later, Ready])
@@ -134,7 +133,7 @@ async def test_a_wide_request_is_decoded_and_its_response_encoded_in_turns(handl
         handled.append(ctx.is_wide)
         return handle(request, ctx)
 
-    seen = await at_each_turn(send(noted, produce(4 * A_TURN)).coroutine, lambda: len(handled))
+    seen = await at_each_turn(send(noted, produce(4 * A_TURN)), lambda: len(handled))
     assert handled == [True]
     assert seen.count(0) > 4
     assert seen.count(1) > 4
@@ -156,7 +155,7 @@ async def test_no_turn_encodes_more_elements_than_its_share():
         response.responses[0].partition_responses = [Counted()] * 3 * A_TURN
         return response
 
-    seen = await at_each_turn(send(counted, produce(3 * A_TURN)).coroutine, lambda: len(encoded))
+    seen = await at_each_turn(send(counted, produce(3 * A_TURN)), lambda: len(encoded))
     assert max(after - before for before, after in pairwise(seen)) == A_TURN
 
 
@@ -174,10 +173,10 @@ async def test_a_large_request_with_few_elements_is_served_at_once(count, record
 async def test_only_a_frame_above_the_limit_is_decoded_in_turns(monkeypatch, missing, is_wide):
     request = produce(A_TURN)
     size = len(request_frame(request, VERSION, 7, "test"))
-    monkeypatch.setattr(dispatch, "DECODED_AT_ONCE_BYTES_MAX", size - missing)
+    monkeypatch.setattr(decoding, "DECODED_AT_ONCE_BYTES_MAX", size - missing)
     outcome = send(echo, request)
-    assert isinstance(outcome, Deferred) == is_wide
-    assert decoded(await outcome.coroutine if is_wide else outcome) == echo(request)
+    assert isinstance(outcome, DelayedOperation) == is_wide
+    assert decoded(await outcome if is_wide else outcome) == echo(request)
 
 
 async def test_the_handler_of_a_wide_request_may_write_into_its_records():
@@ -185,18 +184,18 @@ async def test_the_handler_of_a_wide_request_may_write_into_its_records():
         request.topic_data[0].partition_data[0].records[0] = 9
         return echo(request)
 
-    response = decoded(await send(handle, produce(2 * A_TURN)).coroutine)
+    response = decoded(await send(handle, produce(2 * A_TURN)))
     assert response.responses[0].partition_responses[0].base_offset == 9
 
 
 async def test_a_wide_request_may_have_no_response():
-    assert await send(lambda *_: None, produce(2 * A_TURN, acks=0)).coroutine is None
+    assert await send(lambda *_: None, produce(2 * A_TURN, acks=0)) == b""
 
 
 async def test_a_wide_request_that_is_cut_short_closes_the_connection():
     outcome = send(echo, produce(2 * A_TURN), cut=1)
     with pytest.raises(CloseConnection, match="malformed Produce v3"):
-        await outcome.coroutine
+        await outcome
 
 
 async def test_a_large_request_is_decoded_within_the_limits_of_the_release():
@@ -208,7 +207,7 @@ async def test_a_wide_request_that_fails_gets_the_error_for_each_entry():
     def handle(_request, _ctx):
         raise RequestError(ErrorCode.INVALID_REQUEST)
 
-    (topic,) = decoded(await send(handle, produce(2 * A_TURN)).coroutine).responses
+    (topic,) = decoded(await send(handle, produce(2 * A_TURN))).responses
     codes = [each.error_code for each in topic.partition_responses]
     assert codes == [ErrorCode.INVALID_REQUEST] * 2 * A_TURN
 
@@ -219,7 +218,7 @@ async def test_wide_metadata_requests_get_their_own_responses():
 
     names = [f"t{number}" for number in range(2 * A_TURN)]
     request = MetadataRequest(topics=[MetadataRequestTopic(name=name) for name in names])
-    response = decoded(await send(handle, request).coroutine, MetadataResponse)
+    response = decoded(await send(handle, request), MetadataResponse)
     assert [topic.name for topic in response.topics] == names
 
 
@@ -230,7 +229,7 @@ async def test_a_wide_request_holds_its_memory_only_until_it_is_decoded(end, nur
 
     async def receive():
         with scope, suppress(CloseConnection):
-            await outcome.coroutine
+            await outcome
 
     request, woken, cut = produce(2 * A_TURN), [], end == "malformed"
     size = len(request_frame(request, VERSION, 7, "test")) - cut
@@ -251,7 +250,7 @@ async def test_only_a_few_wide_requests_are_decoded_at_a_time():
         handled.append(len(request.topic_data[0].partition_data) // A_TURN)
 
     async def receive(outcome):
-        await outcome.coroutine
+        await outcome
 
     dispatcher = new_dispatcher(noted)
     async with trio.open_nursery() as nursery:
@@ -278,7 +277,7 @@ async def test_a_request_quota_counts_the_turns_of_decoding_but_not_the_pauses(
     outcome = send_to(new_dispatcher(echo, image=cluster.image), produce(2 * A_TURN))
 
     async def receive():
-        assert (decoded(await outcome.coroutine).throttle_time_ms > 0) == is_throttled
+        assert (decoded(await outcome).throttle_time_ms > 0) == is_throttled
 
     await at_each_turn(receive(), lambda: mock_clock.jump(10))
 
@@ -297,5 +296,5 @@ async def test_a_produce_in_turns_is_exempt_from_the_request_quota_only_with_ack
     cluster = ClusterImage()
     anybody = EntityData(entity_type="client-id", entity_name=None)
     cluster.replay(ClientQuotaRecord(entity=[anybody], key="request_percentage", value=10.0))
-    await send_to(new_dispatcher(slow, image=cluster.image), produce(1, acks=acks)).coroutine
+    await send_to(new_dispatcher(slow, image=cluster.image), produce(1, acks=acks))
     assert (clients[0].throttled_until_s > 0) == is_throttled

@@ -49,7 +49,7 @@ async def test_an_idle_worker_task_is_reused_for_the_next_job(
 ) -> None:
     workers = Workers(nursery)
     for _ in range(3):
-        workers.begin(employer, moment())
+        workers.begin(employer.run(moment()))
         await trio.testing.wait_all_tasks_blocked()
     assert len(set(employer.tasks)) == 1
     assert employer.ends == ["done"] * 3
@@ -62,7 +62,7 @@ async def test_concurrent_jobs_get_a_task_each_and_idle_tasks_are_bounded(
     gate = trio.Event()
     for _ in range(2):
         for _ in range(IDLE_MAX + 5):
-            workers.begin(employer, gate.wait())
+            workers.begin(employer.run(gate.wait()))
         await trio.testing.wait_all_tasks_blocked()
         assert len(set(employer.tasks)) == len(employer.tasks) == IDLE_MAX + 5
         gate.set()
@@ -79,16 +79,16 @@ async def test_a_cancelled_job_still_starts_and_ends_its_worker_task(
 ) -> None:
     workers = Workers(nursery)
     if is_idle_before:
-        workers.begin(employer, moment())
+        workers.begin(employer.run(moment()))
         await trio.testing.wait_all_tasks_blocked()
-    worker = workers.begin(employer, for_ever())
+    worker = workers.begin(employer.run(for_ever()))
     if has_begun:
         await trio.testing.wait_all_tasks_blocked()
     worker.cancel()
     await trio.testing.wait_all_tasks_blocked()
     assert employer.ends[-1] == "cancelled"
     assert not nursery.child_tasks
-    workers.begin(employer, moment())
+    workers.begin(employer.run(moment()))
     await trio.testing.wait_all_tasks_blocked()
     assert employer.ends[-1] == "done"
 
@@ -96,7 +96,7 @@ async def test_a_cancelled_job_still_starts_and_ends_its_worker_task(
 async def test_idle_worker_tasks_end_with_their_nursery(employer: Employer) -> None:
     async with trio.open_nursery() as nursery:
         workers = Workers(nursery)
-        workers.begin(employer, moment())
+        workers.begin(employer.run(moment()))
         await trio.testing.wait_all_tasks_blocked()
         nursery.cancel_scope.cancel()
     assert employer.ends == ["done"]
