@@ -117,6 +117,7 @@ class Server:
                 listener.start(backlog)
             async with trio.open_nursery() as serving:
                 readiness = readiness or Readiness(serving, Purgatory(serving))
+                readiness.purgatory.run_coroutines_in(serving)
                 shared = Shared(
                     dispatcher=self._dispatcher,
                     buffers=self._buffers,

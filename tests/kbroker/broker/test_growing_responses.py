@@ -86,7 +86,7 @@ class World:
             answer = await answer if isinstance(answer, DelayedOperation) else answer
         finally:
             sys.setprofile(None)
-        content = (answer if type(answer) is bytes else b"".join(answer))[4:]
+        content = (answer if type(answer) is bytes else b"".join(answer.chunks))[4:]
         _, position = parse_response_header(request.API_KEY, version, content)
         return codec.decode(API_TABLE[request.API_KEY].response, version, content, position)
 

@@ -31,7 +31,7 @@ def large_cluster(topics="bc"):
 
 async def response_to(outcome):
     answer = await outcome if isinstance(outcome, DelayedOperation) else outcome
-    content = answer if isinstance(answer, bytes) else b"".join(answer)
+    content = answer if isinstance(answer, bytes) else b"".join(answer.chunks)
     assert int.from_bytes(content[:4]) == len(content) - 4
     return codec.decode(MetadataResponse, 12, content, 9)
 

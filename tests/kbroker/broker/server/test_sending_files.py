@@ -145,7 +145,6 @@ async def test_a_small_fetch_response_is_one_buffer_unless_it_needs_a_disk_read(
     frame = memoryview(framed(FetchRequest(), 12, 5))[4:]
     answer = harness.dispatcher.dispatch(frame, connection())
     assert isinstance(answer, bytes) is is_one
-    assert isinstance(answer, list) is not is_one
 
 
 async def test_records_evicted_from_the_page_cache_during_a_slow_send_are_read_again(

@@ -113,7 +113,7 @@ def send_to(dispatcher, request, cut=0):
 
 
 def decoded(answer, kind=ProduceResponse):
-    answer = answer if isinstance(answer, bytes) else b"".join(answer)
+    answer = answer if isinstance(answer, bytes) else b"".join(answer.chunks)
     assert int.from_bytes(answer[:4]) == len(answer) - 4
     assert int.from_bytes(answer[4:8]) == 7
     return codec.decode(kind, VERSION, answer, 8)
