@@ -1,4 +1,4 @@
-"""Returns memory to the system after many connections have closed.
+"""Keeps free memory between large requests, and returns it after many connections have closed.
 
 glibc keeps memory that is freed in the middle of its heap. After a large number of connections that
 may be hundreds of megabytes. `malloc_trim` gives it back; where it does not exist, nothing is done.
@@ -6,6 +6,7 @@ may be hundreds of megabytes. `malloc_trim` gives it back; where it does not exi
 
 from __future__ import annotations
 
+from functools import cache
 from typing import TYPE_CHECKING
 
 import trio
@@ -18,6 +19,20 @@ if TYPE_CHECKING:
 # Trim when the connection count is this far below its peak and has stopped falling.
 FEWER_MIN = 256
 CALM_S = 2.0
+# glibc may keep twice as much free. Clients send requests of up to about 1 MiB by default.
+REUSED_BLOCK_BYTES = 4 << 20
+
+
+@cache  # once in a process
+def keep_freed_buffers() -> None:
+    """Stop glibc from returning the buffers of each large request to the system.
+
+    Faulting their pages in again costs more CPU than the rest of a Produce. glibc shrinks its heap
+    when twice the largest mapped block that it has freed is unused (mallopt(3), "dynamic mmap
+    threshold"), and one request's buffers and copies exceed that. Freeing a larger block raises the
+    threshold. It touches no pages, and unlike `mallopt` does not make the start import ctypes.
+    """
+    bytes(REUSED_BLOCK_BYTES)
 
 
 class HeapTrimmer:
@@ -38,6 +53,7 @@ class HeapTrimmer:
             self._many_gone.set()
 
     async def run(self) -> None:
+        keep_freed_buffers()
         while True:
             await self._many_gone.wait()
             count = self._count

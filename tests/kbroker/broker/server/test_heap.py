@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import platform
+import subprocess
+import sys
 from typing import TYPE_CHECKING
 
 import pytest
@@ -57,3 +60,24 @@ async def test_the_heap_is_not_trimmed_while_connections_are_still_closing(
     await trio.sleep(CALM_S * 3)
     assert len(done) == 1
     nursery.cancel_scope.cancel()
+
+
+COUNT_PAGE_FAULTS = """
+import resource, trio
+from kbroker.broker.server.heap import HeapTrimmer
+
+async def start():
+    with trio.move_on_after(0):
+        await HeapTrimmer().run()
+
+trio.run(start)
+for _ in range(5):
+    before = resource.getrusage(resource.RUSAGE_SELF).ru_minflt
+    [bytearray(1 << 20) for _ in range(4)]
+print(resource.getrusage(resource.RUSAGE_SELF).ru_minflt - before)
+"""
+
+
+@pytest.mark.skipif(platform.libc_ver()[0] != "glibc", reason="tests the allocator of glibc")
+def test_the_buffers_of_a_large_request_reuse_the_pages_of_the_previous_one() -> None:
+    assert int(subprocess.check_output([sys.executable, "-c", COUNT_PAGE_FAULTS], timeout=60)) < 16
