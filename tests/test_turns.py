@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 import pytest
 import trio
 
-from kbroker.broker.partitions.turns import TimedTurn
+from kbroker.broker.partitions.turns import Turns
 from kbroker.storage.disk.os_disk import OsDisk
 
 from .conftest import turns
@@ -33,7 +33,7 @@ def steady_machine(monkeypatch):
 async def found(work: Callable[[], object], *, code="work()") -> str:
     """Run `code` in a task that appears to be the broker's, and return the reported faults."""
     assert not turns.faults
-    names = {"work": work, "turn": TimedTurn(0.001)}
+    names = {"work": work, "turn": Turns()}
     text = f"async def serve():\n {code}"
     exec(compile(text, f"{ROOT}/kbroker/broker/server/server.py", "exec"), names)
     async with trio.open_nursery() as nursery:
@@ -60,9 +60,9 @@ async def test_a_task_that_holds_the_event_loop_too_long_is_reported() -> None:
 
 
 async def test_in_virtual_time_each_step_of_a_timed_turn_is_measured_by_itself(mock_clock):
-    steps = "for _ in range(8): work(); await turn.next()"
+    steps = "for _ in range(8): work(); await turn.spend_time()"
     assert await found(lambda: compute(TURN_S_MAX / 4), code=steps) == ""
-    for code in ("work(); await turn.next()", "await turn.next(); work()"):
+    for code in ("work(); await turn.spend_time()", "await turn.spend_time(); work()"):
         assert "serve: a turn of " in await found(lambda: compute(TURN_S_MAX * 2), code=code)
 
 

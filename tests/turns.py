@@ -25,7 +25,7 @@ import trio
 import trio.testing
 from _pytest.assertion.rewrite import AssertionRewritingHook
 
-from kbroker.broker.partitions.turns import TimedTurn
+from kbroker.broker.partitions.turns import Turns as BrokerTurns
 from kbroker.storage.disk.os_disk import OsDisk, OsFile
 
 from .sim.disk import SimDisk, SimFile
@@ -167,9 +167,9 @@ class Turns(trio.abc.Instrument):
         return call
 
     def _stepping(self, next_step: Callable[..., Any]) -> Callable[..., Any]:
-        """Measure each step of a TimedTurn by itself in virtual time, where the turn never ends."""
+        """Measure each step of timed work by itself in virtual time, where the turn never ends."""
 
-        def call(timed: TimedTurn) -> Any:
+        def call(timed: BrokerTurns) -> Any:
             task = self._turn.task
             if task and isinstance(trio.lowlevel.current_clock(), trio.testing.MockClock):
                 self.after_task_step(task)
@@ -196,7 +196,7 @@ class Turns(trio.abc.Instrument):
         # kbroker is a pytest plugin, so pytest's own loader imports its modules.
         for loader in (SourceFileLoader, AssertionRewritingHook):
             loader.exec_module = self._importing(loader.exec_module)
-        TimedTurn.next = self._stepping(TimedTurn.next)
+        BrokerTurns.spend_time = self._stepping(BrokerTurns.spend_time)
         sys.addaudithook(audit)
         gc.callbacks.append(self._collects)
         for owner, name in WAITING_FUNCTIONS:

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from kbroker.broker.errors import refusal
-from kbroker.broker.partitions.turns import Turn
+from kbroker.broker.partitions.turns import Turns
 from kbroker.common.containment import contain, contained
 from kbroker.storage.cleaner.cleanable_offsets import dirty_part, whole_part
 from kbroker.storage.errors import CleaningAborted, DiskError, DiskFull, StorageError
@@ -136,9 +136,9 @@ class LogCleaner:
         self._uncleanable = {each: None for each in self._uncleanable if not each.is_offline}
         dirtiest: Partition | None = None
         largest = -1.0
-        turn = Turn(LOOKED_AT_A_TURN)
+        turns = Turns()
         for partition in self._table:
-            await turn.next()
+            await turns.count(LOOKED_AT_A_TURN)
             if (
                 partition.offline
                 or not partition.log.config.compacts

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from kbroker.broker.partitions.turns import Turn
+from kbroker.broker.partitions.turns import Turns
 from kbroker.common import descriptors
 from kbroker.common.containment import contain, contained
 from kbroker.storage.errors import DiskError, DiskFull
@@ -146,9 +146,9 @@ class Maintenance:
 
     async def _flush_overdue(self) -> None:
         now_ms = self._clock.wall_ms()
-        turn = Turn(LOOKED_AT_A_TURN)
+        turns = Turns()
         for partition in self._table:
-            await turn.next()
+            await turns.count(LOOKED_AT_A_TURN)
             opened = partition.log
             if (
                 not partition.offline
@@ -160,11 +160,11 @@ class Maintenance:
 
     async def _expire_producers(self) -> None:
         now_ms = self._clock.wall_ms()
-        turn = Turn(LOOKED_AT_A_TURN)
+        turns = Turns()
         for partition in self._table:
-            await turn.next()
+            await turns.count(LOOKED_AT_A_TURN)
             for _ in partition.log.producer_expiry(now_ms):
-                await turn.next()
+                await turns.count(LOOKED_AT_A_TURN)
         await trio.lowlevel.checkpoint()
 
     def _offsets_interval_ms(self) -> int:

@@ -16,7 +16,7 @@ from __future__ import annotations
 import marshal
 from typing import TYPE_CHECKING, Final, TypeAlias
 
-from kbroker.broker.partitions.turns import Turn
+from kbroker.broker.partitions.turns import Turns
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
@@ -34,8 +34,8 @@ async def pages_of(bundles: Iterable[Sequence[Sample]]) -> list[bytes]:
     """Pack the samples of a source, in turns."""
     pages = []
     samples: list[Sample] = []
-    items, turn = 0, Turn(PAGES_A_TURN)
-    await turn.next()
+    items, turns = 0, Turns()
+    await turns.count(PAGES_A_TURN)
     for bundle in bundles:
         samples += bundle
         items += 1 + len(bundle)
@@ -43,7 +43,7 @@ async def pages_of(bundles: Iterable[Sequence[Sample]]) -> list[bytes]:
             if samples:
                 pages.append(page_of(samples))
             samples, items = [], 0
-            await turn.next()
+            await turns.count(PAGES_A_TURN)
     return [*pages, page_of(samples)] if samples else pages
 
 

@@ -16,7 +16,7 @@ import trio
 
 from kbroker.broker.log_dirs.store import OfflineLogDir
 from kbroker.broker.partitions.partition import NO_LEADER_EPOCH, Partition
-from kbroker.broker.partitions.turns import Turn
+from kbroker.broker.partitions.turns import Turns
 from kbroker.config import log_config
 from kbroker.controller.features import DIRECTORY_ASSIGNMENT_SINCE
 from kbroker.controller.image.parts import DAMAGED_DIRECTORY, LOST_DIRECTORY, NO_LEADER
@@ -112,29 +112,29 @@ class Publisher:
                 self._configs.apply(delta.configs_changed)
             if self._reconfigured:
                 await self._reconfigure()
-            turn = Turn(PARTITIONS_A_TURN)
+            turns = Turns()
             for topic_id, indexes in delta.partitions_changed.items():
                 topic = image.topics_by_id[topic_id]
                 for index in sorted(indexes):
-                    await turn.next()
+                    await turns.count(PARTITIONS_A_TURN)
                     await self._store.forget_predecessor(topic.name, index)
                     await self._follow(topic, index, image.metadata_version)
             while self._led_before and self._is_registered():
                 # A controller normally elects anew when a broker registers, so none are left.
                 (topic_id, index), _ = self._led_before.popitem()
                 if topic_id in image.topics_by_id:
-                    await turn.next()
+                    await turns.count(PARTITIONS_A_TURN)
                     await self._follow(image.topics_by_id[topic_id], index, image.metadata_version)
             self._news.tell(image)
 
     async def open_awaiting_space(self, image: MetadataImage) -> None:
         """Retry opening the logs that hit a full disk, stopping after too many failures."""
-        turn = Turn(PARTITIONS_A_TURN)
+        turns = Turns()
         failures = 0
         for topic_id, index in list(self._awaiting_space):
             if failures == FAILED_AGAIN_MAX:
                 return
-            await turn.next()
+            await turns.count(PARTITIONS_A_TURN)
             self._awaiting_space.pop((topic_id, index), None)
             topic = image.topics_by_id.get(topic_id)
             if topic is not None:
@@ -265,15 +265,15 @@ class Publisher:
 
     async def _delete_topics(self, topics: Collection[TopicImage]) -> None:
         directories: dict[LogDir, None] = {}
-        turn = Turn(PARTITIONS_A_TURN)
+        turns = Turns()
         for topic in topics:
             for index in topic.partitions:
                 if self._table.why_missing(topic.name, index) is ErrorCode.KAFKA_STORAGE_ERROR:
-                    await turn.next()
+                    await turns.count(PARTITIONS_A_TURN)
                     self._delete_unopened(topic, index, directories)
             self._configs.changed(ResourceType.TOPIC, topic.name)
             for partition in self._table.remove(topic.name, topic.topic_id):
-                await turn.next()
+                await turns.count(PARTITIONS_A_TURN)
                 await self._delete(partition, directories)
         # Sync before a topic of the same name can be created, once per directory since syncs are
         # slow.
@@ -328,9 +328,9 @@ class Publisher:
     async def _reconfigure(self) -> None:
         """Apply changed topic configurations to the logs."""
         topics, self._reconfigured = self._reconfigured, {}
-        turn = Turn(RECONFIGURED_A_TURN)
+        turns = Turns()
         for partition in self._partitions_of(topics):
-            await turn.next()
+            await turns.count(RECONFIGURED_A_TURN)
             partition.reconfigure(log_config(self._configs.topic(partition.topic)))
             self._moves.reconfigure(partition)
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from math import ceil
 from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar
 
 import trio
@@ -15,38 +16,7 @@ T = TypeVar("T")
 
 TURN_COST: Final = 128 * 1024  # about 500 records, or two milliseconds
 ELEMENT_COST: Final = TURN_COST // 2048  # of decoding or encoding one element of an array
-
-
-class Turn:
-    """Yields to other tasks after a fixed number of steps."""
-
-    __slots__ = ("_left", "_steps")
-
-    def __init__(self, steps: int) -> None:
-        self._left = self._steps = steps
-
-    async def next(self) -> None:
-        """Yield if the turn is over. Call before each step."""
-        if self._left == 0:
-            self._left = self._steps
-            await trio.lowlevel.checkpoint()
-        self._left -= 1
-
-
-class TimedTurn:
-    """Yields to other tasks after a fixed time."""
-
-    __slots__ = ("_ends", "_seconds")
-
-    def __init__(self, seconds: float) -> None:
-        self._seconds = seconds
-        self._ends = trio.current_time() + seconds
-
-    async def next(self) -> None:
-        """Yield if the turn is over. Call between steps that are much shorter than a turn."""
-        if trio.current_time() >= self._ends:
-            await trio.lowlevel.checkpoint()
-            self._ends = trio.current_time() + self._seconds
+TIMED_TURN_S: Final = 0.001  # for work whose cost cannot be counted
 
 
 class Queue(Protocol):
@@ -58,17 +28,18 @@ class Queue(Protocol):
 class Turns:
     """Counts the cost of some work, and lets other tasks run whenever it reaches TURN_COST.
 
-    A coroutine reports its cost with `spend`. Code that cannot await is a generator that yields its
-    costs (`Steps`), and is passed to `run` or `finish`.
+    A coroutine reports its cost with `spend`, `count` or `spend_time`. Code that cannot await is a
+    generator that yields its costs (`Steps`), and is passed to `run` or `finish`.
     """
 
-    __slots__ = ("_cost", "_queue", "has_paused")
+    __slots__ = ("_cost", "_ends_s", "_queue", "has_paused")
 
     def __init__(self, queue: Queue | None = None) -> None:
         """Begin the first turn. All later ones wait in `queue`, if there is one."""
         self.has_paused = False
         self._queue = queue
         self._cost = 0  # of the current turn so far
+        self._ends_s: float | None = None  # set by `spend_time`
 
     @property
     def is_over(self) -> bool:
@@ -91,6 +62,20 @@ class Turns:
         self._cost += cost
         if self._cost >= TURN_COST:
             await self.pause()
+
+    async def count(self, items_a_turn: int) -> None:
+        """Pause if the turn is over, and charge one of that many equal items. Call before each."""
+        if self._cost >= TURN_COST:
+            await self.pause()
+        self._cost += ceil(TURN_COST / items_a_turn)
+
+    async def spend_time(self) -> None:
+        """Pause if the turn has lasted TIMED_TURN_S. Call between steps that are much shorter."""
+        if self._ends_s is not None:
+            if trio.current_time() < self._ends_s:
+                return
+            await self.pause()
+        self._ends_s = trio.current_time() + TIMED_TURN_S
 
     async def pause(self) -> None:
         """Let other tasks run, and begin the next turn."""

@@ -20,7 +20,7 @@ import trio
 
 from kbroker.broker.log_once import LogOnce
 from kbroker.broker.partitions.following import append_fetched, wait_flushed
-from kbroker.broker.partitions.turns import TimedTurn
+from kbroker.broker.partitions.turns import Turns
 from kbroker.client.connection import NODE_CLIENT_ID, Connection, node_versions
 from kbroker.client.errors import ClientError, Disconnected, check, error_code
 from kbroker.common.alarm import Alarm
@@ -64,7 +64,6 @@ VERSIONS: Final[Mapping[int, tuple[int, int]]] = {
     ApiKey.FETCH: (15, 18),
     ApiKey.LIST_OFFSETS: (4, 11),
 }
-TURN_S: Final = 0.002  # of work between two checkpoints
 NO_SESSION: Final = 0
 EPOCH_INITIAL: Final = 0
 
@@ -338,11 +337,11 @@ class Fetcher:
     # Responses
 
     async def _take(self, response: FetchResponse) -> None:
-        turn = TimedTurn(TURN_S)
+        turns = Turns()
         flushing: dict[Key, Following] = {}
         for topic in response.responses:
             for data in topic.partitions:
-                await turn.next()
+                await turns.spend_time()
                 key = (topic.topic_id, data.partition_index)
                 following = self._following.get(key)
                 if following is None or not following.is_asked:

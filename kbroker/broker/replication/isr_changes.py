@@ -15,7 +15,7 @@ import trio
 
 from kbroker.broker.log_once import LogOnce
 from kbroker.broker.partitions.isr_upkeep import check_followers, isr_decided, isr_refused
-from kbroker.broker.partitions.turns import Turn
+from kbroker.broker.partitions.turns import Turns
 from kbroker.common.jobs import keep_running
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.alter_partition import (
@@ -115,9 +115,9 @@ class IsrChanges:
             await self._check_all()
 
     async def _check_all(self) -> None:
-        turn = Turn(LOOKED_AT_A_TURN)
+        turns = Turns()
         for partition in self._table:
-            await turn.next()
+            await turns.count(LOOKED_AT_A_TURN)
             check_followers(partition)
 
     async def _tell(self) -> None:

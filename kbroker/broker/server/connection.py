@@ -119,23 +119,23 @@ class Connection:
             self.fail(error)
         return self._respond if self.state is RESPONDING else None
 
-    def _handle_request(self) -> None:
-        """Dispatch the first buffered request, unless it is incomplete or throttled."""
+    def _handle_request(self) -> State:
+        """Dispatch the first request, unless it is incomplete or throttled. Return the state."""
         dispatcher = self._shared.dispatcher
         frame = self._received.first_frame(dispatcher.request_bytes_max)
         if frame is None:
             self._wait_for_bytes()
-            return
-        if self.info.throttled_until_s:
+        elif self.info.throttled_until_s:
             self._pause()
-            return
-        response = dispatcher.dispatch(frame, self.info)
-        self._received.drop(frame)
-        if isinstance(response, DelayedOperation):
-            self._wait_for(response, DELAYED)
         else:
-            self._response = response
-            self._enter(RESPONDING)
+            response = dispatcher.dispatch(frame, self.info)
+            self._received.drop(frame)
+            if isinstance(response, DelayedOperation):
+                self._wait_for(response, DELAYED)
+            else:
+                self._response = response
+                self._enter(RESPONDING)
+        return self.state
 
     def _wait_for(self, operation: DelayedOperation[Any], state: State) -> None:
         """Stay in `state` until the purgatory has completed the operation, and calls `resume`."""
@@ -185,12 +185,11 @@ class Connection:
                 self.close()
             elif requests >= REQUESTS_A_TURN_MAX or sent >= SENT_A_TURN_BYTES_MAX:
                 self._pause()
-            else:
-                self._handle_request()
-                if self.state is not RESPONDING:  # it waits for bytes or for an operation
-                    return
+            elif self._handle_request() is RESPONDING:
                 sent += self._send_response()
                 requests += 1
+            else:  # it waits for bytes or for an operation
+                return
 
     def _enter(self, state: State) -> None:
         if state in TRANSITIONS[self.state]:

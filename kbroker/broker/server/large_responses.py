@@ -35,7 +35,7 @@ class LargeResponses:
         self._building: Turns | None = None
         self._turns_taken = 0
         self._queue = trio.StrictFIFOLock()  # held by the response that is next
-        self._left = trio.Event()
+        self._left: trio.Event | None = None  # for the response that is next
 
     async def next_turn(self, turns: Turns) -> None:
         """Let other tasks run, and wait until it is this response's turn."""
@@ -52,7 +52,8 @@ class LargeResponses:
         if self._building is turns:
             self._building = None
             COLLECTOR.resume()
-            self._left.set()
+            if self._left is not None:
+                self._left.set()
 
     async def _wait_for_place(self) -> None:
         while self._building is not None:

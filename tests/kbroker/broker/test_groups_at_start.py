@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 import pytest
 import trio
 
-from kbroker.broker.coordinators.runtime.load import TURN_S
 from kbroker.broker.node.broker import LOADED_AT_START_BYTES
+from kbroker.broker.partitions.turns import TIMED_TURN_S
 from kbroker.client.cluster import Cluster, connect
 from kbroker.client.group_offsets import commit_offsets, delete_group
 from kbroker.client.groups import GroupListing, committed_offsets, describe_group
@@ -45,7 +45,7 @@ SMALL_GROUPS = [f"small-{number}" for number in range(12)]
 
 @pytest.fixture
 def ticking() -> TickingClock:
-    return TickingClock(TURN_S)
+    return TickingClock(TIMED_TURN_S)
 
 
 async def commit(

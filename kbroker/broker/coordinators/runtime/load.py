@@ -18,14 +18,13 @@ from kbroker.storage.record.single_record_batches import lone_records
 if TYPE_CHECKING:
     import logging
 
-    from kbroker.broker.partitions.turns import TimedTurn
+    from kbroker.broker.partitions.turns import Turns
     from kbroker.storage.disk.interface import FileRange
     from kbroker.storage.record.batch import BatchHeader
 
     from .partition import LeaderReplica
     from .replay import Replay
 
-TURN_S: Final = 0.001
 READ_BYTES_MAX: Final = 256 * 1024
 STEP_RECORDS: Final = 64  # between clock checks
 LARGE_BATCH_BYTES: Final = 16 * 1024  # compressed: it may take milliseconds to decompress
@@ -60,7 +59,7 @@ class Load:
         self._records = 0
         self._bytes = 0
 
-    async def run(self, turn: TimedTurn) -> Loaded:
+    async def run(self, turns: Turns) -> Loaded:
         """Replay the log up to its end. After a StorageError, calling this again resumes."""
         replica = self._replica
         while True:
@@ -68,14 +67,14 @@ class Load:
             offset = max(self._offset, replica.log_start_offset)
             found = replica.read_local(offset, self._read_bytes_max)
             if found is not None:
-                await self._take(await _read(found), turn)
+                await self._take(await _read(found), turns)
                 continue
             for _ in self._replay.flush():
-                await turn.next()
+                await turns.spend_time()
             if end_offset == replica.log_end_offset:
                 return Loaded(self._start_offset, end_offset, self._records, self._bytes)
 
-    async def _take(self, chunk: bytes, turn: TimedTurn) -> None:
+    async def _take(self, chunk: bytes, turns: Turns) -> None:
         """Replay the complete batches in `chunk`."""
         position = 0
         while True:
@@ -90,14 +89,14 @@ class Load:
                 if other is None:
                     break
                 header, batch = other
-                await self._take_batch(header, batch, turn)
+                await self._take_batch(header, batch, turns)
                 position, self._offset = position + len(batch), header.next_offset
-            await turn.next()
+            await turns.spend_time()
         if not position:
             raise CorruptBatch(f"the log ends within the batch at offset {self._offset}")
         self._bytes += position
 
-    async def _take_batch(self, header: BatchHeader, batch: memoryview, turn: TimedTurn) -> None:
+    async def _take_batch(self, header: BatchHeader, batch: memoryview, turns: Turns) -> None:
         """Replay one batch, or log and skip it if it is unreadable."""
         try:
             if header.is_compressed and len(batch) >= LARGE_BATCH_BYTES:
@@ -108,7 +107,7 @@ class Load:
                 records = any_format.key_values(batch, header)
             for _ in self._replay.take_batch(header, records):
                 self._records += 1
-                await turn.next()
+                await turns.spend_time()
         except InvalidRecord as error:
             self._log.error(
                 "%s: skipping the batch at offset %d: %s", self._name, header.base_offset, error

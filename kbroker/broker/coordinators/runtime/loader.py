@@ -10,13 +10,13 @@ from typing import TYPE_CHECKING, Any, Final, Generic
 
 import trio
 
-from kbroker.broker.partitions.turns import TimedTurn
+from kbroker.broker.partitions.turns import Turns
 from kbroker.common.containment import is_fatal
 from kbroker.common.text import count_text
 from kbroker.storage.errors import DiskError, OutOfDescriptors, StorageError
 from kbroker.wire.errors import ErrorCode
 
-from .load import TURN_S, Load
+from .load import Load
 from .replay import UnreadableValue, count_skipped
 from .shard import ShardT
 
@@ -104,22 +104,22 @@ class Loader(Generic[ShardT]):
         queue: LoadQueue[ShardT],
         serve: Callable[[CoordinatedPartition[ShardT]], None],
     ) -> None:
-        turn = TimedTurn(TURN_S)
+        turns = Turns()
         while True:
             partition = await queue.next()
             with partition.loading:
-                if await self._load(partition, turn):
+                if await self._load(partition, turns):
                     serve(partition)
             if not self.is_loading:
                 self._log_skipped()
-            await turn.next()
+            await turns.spend_time()
 
-    async def _load(self, partition: CoordinatedPartition[ShardT], turn: TimedTurn) -> bool:
+    async def _load(self, partition: CoordinatedPartition[ShardT], turns: Turns) -> bool:
         """Load a partition and return True if it can be served. Resigning cancels this."""
         await trio.lowlevel.checkpoint_if_cancelled()
         began = trio.current_time()
         try:
-            loaded = await self._replay_log(partition, turn)
+            loaded = await self._replay_log(partition, turns)
         except Exception as error:
             if is_fatal(error):
                 raise
@@ -150,27 +150,27 @@ class Loader(Generic[ShardT]):
         )
         return True
 
-    async def _replay_log(self, partition: CoordinatedPartition[ShardT], turn: TimedTurn) -> Loaded:
+    async def _replay_log(self, partition: CoordinatedPartition[ShardT], turns: Turns) -> Loaded:
         """Replay a partition's log, counting and skipping unreadable or unused records."""
         replay = self._topic.new_replay(partition.shard, keeps_latest=True)
         try:
-            loaded = await self._run_load(partition, replay, turn)
+            loaded = await self._run_load(partition, replay, turns)
         except UnreadableValue:
             self._renew_shard(partition)
             replay = self._topic.new_replay(partition.shard, keeps_latest=False)
-            loaded = await self._run_load(partition, replay, turn)
+            loaded = await self._run_load(partition, replay, turns)
         for reason, count in replay.skipped.items():
             count_skipped(self._skipped, reason, count)
         return loaded
 
     async def _run_load(
-        self, partition: CoordinatedPartition[ShardT], replay: Replay, turn: TimedTurn
+        self, partition: CoordinatedPartition[ShardT], replay: Replay, turns: Turns
     ) -> Loaded:
         topic = self._topic
         load = Load(str(partition), partition.replica, replay, topic.read_bytes_max, topic.log)
         while True:
             try:
-                return await load.run(turn)
+                return await load.run(turns)
             except OutOfDescriptors as error:
                 partition.replica.note_unreadable(error)
                 await trio.sleep(RETRY_S)

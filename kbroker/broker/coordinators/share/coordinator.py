@@ -13,7 +13,7 @@ from kbroker.broker.coordinators.runtime.coordinator import Coordinator
 from kbroker.broker.coordinators.runtime.shard import CoordinatedTopic
 from kbroker.broker.errors import refusal
 from kbroker.broker.partitions.deletion import delete_records
-from kbroker.broker.partitions.turns import Turn
+from kbroker.broker.partitions.turns import Turns
 from kbroker.common.containment import contained
 from kbroker.controller.topic_names import SHARE_GROUP_STATE
 from kbroker.storage.errors import StorageError
@@ -89,9 +89,9 @@ class ShareCoordinator(Coordinator[StateShard]):
         """Decide on each partition, and return the results once they are committed."""
         results: Parts = {}
         waits: list[tuple[tuple[bytes, int], CoordinatedPartition[StateShard], CommitFuture]] = []
-        turn = Turn(DECISIONS_A_TURN)
+        turns = Turns()
         for place, part in parts.items():
-            await turn.next()
+            await turns.count(DECISIONS_A_TURN)
             key = ShareKey(group_id, *place)
             partition = self._partition(str(key))
             if isinstance(partition, ErrorCode):

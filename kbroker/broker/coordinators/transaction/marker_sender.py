@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from kbroker.broker.coordinators.runtime.marker import Marker
-from kbroker.broker.partitions.turns import TimedTurn
+from kbroker.broker.partitions.turns import Turns
 from kbroker.common.containment import contain, contained
 from kbroker.controller.image.parts import NO_LEADER
 from kbroker.wire.errors import ErrorCode, RequestError
@@ -40,7 +40,6 @@ if TYPE_CHECKING:
     from .state import TopicPartition, Transaction
 
 AT_ONCE_MAX: Final = 50  # markers; more are written in turns
-TURN_S: Final = 0.001
 RETRY_S: Final = 0.05
 MARKERS_A_REQUEST_MAX: Final = 10_000  # partitions
 
@@ -127,9 +126,9 @@ class MarkerSender:
             await trio.sleep(RETRY_S)
             self._is_again = trio.Event()
             again, self._again = self._again, {}
-            turn = TimedTurn(TURN_S)
+            turns = Turns()
             for ending, partitions in again.items():
-                await turn.next()
+                await turns.spend_time()
                 with self._retried_after_error(ending, partitions):
                     self.send(ending, partitions)
 
@@ -215,9 +214,9 @@ class MarkerSender:
         self._settle(ending)
 
     async def _write_in_turns(self, ending: Ending, partitions: list[TopicPartition]) -> None:
-        turn = TimedTurn(TURN_S)
+        turns = Turns()
         for key in partitions:
-            await turn.next()
+            await turns.spend_time()
             if not ending.is_current:
                 return  # the next coordinator writes the rest
             self._write(ending, [key])

@@ -7,7 +7,7 @@ import trio
 
 from kbroker.broker.coordinators.transaction import marker_sender
 from kbroker.broker.handlers import end_txn
-from kbroker.broker.partitions.turns import TimedTurn
+from kbroker.broker.partitions.turns import Turns
 from kbroker.client.cluster_state import ElectionType, elect_leaders
 from kbroker.client.records import Reader
 from kbroker.compat.kit import request_for
@@ -159,12 +159,12 @@ def test_end_txn_gets_not_coordinator_if_its_commit_record_was_truncated(monkeyp
 
 
 def test_a_former_coordinator_leaves_the_remaining_markers_to_its_successor(monkeypatch):
-    class SlowTurn(TimedTurn):
-        async def next(self):
+    class SlowTurn(Turns):
+        async def spend_time(self):
             await trio.sleep(1)
 
     monkeypatch.setattr(marker_sender, "AT_ONCE_MAX", 1)
-    monkeypatch.setattr(marker_sender, "TimedTurn", SlowTurn)
+    monkeypatch.setattr(marker_sender, "Turns", SlowTurn)
 
     async def visible(cluster):
         return [value for index in (0, 1) for value in await committed_values(cluster, 1, index)]
