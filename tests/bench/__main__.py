@@ -88,10 +88,10 @@ def _measure(
                     own = Path(tempfile.mkdtemp(dir=folder))
                     measured.add(column.name, _run(scenario, column, own, sizes, wanted))
     for group in groups & COMPARISONS.keys():
-        names = [column.name for column in brokers if group in column.groups]
+        able = [column for column in brokers if group in column.groups]
         own = Path(tempfile.mkdtemp(dir=folder))
         try:
-            for name, found in COMPARISONS[group](names, own, sizes) if names else ():
+            for name, found in COMPARISONS[group](able, own, sizes) if able else ():
                 measured.add(name, found)
         finally:
             _empty(own)

@@ -9,13 +9,14 @@ from typing import TYPE_CHECKING
 from confluent_kafka import Producer
 
 from kbroker.harness.check.rules.key_in_two_partitions import RECORDS_IN_FULL
-from tests.bench import admin
+from tests.bench import admin, load
 from tests.bench.findings import Findings
-from tests.bench.load import consume, producer_perf
 from tests.bench.process_stats import cpu_s
 from tests.bench.web import beside
 
 if TYPE_CHECKING:
+    from collections.abc import Iterator
+
     from kbroker.compat.brokers import BrokerProcess, Kbroker
     from tests.bench.sizes import Sizes
 
@@ -30,10 +31,7 @@ RUNS_A_GB = 5
 
 def checker(broker: Kbroker, sizes: Sizes, _groups: frozenset[str]) -> Findings:
     with beside(broker, "--check") as checked:
-        pairs = [
-            (_rates(broker, f"check-{n}", sizes), _rates(checked, f"check-{n}", sizes))
-            for n in range(PAIRS)
-        ]
+        _warm_up, *pairs = zip(_rates(broker, sizes), _rates(checked, sizes), strict=True)
         keyed = median(
             _keyed_cpu_s(checked, f"keyed-{n}", sizes) / _keyed_cpu_s(broker, f"keyed-{n}", sizes)
             for n in range(PAIRS)
@@ -43,16 +41,20 @@ def checker(broker: Kbroker, sizes: Sizes, _groups: frozenset[str]) -> Findings:
     return Findings({f"check.{name}": value for name, value in figures.items()})
 
 
-def _rates(broker: BrokerProcess, topic: str, sizes: Sizes) -> tuple[float, float]:
+def _rates(broker: BrokerProcess, sizes: Sizes) -> Iterator[tuple[float, float]]:
+    """Yield the MB/s of producing and of consuming, for a warm-up and then for each pair."""
     records = sizes.gb // RUNS_A_GB // RECORD_BYTES
-    admin.create_topics(broker, {topic: PARTITIONS}, a_request=1)
-    admin.await_leaders(broker, {topic: PARTITIONS})
-    written = producer_perf(broker, topic, records, RECORD_BYTES)
-    return written.mb_per_s, consume(broker, topic, PARTITIONS, records).mb_per_s
+    with load.producer(broker) as produce:
+        for number in range(1 + PAIRS):
+            topic = f"check-{number}"
+            admin.create_topics(broker, {topic: PARTITIONS}, a_request=1)
+            admin.await_leaders(broker, {topic: PARTITIONS})
+            written = produce(topic, records, RECORD_BYTES)
+            yield written.mb_per_s, load.consume(broker, topic, PARTITIONS, records).mb_per_s
 
 
 def _keyed_cpu_s(broker: BrokerProcess, topic: str, sizes: Sizes) -> float:
-    """Return the broker's CPU time for records with distinct keys, which producer-perf lacks."""
+    """Return the broker's CPU time for records with distinct keys."""
     admin.create_topics(broker, {topic: PARTITIONS}, a_request=1)
     admin.await_leaders(broker, {topic: PARTITIONS})
     keys = range(min(KEYED_RECORDS_MAX, sizes.gb // RUNS_A_GB // RECORD_BYTES))

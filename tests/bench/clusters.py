@@ -3,29 +3,38 @@
 from __future__ import annotations
 
 import random
-import tempfile
-from collections import Counter
+import sys
 from contextlib import ExitStack
+from functools import partial
 from pathlib import Path
+from statistics import mean
+from tempfile import mkdtemp
 from typing import TYPE_CHECKING
 
 from tests.bench import load
 from tests.bench.findings import Findings, at
-from tests.bench.rows import OURS
+from tests.bench.rows import OURS, PEER
+from tests.bench.sizes import REPLICATED_JIT_SHARE_MAX
 from tests.interop.replication import cluster_admin, failover
 from tests.interop.replication.storm import compile_clients
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+    from contextlib import AbstractContextManager
+
+    from tests.bench.columns import Column
     from tests.bench.findings import Results
     from tests.bench.sizes import Sizes
+    from tests.interop.quorum.nodes import Node
 
 NODES = frozenset({1, 2, 3})
 TOPIC = "bench-replicated"
 RECORD_BYTES = 1000
-WARM_RUNS = 3
+WARM_RUNS, SINGLE_RUNS = 5, 3
+STEADY_RUNS = 3  # the least warm-up, which the producer's own JVM needs too
 
 
-def pauses(_names: list[str], folder: Path, sizes: Sizes) -> Results:
+def pauses(_columns: list[Column], folder: Path, sizes: Sizes) -> Results:
     classes = compile_clients(folder / "classes")
     with cluster_admin.running(folder, ours=NODES) as cluster:
         taken, errors = failover.run(
@@ -37,34 +46,56 @@ def pauses(_names: list[str], folder: Path, sizes: Sizes) -> Results:
         yield from ((OURS, Findings({f"failover.{role}": each})) for each in all_s)
 
 
-def replication(names: list[str], folder: Path, sizes: Sizes) -> Results:
+def replication(columns: list[Column], folder: Path, sizes: Sizes) -> Results:
     """Let the clusters take turns, because a machine's speed changes within minutes."""
-    records, warm_ups = sizes.replicated_bytes // RECORD_BYTES, sizes.replicated_warm_ups
-    for partitions in (1, 12):
-        row, warm_up_s = f"replication.{partitions}", Counter[str]()
-        with ExitStack() as stack:
-            clusters = {}
-            for name in names:
-                own = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=folder)))
-                ours = NODES if name == OURS else frozenset[int]()
-                clusters[name] = stack.enter_context(cluster_admin.running(own, ours=ours))
-                cluster_admin.create(clusters[name], TOPIC, partitions)
-            for run, name in _turns(names, warm_ups + WARM_RUNS):
-                node, *others = clusters[name]
-                work = load.producer_perf(node, TOPIC, records, RECORD_BYTES, others, acks="all")
-                if run == 0:
-                    yield name, work.findings(f"{row}.first")
-                if run < warm_ups:
-                    warm_up_s[name] += work.elapsed_s
-                else:
-                    yield name, work.findings(f"{row}.warm")
-            yield from ((name, Findings({f"{row}.warm-up": warm_up_s[name]})) for name in names)
-            for _, name in _turns(names, WARM_RUNS if partitions == 1 else 0):
-                (led,) = cluster_admin.partitions(clusters[name], TOPIC)
-                counts = (0, sizes.single_warm_up // 20, sizes.single_measured // 4)
-                _, times = load.single(clusters[name][led.leader - 1], TOPIC, *counts, acks=-1)
-                yield name, Findings({f"replication.p{each}": at(times, each) for each in (50, 99)})
+    names, records = [each.name for each in columns], sizes.replicated_bytes // RECORD_BYTES
+    with ExitStack() as stack:
+        clusters, producers = {}, {}
+        for partitions in (1, 12):
+            row, topic = f"replication.{partitions}", f"{TOPIC}-{partitions}"
+            for column in columns:
+                name = column.name
+                # A JVM is busy for a while after its start, so each starts just before its load.
+                if is_fresh := name not in clusters:
+                    clusters[name] = stack.enter_context(_cluster(column, folder))
+                    producers[name] = stack.enter_context(
+                        load.producer(*clusters[name], acks="all")
+                    )
+                cluster_admin.create(clusters[name], topic, partitions)
+                run = partial(producers[name], topic, records, RECORD_BYTES)
+                least = sizes.replicated_warm_ups if is_fresh and name == PEER else STEADY_RUNS
+                runs = _warm_up(run, least, sizes.replicated_warm_ups_max)
+                if is_fresh:
+                    yield name, runs[0].findings(f"{row}.first")
+                yield name, Findings({f"{row}.warm-up": len(runs) * sizes.replicated_bytes / 1e9})
+            for name in _turns(names, WARM_RUNS):
+                yield name, producers[name](topic, records, RECORD_BYTES).findings(f"{row}.warm")
+            for name in _turns(names, SINGLE_RUNS if partitions == 1 else 0):
+                yield name, _single_records(clusters[name], topic, sizes)
 
 
-def _turns(names: list[str], runs: int) -> list[tuple[int, str]]:
-    return [(run, name) for run in range(runs) for name in (names[::-1] if run % 2 else names)]
+def _cluster(column: Column, folder: Path) -> AbstractContextManager[list[Node]]:
+    ours = frozenset[int]() if column.name == PEER else NODES
+    return cluster_admin.running(Path(mkdtemp(dir=folder)), ours=ours, python=column.python)
+
+
+def _warm_up(run: Callable[[], load.Work], least: int, most: int) -> list[load.Work]:
+    """Repeat a run until the brokers have nearly stopped compiling, and return all runs."""
+    runs = [run() for _ in range(least)]
+    while mean(each.jit_share for each in runs[-STEADY_RUNS:]) > REPLICATED_JIT_SHARE_MAX:
+        if len(runs) >= most:
+            print(f"the JVMs are still warming up after {len(runs)} runs", file=sys.stderr)
+            break
+        runs.append(run())
+    return runs
+
+
+def _single_records(cluster: list[Node], topic: str, sizes: Sizes) -> Findings:
+    (led,) = cluster_admin.partitions(cluster, topic)
+    counts = (0, sizes.single_warm_up // 20, sizes.single_measured // 4)
+    _, times = load.single(cluster[led.leader - 1], topic, *counts, acks=-1)
+    return Findings({f"replication.p{each}": at(times, each) for each in (50, 99)})
+
+
+def _turns(names: list[str], runs: int) -> list[str]:
+    return [name for run in range(runs) for name in (names[::-1] if run % 2 else names)]

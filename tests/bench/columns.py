@@ -44,6 +44,7 @@ class Column(NamedTuple):
     new: Callable[[Path], BrokerProcess]
     groups: frozenset[str]
     prepare: Callable[[], str]
+    python: str = sys.executable  # of kbroker's nodes in a cluster
 
 
 def apache_kafka() -> Column:
@@ -65,8 +66,8 @@ def kbroker(python: str | None = None) -> Column:
         return Column(OURS, new, GROUPS, prepare)
     version = output_of(python, "-c", "import sys; print(*sys.version_info[:2], sep='.')")
     # The fixtures' brokers run under the benchmark's own Python.
-    groups = _ANY_BROKER - {"series", "fresh-test"}
-    return Column(f"{OURS}-{version}", new, groups, prepare)
+    groups = (_ANY_BROKER | {"replication"}) - {"series", "fresh-test"}
+    return Column(f"{OURS}-{version}", new, groups, prepare, python)
 
 
 def kfake() -> Column:

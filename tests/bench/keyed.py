@@ -21,7 +21,7 @@ from kbroker.wire.messages.list_offsets import (
 from tests.bench import admin, cleaning
 from tests.bench.findings import Findings
 from tests.bench.frames import batch, check_produced, produce_frame
-from tests.bench.process_stats import cpu_s
+from tests.bench.process_stats import cpu_s, jit_cpu_s
 from tests.bench.rows import OURS
 from tests.bench.stalls import longest_ping
 
@@ -86,12 +86,12 @@ def keyed(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -> Findi
 def _compaction(broker: BrokerProcess, sizes: Sizes) -> float:
     """Return the mean CPU seconds for compacting the records of one pass."""
     costs_s = []
-    for number in range(WARM_UPS + MEASURED):
+    for number in range(_warm_ups(broker) + MEASURED):
         configs = cleaning.CONFIGS | {"segment.bytes": str(max(sizes.keyed_records * 6, 1 << 20))}
         topic = _create(broker, f"cleaned-{number}", configs)
         _produce(broker, topic, Work(configs), max(sizes.keyed_records, 2 * KEYS))
         costs_s.append(cleaning.compact(broker, topic, lambda: time.sleep(cleaning.SLICE_S))[1])
-    return mean(costs_s[WARM_UPS:])
+    return mean(costs_s[-MEASURED:])
 
 
 def _uncompiled(beside: BrokerProcess, sizes: Sizes) -> float:
@@ -114,11 +114,16 @@ def _create(broker: BrokerProcess, name: str, configs: dict[str, str]) -> str:
     return topic
 
 
+def _warm_ups(broker: BrokerProcess) -> int:
+    """Return how many passes come before the measured ones. Only a JVM gains from them."""
+    return WARM_UPS if jit_cpu_s(broker.pid) else 0
+
+
 def _warm(
     broker: BrokerProcess, work: Callable[..., object], *arguments: object
 ) -> tuple[float, float]:
     """Return the mean CPU seconds and elapsed seconds of `work`, after it has warmed up."""
-    for _ in range(WARM_UPS):
+    for _ in range(_warm_ups(broker)):
         work(broker, *arguments)
     before_s, began_s = cpu_s(broker.pid), time.perf_counter()
     for _ in range(MEASURED):

@@ -15,6 +15,7 @@ from tests.bench.findings import Findings
 from tests.bench.load import output_of
 
 if TYPE_CHECKING:
+    from tests.bench.columns import Column
     from tests.bench.findings import Results
     from tests.bench.sizes import Sizes
 
@@ -26,7 +27,7 @@ HOST_EXIT_S = 0.2  # a host cleans up after its run has ended, which would slow 
 SPRING = "Spring's embedded Kafka"
 
 
-def starts(_names: list[str], folder: Path, sizes: Sizes) -> Results:
+def starts(_columns: list[Column], folder: Path, sizes: Sizes) -> Results:
     java, go = _build_java(folder), folder / "bench"
     output_of("go", "build", "-C", PACKAGING / "go", "-o", go, "./internal/bench")
     variable = ("env", f"KBROKER_PROGRAM={PROGRAM}")

@@ -1,13 +1,15 @@
-"""The load for measurements: Java's producer-perf and two small clients of our own."""
+"""The load for measurements: Java's producer and two small clients of our own."""
 
 from __future__ import annotations
 
 import json
-import re
 import struct
 import subprocess
 import sys
+import tempfile
+from contextlib import contextmanager
 from dataclasses import dataclass
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from kbroker.compat import apache
@@ -15,16 +17,15 @@ from kbroker.compat.brokers import POLL_INTERVAL_S, REPOSITORY
 from kbroker.compat.kit.waiting import attempts
 from kbroker.compat.raw import RawClient
 from tests.bench.findings import Findings
-from tests.bench.process_stats import cpu_s
+from tests.bench.process_stats import cpu_s, jit_cpu_s
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
-    from pathlib import Path
+    from collections.abc import Callable, Iterator, Sequence
 
     from kbroker.compat.brokers import BrokerProcess
     from tests.bench.findings import Point
 
-_PERF_SUMMARY = re.compile(r"^(\d+) records sent, ([\d.]+) records/sec", re.MULTILINE)
+_PRODUCER = Path(__file__).parent / "java" / "Records.java"
 _RUN_TIMEOUT_S = 1800
 
 
@@ -36,6 +37,7 @@ class Work:
     value_bytes: int
     elapsed_s: float
     broker_cpu_s: float
+    jit_share: float = 0.0  # of that CPU time; only `producer` measures it
 
     @property
     def mb_per_s(self) -> float:
@@ -49,35 +51,37 @@ class Work:
         return Findings({f"{name}.rate": self.mb_per_s, f"{name}.cpu": self.cpu_s_per_gb})
 
 
-def producer_perf(
-    broker: BrokerProcess,
-    topic: str,
-    records: int,
-    record_bytes: int,
-    others: Sequence[BrokerProcess] = (),
-    **config: str,
-) -> Work:
-    """Run Java's producer-perf at full speed with acks=1. `config` keys have _ for dots.
+@contextmanager
+def producer(*brokers: BrokerProcess, **config: str) -> Iterator[Callable[[str, int, int], Work]]:
+    """Keep one Java producer, with acks=1. `config` keys have _ for dots.
 
-    `others` are the cluster's other brokers, whose CPU time also counts.
+    Yield `produce(topic, records, record_bytes)`, which writes at full speed and counts the CPU of
+    all `brokers`. A new JVM for each run would spend the brokers' cores on compiling itself.
     """
-    properties = {"acks": "1"} | {key.replace("_", "."): value for key, value in config.items()}
-    command = apache.tool_command(
-        "producer-perf",
-        *("--bootstrap-server", broker.bootstrap, "--topic", topic),
-        *("--num-records", str(records), "--record-size", str(record_bytes)),
-        *("--throughput", "-1", "--command-property"),
-        *(f"{key}={value}" for key, value in properties.items()),
-    )
-    pids = [each.pid for each in (broker, *others)]
-    before_s = sum(map(cpu_s, pids))
-    output = output_of(*command)
-    used_s = sum(map(cpu_s, pids)) - before_s
-    summaries = _PERF_SUMMARY.findall(output)
-    # A record that failed shows as a stack trace, and the last line counts those sent all the same.
-    if not summaries or int(summaries[-1][0]) != records or "Exception" in output:
-        raise ValueError(f"producer-perf said:\n{output}")
-    return Work(records, records * record_bytes, records / float(summaries[-1][1]), used_s)
+    config = {"bootstrap_servers": brokers[0].bootstrap, "acks": "1"} | config
+    settings = [f"{key.replace('_', '.')}={value}" for key, value in config.items()]
+
+    def produce(topic: str, records: int, record_bytes: int) -> Work:
+        assert process.stdout is not None
+        before_s = sum(cpu_s(each.pid) for each in brokers)
+        jit_before_s = sum(jit_cpu_s(each.pid) for each in brokers)
+        print(topic, records, record_bytes, file=process.stdin, flush=True)
+        if not (elapsed_s := process.stdout.readline()):
+            raise ValueError("the producer failed, and has said why on standard error")
+        used_s = sum(cpu_s(each.pid) for each in brokers) - before_s
+        jit_s = sum(jit_cpu_s(each.pid) for each in brokers) - jit_before_s
+        return Work(records, records * record_bytes, float(elapsed_s), used_s, jit_s / used_s)
+
+    with tempfile.TemporaryDirectory() as folder:
+        classes = apache.compile_java([_PRODUCER], Path(folder))
+        command = apache.java_command(_PRODUCER.stem, *settings, classes=classes)
+        with subprocess.Popen(
+            command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
+        ) as process:
+            try:
+                yield produce
+            finally:
+                process.kill()
 
 
 def consume(

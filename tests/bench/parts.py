@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from tests.bench.rows import Row
-from tests.bench.sizes import Sizes
+from tests.bench.sizes import REPLICATED_JIT_SHARE_MAX, Sizes
 
 FLAT = 1.25  # end over beginning; two equal runs differ by this much
 _FULL = Sizes()
@@ -59,9 +59,8 @@ def _cost(group: str, feature: str, limit: float):
 
 
 def _replicated(partitions: int, title: str):
-    yield from _work(f"replication.{partitions}.first", f"{title}, first run")
-    yield _row(f"replication.{partitions}.warm-up", f"{title}: length of the warm-up", "s", 0)
-    yield from _work(f"replication.{partitions}.warm", f"{title}, warm")
+    yield _row(f"replication.{partitions}.warm-up", f"{title}: warm-up", "GB", 1)
+    yield from _work(f"replication.{partitions}.warm", f"{title}, warm", 1)
 
 
 def _pauses(way: str, event: str):
@@ -97,7 +96,7 @@ PARTS = {
         ),
     ),
     "throughput": Part(
-        "Java's producer-perf writes to one partition with `acks=1` and its default batches. "
+        "One long-lived Java producer writes to one partition with `acks=1` and default batches. "
         "librdkafka reads with `fetch.queue.backoff.ms=10`, because its default pause makes a "
         "faster broker look slower. Single records have 100 B, and are warm after 20,000 requests.",
         (
@@ -113,7 +112,8 @@ PARTS = {
     ),
     "keyed": Part(
         "librdkafka writes 600,000 keyed JSON values of about 40 B to one partition, in batches of "
-        "up to 10,000. A run is the mean of three passes, after two to warm up. The large batch "
+        "up to 10,000. A run is the mean of three passes, after two that warm up a JVM. "
+        "The large batch "
         "has 48,000 keys without values, and goes to a compacted topic while another client sends "
         "ApiVersions every millisecond.",
         (
@@ -176,7 +176,7 @@ PARTS = {
     ),
     "transactions": Part(
         "A small transaction has one record in each of two partitions. The large ones follow a GB "
-        "without transactions. The compacted log has 1 KB records with 100,000 keys.",
+        "of the same to warm up. The compacted log has 1 KB records with 100,000 keys.",
         (
             _row("transactions.first", "small transactions, the first 500", "/s", 0, ratio=2),
             _row("transactions.warm", "small transactions, after 3,000 more", "/s", 0, ratio=1),
@@ -233,7 +233,7 @@ PARTS = {
     ),
     "checker": Part(
         "A figure is the median ratio of three pairs of runs with and without `--check`, each "
-        "with up to 200 MB of 1 KB records.",
+        "with up to 200 MB of 1 KB records. The times follow a pair to warm up.",
         (
             _row("check.produce", "time to produce", "x", limit=2),
             _row("check.consume", "time to consume", "x", limit=2),
@@ -270,11 +270,14 @@ PARTS = {
         ),
     ),
     "replication": Part(
-        "Java's producer writes 1 KB records with `acks=all` to three replicas, in runs of "
-        f"{_FULL.replicated_bytes / 1e6:.0f} MB. The two clusters run side by side and take turns. "
-        f"The first {_FULL.replicated_warm_ups} runs of each are its warm-up. CPU is the sum of "
+        "Each cluster has one long-lived Java producer, which writes 1 KB records with `acks=all` "
+        f"to three replicas, in runs of {_FULL.replicated_bytes / 1e6:.0f} MB. Both topics are on "
+        "the same cluster. Apache Kafka warms up on each until its compiler takes under "
+        f"{REPLICATED_JIT_SHARE_MAX * 100:.0f} % of its CPU, with at most "
+        f"{_FULL.replicated_warm_ups_max} runs. Then the clusters take turns. CPU is the sum of "
         "the three nodes. A run of single records has 5,000 of 100 B, after 1,000 to warm up.",
         (
+            *_work("replication.1.first", "one partition, first run"),
             *_replicated(1, "one partition"),
             *_replicated(12, "twelve partitions"),
             _row("replication.p50", "one record at a time, warm: p50", "ms"),

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from contextlib import nullcontext
+from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.compat.brokers import API_VERSIONS_V0
@@ -42,6 +43,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from kbroker.compat.brokers import BrokerProcess
+    from tests.bench.columns import Column
     from tests.bench.findings import Results
     from tests.bench.sizes import Sizes
 
@@ -82,20 +84,18 @@ def produce_and_consume(broker: BrokerProcess, sizes: Sizes, groups: frozenset[s
 def _produce_and_consume(broker: BrokerProcess, sizes: Sizes, groups: frozenset[str]) -> Findings:
     found = Findings()
     records = sizes.gb // 1000
-
-    def gigabyte() -> load.Work:
-        return load.producer_perf(broker, "bench-1k", records, 1000)
-
-    first = gigabyte()
-    if "produce" in groups:
-        found.add(first.findings("produce.fresh"))
-    if groups & {"produce", "rss"}:
-        gigabyte()
-    if "rss" in groups:
-        found.values["rss"] = rss_bytes(broker.pid) / 1e6
-    if "produce" in groups:
-        gigabyte()
-        found.add(gigabyte().findings("produce.warm"))
+    with load.producer(broker) as produce:
+        gigabyte = partial(produce, "bench-1k", records, 1000)
+        first = gigabyte()
+        if "produce" in groups:
+            found.add(first.findings("produce.fresh"))
+        if groups & {"produce", "rss"}:
+            gigabyte()
+        if "rss" in groups:
+            found.values["rss"] = rss_bytes(broker.pid) / 1e6
+        if "produce" in groups:
+            gigabyte()
+            found.add(gigabyte().findings("produce.warm"))
     if "consume" in groups:
         work = load.consume(broker, "bench-1k", sizes.partitions, records)
         found.add(work.findings("consume"))
@@ -107,8 +107,9 @@ def small_records(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) 
     time.sleep(SETTLE_S)
     load.create_topic(broker, "bench-100")
     records = sizes.small_bytes // 100
-    load.producer_perf(broker, "bench-100", records, 100)
-    return load.producer_perf(broker, "bench-100", records, 100).findings("small")
+    with load.producer(broker) as produce:
+        produce("bench-100", records, 100)
+        return produce("bench-100", records, 100).findings("small")
 
 
 def single(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -> Findings:
@@ -123,13 +124,13 @@ def single(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -> Find
     )
 
 
-def image(names: list[str], _folder: Path, _sizes: Sizes) -> Results:
+def image(columns: list[Column], _folder: Path, _sizes: Sizes) -> Results:
     """Measure the image, and Apache Kafka without a container."""
     from tests.interop.image import bench, engine  # only this needs Docker's client
 
     engine.build()
     with engine.running_engine() as running:
-        for name in names * IMAGE_ROUNDS:
+        for name in [each.name for each in columns] * IMAGE_ROUNDS:
             with running.network() if name == OURS else nullcontext():
                 found = bench.measure_image(running) if name == OURS else bench.measure_apache()
             yield name, Findings({f"image.{row}": value for row, value in found.items()})
@@ -147,9 +148,9 @@ class Scenario(NamedTuple):
 SCENARIOS = (
     Scenario(frozenset({"start"}), start, rounds=5, starts_broker=True),
     Scenario(frozenset({"idle"}), idle, rounds=3),
-    Scenario(frozenset({"rss", "produce", "consume"}), produce_and_consume, rounds=2),
-    Scenario(frozenset({"small"}), small_records, rounds=2),
-    Scenario(frozenset({"single"}), single, rounds=3),
+    Scenario(frozenset({"rss", "produce", "consume"}), produce_and_consume),
+    Scenario(frozenset({"small"}), small_records),
+    Scenario(frozenset({"single"}), single, rounds=2),
     Scenario(frozenset({"growth-log"}), growth.log),
     Scenario(frozenset({"growth-partitions"}), growth.partitions),
     Scenario(frozenset({"growth-connections"}), growth.connections),
@@ -158,12 +159,12 @@ SCENARIOS = (
     Scenario(frozenset({"consumer-group"}), idle_members),
     Scenario(frozenset({"share"}), share_consumers),
     Scenario(frozenset({"cold"}), cold.cold),
-    Scenario(frozenset(each.name for each in WORKLOADS), small_requests, rounds=2),
+    Scenario(frozenset(each.name for each in WORKLOADS), small_requests),
     Scenario(frozenset({"transactions"}), transactions.transactions),
     Scenario(frozenset({"cleaning"}), cleaning.clean),
-    Scenario(frozenset({"keyed"}), keyed.keyed, rounds=2),
+    Scenario(frozenset({"keyed"}), keyed.keyed),
     Scenario(frozenset({"stalls"}), stalls.stalls),
-    Scenario(frozenset({"rolls"}), rolls.rolls, rounds=3),
+    Scenario(frozenset({"rolls"}), rolls.rolls, rounds=2),
     Scenario(frozenset({"acls"}), acls.request_cost),
     Scenario(frozenset({"tls"}), tls.records),
     Scenario(frozenset({"handshakes"}), tls.handshakes),
@@ -175,8 +176,8 @@ SCENARIOS = (
     Scenario(frozenset({"series"}), series, starts_broker=True),
     Scenario(frozenset({"fresh-test"}), fresh_test, starts_broker=True),
 )
-# These groups start their own brokers, of the named columns, and make their own rounds.
-COMPARISONS: dict[str, Callable[[list[str], Path, Sizes], Results]] = {
+# These groups start their own brokers, of the given columns, and make their own rounds.
+COMPARISONS: dict[str, Callable[[list[Column], Path, Sizes], Results]] = {
     "image": image,
     "libraries": libraries.starts,
     "failover": clusters.pauses,

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+REPLICATED_JIT_SHARE_MAX = 0.05  # of a warm cluster's CPU time
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Sizes:
@@ -24,7 +26,7 @@ class Sizes:
     member_partitions: int = 1_000
     cold_bytes: int = 2_000_000_000
     exchanges_ms: int = 1_000  # of a round of small requests
-    pairs: int = 75  # of short turns, in which a broker with a feature meets one without
+    pairs: int = 50  # of short turns, in which a broker with a feature meets one without
     transactions_first: int = 500
     transactions: int = 3_000  # measured, after as many to warm up
     keys: int = 100_000  # of a compacted log
@@ -35,9 +37,10 @@ class Sizes:
     first_starts: int = 5  # of each library
     further_starts: int = 200
     spring_starts: int = 7  # after its first
-    failovers: int = 48
-    replicated_bytes: int = 300_000_000  # of a run
-    replicated_warm_ups: int = 7  # Apache Kafka gets faster for a GB or more
+    failovers: int = 24
+    replicated_bytes: int = 100_000_000  # of a run
+    replicated_warm_ups: int = 21  # at least, for Apache Kafka, which gets faster for 2 GB
+    replicated_warm_ups_max: int = 30  # for each topic
 
 
 QUICK = Sizes(
@@ -68,4 +71,5 @@ QUICK = Sizes(
     failovers=4,
     replicated_bytes=2_000_000,
     replicated_warm_ups=1,
+    replicated_warm_ups_max=3,
 )

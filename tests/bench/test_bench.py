@@ -10,7 +10,7 @@ import pytest
 
 from kbroker.compat.brokers import REPOSITORY, Kbroker
 from tests.bench import __main__ as command
-from tests.bench import columns, page, process_stats
+from tests.bench import clusters, columns, load, page, process_stats
 from tests.bench.exchanges import Client
 from tests.bench.findings import Findings, distribution, percentile
 from tests.bench.parts import GROUPS, PARTS
@@ -30,6 +30,14 @@ SERIES = {
 @pytest.fixture
 def copied_page(tmp_path):
     return shutil.copy(command.PAGE, tmp_path / "benchmarks.md")
+
+
+@pytest.fixture
+def running_broker(tmp_path):
+    broker = Kbroker(tmp_path)
+    broker.start()
+    yield broker
+    broker.wipe()
 
 
 def test_every_group_of_benchmark_rows_has_a_scenario():
@@ -152,15 +160,24 @@ def test_latency_percentiles_are_computed_from_the_sorted_samples() -> None:
     assert dict(distribution(times))[99] == 991
 
 
-def test_every_small_request_workload_completes_requests(tmp_path):
-    broker = Kbroker(tmp_path)
-    broker.start()
-    try:
-        for workload in WORKLOADS:
-            with Client(broker, workload, f"t-{workload.name}") as client:
-                assert client.round(0.1).exchanges_per_s > 0
-    finally:
-        broker.wipe()
+@pytest.mark.parametrize(("compiling_runs", "expected"), [(0, 4), (5, 8), (20, 10)])
+def test_a_cluster_warms_up_until_it_stops_compiling_within_limits(compiling_runs, expected):
+    runs = (load.Work(1, 1, 1, 1, 0.5 * (number < compiling_runs)) for number in range(20))
+    assert len(clusters._warm_up(runs.__next__, 4, 10)) == expected
+
+
+@pytest.mark.slow
+def test_a_run_with_a_refused_record_gives_no_figure(running_broker):
+    with load.producer(running_broker) as produce:
+        assert produce("t", 10, 100).mb_per_s > 0
+        with pytest.raises(ValueError, match="the producer failed"):
+            produce("t", 1, 2_000_000)
+
+
+def test_every_small_request_workload_completes_requests(running_broker):
+    for workload in WORKLOADS:
+        with Client(running_broker, workload, f"t-{workload.name}") as client:
+            assert client.round(0.1).exchanges_per_s > 0
 
 
 @pytest.mark.full

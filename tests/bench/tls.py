@@ -37,8 +37,9 @@ def records(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -> Fin
         load.create_topic(node, TOPIC)
         node.port = tls_port
         java = {"security.protocol": "SSL", **_stores(pem)}
-        load.producer_perf(node, TOPIC, count, 1000, (), **java)
-        produced = load.producer_perf(node, TOPIC, count, 1000, (), **java)
+        with load.producer(node, **java) as produce:
+            produce(TOPIC, count, 1000)
+            produced = produce(TOPIC, count, 1000)
         files = [f"ssl.{kind}.location={pem}" for kind in ("ca", "key", "certificate")]
         consumed = load.consume(node, TOPIC, 1, count, settings=["security.protocol=SSL", *files])
     found = produced.findings("tls.produce")

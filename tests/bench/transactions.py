@@ -20,7 +20,6 @@ SETTLE_S = 2.0
 PROGRAM = Path(__file__).parent / "java" / "Transactions.java"
 TIMEOUT_S = 900
 TOPIC = "bench-transactions"
-DURATION_MS = "100"
 
 
 def transactions(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -> Findings:
@@ -36,17 +35,9 @@ def transactions(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -
     name = f"{TOPIC}-1k"
     load.create_topic(broker, name)
     records = sizes.gb // 1000
-    load.producer_perf(broker, name, records, 1000, acks="all")  # to warm up
-    within = load.producer_perf(
-        broker,
-        name,
-        records,
-        1000,
-        acks="all",
-        transactional_id="bench-1k",
-        transaction_duration_ms=DURATION_MS,
-    )
-    found.add(within.findings("transactions.within"))
+    with load.producer(broker, acks="all", transactional_id="bench-1k") as produce:
+        produce(name, records, 1000)  # to warm up
+        found.add(produce(name, records, 1000).findings("transactions.within"))
     return found
 
 
