@@ -124,6 +124,16 @@ def test_a_pipeline_with_transactions_has_right_results(
 
 
 @full
+def test_franz_gos_reader_commits_again_after_an_eviction_at_its_last_commit(tmp_path):
+    command = [*command_of("franz-go", tmp_path), "1"]
+    with under_chaos([None], TOPICS) as (kafka,):
+        kafka.faults.add(api="OffsetCommit", group="read", evict=True, count=1)
+        with running(command, [kafka], "classic", tmp_path / "output") as wait:
+            wait(kafka, lambda: has_committed_all(kafka, "read", "out", 1))
+        assert kafka.requests(api="OffsetCommit", group="read")[0].errors == ["UNKNOWN_MEMBER_ID"]
+
+
+@full
 @pytest.mark.parametrize(
     ("protocol", "nodes", "seeds"), [("classic", 1, 20), ("streams", 1, 20), ("classic", 3, 3)]
 )

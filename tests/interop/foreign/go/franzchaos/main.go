@@ -77,8 +77,16 @@ func (a application) read() {
 	client, err := kgo.NewClient(a.member("read", "out", kgo.DisableAutoCommit())...)
 	a.must(err)
 	for {
-		fetches := client.PollFetches(ctx)
-		fetches.EachError(func(_ string, _ int32, err error) { a.mustUnlessEvicted(err) })
+		// After a refused commit, franz-go rejoins and keeps its positions. So the commit must be
+		// repeated even if no more records come.
+		limited, cancel := context.WithTimeout(ctx, time.Second)
+		fetches := client.PollFetches(limited)
+		cancel()
+		fetches.EachError(func(_ string, _ int32, err error) {
+			if !errors.Is(err, context.DeadlineExceeded) {
+				a.mustUnlessEvicted(err)
+			}
+		})
 		fetches.EachRecord(func(record *kgo.Record) { fmt.Println(a, string(record.Value)) })
 		a.mustUnlessEvicted(client.CommitUncommittedOffsets(ctx))
 	}
