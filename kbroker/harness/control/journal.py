@@ -4,7 +4,7 @@ No secret gets in. Byte strings (records, SASL exchanges, SCRAM credentials, tok
 only as their size, and the value of a config only if its key is known not to be a password.
 
 Most entries are never read. So a small Produce or Fetch, of which a client sends thousands, is kept
-as a message, and converted when it is first read. Handlers change the requests of other APIs.
+as it arrived, and converted when it is first read. Handlers change the requests of other APIs.
 """
 
 from __future__ import annotations
@@ -45,6 +45,10 @@ TEXT_MAX: Final = 256
 HIDDEN: Final = "[hidden]"
 _REQUEST: Final = "request"  # the key of an entry until `describe`
 
+# A Produce with the size of each partition's records in their place. Tuples are cheaper to build.
+_ProducedTopic = tuple[str, bytes, list[tuple[int, int | None]]]
+_Produced = tuple[str | None, int, int, list[_ProducedTopic]]
+
 
 class Journal:
     """Entries are the fields that the operation `requests` returns, and "targets"."""
@@ -74,6 +78,12 @@ class Journal:
 
 def new_entry(api: str, request: Message, ctx: RequestContext, topic_name: TopicName) -> Fields:
     """Return the entry of a request that has just arrived. It may still need `describe`."""
+    names: dict[bytes, str | None] = {}  # a topic may be gone when the entry is read
+    kept: _Produced | FetchRequest | None = None
+    if type(request) is ProduceRequest:
+        kept = _keep_produce(request, topic_name, names)
+    elif type(request) is FetchRequest:
+        kept = _keep_fetch(request, topic_name, names)
     connection = ctx.connection
     entry: Fields = {
         "time": time.time(),
@@ -81,38 +91,37 @@ def new_entry(api: str, request: Message, ctx: RequestContext, topic_name: Topic
         "api": api,
         "version": ctx.api_version,
         "client_id": ctx.client_id,
-        "principal": str(connection.principal),
+        "principal": connection.principal,
         "listener": connection.listener,
         "outcome": "pending",
         "errors": [],
         "faults": [],
     }
-    names: dict[bytes, str | None] = {}  # a topic may be gone when the entry is read
-    kept: Message | None = None
-    if type(request) is ProduceRequest:
-        kept = _keep_produce(request, topic_name, names)
-    elif type(request) is FetchRequest:
-        kept = _keep_fetch(request, topic_name, names)
     if kept is None:
-        entry[_REQUEST] = (request, topic_name)
-        return describe(entry)
-    entry[_REQUEST] = (kept, names.get)
+        _convert(entry, request, topic_name)
+    else:
+        entry[_REQUEST] = (kept, names)
     return entry
 
 
 def describe(entry: Fields) -> Fields:
     """Give an entry its "body" and "targets" in place of the request, unless it has them."""
     if _REQUEST in entry:
-        request, topic_name = entry.pop(_REQUEST)
-        entry["body"] = body_of(request, entry["version"])
-        entry["targets"] = [tuple(each) for each in targets_of(request, topic_name)[:ITEMS_MAX]]
+        kept, names = entry.pop(_REQUEST)
+        _convert(entry, _produce_of(kept) if type(kept) is tuple else kept, names.get)
     return entry
+
+
+def _convert(entry: Fields, request: Message, topic_name: TopicName) -> None:
+    entry["principal"] = str(entry["principal"])
+    entry["body"] = body_of(request, entry["version"])
+    entry["targets"] = [tuple(each) for each in targets_of(request, topic_name)[:ITEMS_MAX]]
 
 
 def _keep_produce(
     request: ProduceRequest, topic_name: TopicName, names: dict[bytes, str | None]
-) -> ProduceRequest | None:
-    """Return a copy with a range in place of each partition's records, or None if it is large."""
+) -> _Produced | None:
+    """Return the request's fields without its records, or None if it is large."""
     topics, items = [], 0
     for topic in request.topic_data:
         items += 1 + len(topic.partition_data)
@@ -120,12 +129,25 @@ def _keep_produce(
             return None
         if not topic.name:
             names[topic.topic_id] = topic_name(topic.topic_id)
-        sizes = []
-        for each in topic.partition_data:
-            size = None if each.records is None else range(len(each.records))
-            sizes.append(PartitionProduceData(each.index, size))
-        topics.append(TopicProduceData(topic.name, topic.topic_id, sizes))
-    return ProduceRequest(request.transactional_id, request.acks, request.timeout_ms, topics)
+        sizes = [
+            (each.index, None if each.records is None else len(each.records))
+            for each in topic.partition_data
+        ]
+        topics.append((topic.name, topic.topic_id, sizes))
+    return request.transactional_id, request.acks, request.timeout_ms, topics
+
+
+def _produce_of(kept: _Produced) -> ProduceRequest:
+    """Rebuild a request, with a range in place of each partition's records."""
+    transactional_id, acks, timeout_ms, topics = kept
+    request = ProduceRequest(transactional_id, acks, timeout_ms)
+    for name, topic_id, sizes in topics:
+        partitions = [
+            PartitionProduceData(index, None if size is None else range(size))
+            for index, size in sizes
+        ]
+        request.topic_data.append(TopicProduceData(name, topic_id, partitions))
+    return request
 
 
 def _keep_fetch(

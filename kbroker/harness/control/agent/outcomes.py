@@ -11,6 +11,8 @@ from kbroker.broker.requests.delayed import DelayedOperation
 from kbroker.broker.requests.services import CloseConnection
 from kbroker.harness.control.journal import note_errors
 from kbroker.wire.errors import ErrorCode, RequestError
+from kbroker.wire.messages.fetch import FetchResponse
+from kbroker.wire.messages.produce import ProduceResponse
 
 if TYPE_CHECKING:
     from kbroker.harness.control.messages import Fields
@@ -18,8 +20,25 @@ if TYPE_CHECKING:
 
 def note_response(entry: Fields, response: Any) -> None:
     entry["outcome"] = "done"
-    if response is not None:
+    if _may_have_errors(response):
         note_errors(response, entry["errors"])
+
+
+def _may_have_errors(response: Any) -> bool:
+    """Check the two frequent responses directly, which is several times faster than a search."""
+    if type(response) is ProduceResponse:
+        for written in response.responses:
+            for write in written.partition_responses:
+                if write.error_code:
+                    return True
+        return False
+    if type(response) is FetchResponse:
+        for fetched in response.responses:
+            for fetch in fetched.partitions:
+                if fetch.error_code:
+                    return True
+        return bool(response.error_code)
+    return response is not None
 
 
 def note_failure(entry: Fields, error: BaseException) -> None:

@@ -115,6 +115,14 @@ async def test_an_entry_that_is_read_later_shows_the_request_as_it_arrived(
     assert entry["errors"] == ["UNKNOWN_TOPIC_OR_PARTITION"]
 
 
+async def test_an_entry_has_the_error_of_a_whole_fetch_and_its_principal_as_text(leader):
+    message = poll()
+    message.session_id, message.session_epoch = 7, 1
+    await leader.connect().send(message)
+    assert leader.outcomes() == [("done", ["FETCH_SESSION_ID_NOT_FOUND"])]
+    assert leader.entries()[0]["principal"] == "User:ANONYMOUS"
+
+
 async def test_an_entry_does_not_keep_the_buffer_of_its_records(leader):
     buffer = frame_of(write(acks=1)).obj
     leader.dispatcher.dispatch(memoryview(buffer), connection())
