@@ -69,10 +69,6 @@ class Purgatory:
     def __len__(self) -> int:
         return len(self._operations)
 
-    def run_coroutines_in(self, nursery: trio.Nursery) -> None:
-        """Use a server's own nursery, so that none of its handlers outlives it."""
-        self._workers = Workers(nursery)
-
     def add(self, operation: DelayedOperation[Any], owner: Owner) -> int:
         """Keep an operation until it completes, and return a ticket for `cancel`."""
         ticket = self._last_ticket = self._last_ticket + 1

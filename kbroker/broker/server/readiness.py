@@ -54,7 +54,7 @@ class Readiness:
     """Watches a server's transports, using tasks in `nursery`."""
 
     def __init__(self, nursery: trio.Nursery, purgatory: Purgatory) -> None:
-        self.purgatory = purgatory
+        self._purgatory = purgatory
         self._nursery = nursery
         self._now_s = trio.lowlevel.current_clock().current_time
         self._readers: dict[Key, Reader] = {}
@@ -101,7 +101,7 @@ class Readiness:
     async def _serve(self, events: deque[Event]) -> None:
         """Serve the readable connections, and let other tasks run between two turns."""
         while True:
-            self.purgatory.serve_after(self._read_for_a_turn, events)
+            self._purgatory.serve_after(self._read_for_a_turn, events)
             if not events:
                 return
             await trio.lowlevel.checkpoint()

@@ -94,37 +94,30 @@ class Server:
         """Close all connections and every new one, or serve new connections again."""
         self._is_suspended = is_suspended
         if is_suspended:
-            self._close_all()
+            for connection in list(self._connections):
+                connection.close()
 
     def stop(self) -> None:
         """Stop accepting connections and requests. `run` ends after those in flight complete."""
         self._stopping.set()
 
     async def run(
-        self,
-        backlog: int,
-        readiness: Readiness | None = None,
-        *,
-        task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED,
+        self, backlog: int, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED
     ) -> None:
-        """Serve until `stop`. Raises OSError if a bound address cannot be listened on.
-
-        A broker passes the `readiness` that it shares with its fetchers, which outlive the server.
-        """
+        """Serve until `stop`. Raises OSError if a bound address cannot be listened on."""
         try:
             await self._limits.overrides.settle()
             for _, listener in self._listeners:
                 listener.start(backlog)
             async with trio.open_nursery() as serving:
-                readiness = readiness or Readiness(serving, Purgatory(serving))
-                readiness.purgatory.run_coroutines_in(serving)
+                purgatory = Purgatory(serving)
                 shared = Shared(
                     dispatcher=self._dispatcher,
                     buffers=self._buffers,
                     memory=self._dispatcher.memory,
                     disk_threads=self._disk_threads,
-                    readiness=readiness,
-                    purgatory=readiness.purgatory,
+                    readiness=Readiness(serving, purgatory),
+                    purgatory=purgatory,
                     unsent=self._dispatcher.unsent,
                     closed=self._closed,
                 )
@@ -132,38 +125,28 @@ class Server:
                     from .securing import Securing
 
                     self._securing = Securing(self._dispatcher, shared, serving)
-                try:
-                    await self._accept_until_stopped(shared, task_status)
-                    self._listeners.close()
-                    with trio.move_on_after(self._grace_s):
-                        await self._stop_all()
-                finally:
-                    self._close_all()  # no request may be read once `serving` has ended
+                async with trio.open_nursery() as accepting:
+                    accepting.start_soon(
+                        keep_running,
+                        "closing idle connections",
+                        self._limits.close_idle,
+                        self._connections,
+                    )
+                    accepting.start_soon(self._limits.overrides.run)
+                    accepting.start_soon(keep_running, "trimming the heap", self._heap.run)
+                    for settings, listener in self._listeners:
+                        accepting.start_soon(self._accept, settings, listener, shared, accepting)
+                    task_status.started()
+                    await self._stopping.wait()
+                    accepting.cancel_scope.cancel()
+                self._listeners.close()
+                with trio.move_on_after(self._grace_s):
+                    await self._stop_all()
                 serving.cancel_scope.cancel()
         finally:
             self._listeners.close()
-
-    async def _accept_until_stopped(
-        self, shared: Shared, task_status: trio.TaskStatus[None]
-    ) -> None:
-        async with trio.open_nursery() as accepting:
-            accepting.start_soon(
-                keep_running,
-                "closing idle connections",
-                self._limits.close_idle,
-                self._connections,
-            )
-            accepting.start_soon(self._limits.overrides.run)
-            accepting.start_soon(keep_running, "trimming the heap", self._heap.run)
-            for settings, listener in self._listeners:
-                accepting.start_soon(self._accept, settings, listener, shared, accepting)
-            task_status.started()
-            await self._stopping.wait()
-            accepting.cancel_scope.cancel()
-
-    def _close_all(self) -> None:
-        for connection in list(self._connections):
-            connection.close()
+            for connection in list(self._connections):
+                connection.close()
 
     async def _stop_all(self) -> None:
         for connection in list(self._connections):
