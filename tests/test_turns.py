@@ -66,9 +66,8 @@ async def test_in_virtual_time_each_step_of_a_timed_turn_is_measured_by_itself(m
         assert "serve: a turn of " in await found(lambda: compute(TURN_S_MAX * 2), code=code)
 
 
-async def test_in_real_time_the_steps_of_a_timed_turn_add_up(monkeypatch):
-    monkeypatch.setattr("kbroker.broker.partitions.turns.TIMED_TURN_S", 60)
-    steps = "for _ in range(8): work(); await turn.spend_time()"
+async def test_in_real_time_the_steps_of_a_timed_turn_add_up():
+    steps = "for _ in range(8): work(); await turn.spend_time(60)"
     assert "serve: a turn of " in await found(lambda: compute(TURN_S_MAX / 4), code=steps)
 
 

@@ -169,12 +169,12 @@ class Turns(trio.abc.Instrument):
     def _stepping(self, next_step: Callable[..., Any]) -> Callable[..., Any]:
         """Measure each step of timed work by itself in virtual time, where the turn never ends."""
 
-        def call(timed: BrokerTurns) -> Any:
+        def call(timed: BrokerTurns, *turn_s: float) -> Any:
             task = self._turn.task
             if task and isinstance(trio.lowlevel.current_clock(), trio.testing.MockClock):
                 self.after_task_step(task)
                 self.before_task_step(task)
-            return next_step(timed)
+            return next_step(timed, *turn_s)
 
         return call
 

@@ -161,7 +161,11 @@ class _DelayedFetch(DelayedOperation[FetchResponse]):
             self._gather()
 
     def _gather(self) -> None:
-        """Wake the fetch at min_bytes, or let a follower wait briefly for expected appends."""
+        """Wake the fetch, which has reached min_bytes.
+
+        If a follower's last two fetches brought more appends than this one has so far, more are
+        likely on their way. It then waits for them, for at most GATHER_S.
+        """
         if not self._reader.context.expects_appends:
             self.wake()
         elif not self._is_gathering:

@@ -37,9 +37,7 @@ from kbroker.broker.requests.transactional import (
     verify_transaction,
 )
 from kbroker.storage.append_origin import Origin
-from kbroker.storage.errors import (
-    RollDue,
-)
+from kbroker.storage.errors import RollDue
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.produce import (
     PartitionProduceResponse,

@@ -33,7 +33,7 @@ def note_follower_fetch(
     )
     partition.ask_for_isr(followers.expand(partition.high_watermark, partition.log_start_offset))
     if is_news:
-        partition.settle()
+        partition.maybe_advance_high_watermark()
     partition.note_low_watermark()
 
 
@@ -48,7 +48,7 @@ def check_followers(partition: Partition) -> None:
             followers.expand(partition.high_watermark, partition.log_start_offset)
             or followers.shrink(partition.log.log_end_offset, partition.isr_keeper.now_ms())
         )
-        partition.settle()
+        partition.maybe_advance_high_watermark()
         partition.note_low_watermark()  # dead replicas no longer count
 
 
@@ -60,7 +60,7 @@ def isr_decided(
         before = partition.followers.isr
         partition.followers.decided(change, isr, leader_epoch, partition_epoch)
         partition.note_isr(before)
-        partition.settle()
+        partition.maybe_advance_high_watermark()
 
 
 def isr_refused(partition: Partition, change: IsrChange, code: ErrorCode) -> None:

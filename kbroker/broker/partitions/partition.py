@@ -169,7 +169,7 @@ class Partition:
             self.followers.apply(state, self.epoch_start, self.isr_keeper.now_ms())
             self.note_isr(isr)
         if leads and not self.offline:
-            self.settle()
+            self.maybe_advance_high_watermark()
             self.note_low_watermark()
         if epochs_on:
             self.wake(None)
@@ -178,7 +178,7 @@ class Partition:
         """Apply a changed topic configuration."""
         self.log.update_config(config)
         if self.is_leader and not self.offline:
-            self.settle()  # with a smaller min.insync.replicas, more may be committed
+            self.maybe_advance_high_watermark()  # min.insync.replicas may have become smaller
 
     @property
     def is_leader(self) -> bool:
@@ -299,7 +299,7 @@ class Partition:
         if flush_messages < INT64_MAX and log.unflushed_records >= flush_messages:
             self.begin_flush(info.first_offset)  # the high watermark moves after the flush
         elif self.followers is not None:
-            self.settle()  # the high watermark moves now only if the leader is alone in the ISR
+            self.maybe_advance_high_watermark()  # it moves only if the leader is alone in the ISR
         elif self.flushing is None:
             self.advance(log.log_end_offset)
         if self._end_listeners:
@@ -402,11 +402,11 @@ class Partition:
             flushing.advance(log.log_end_offset)
             flushing.ended.set()
         if self.is_leader:
-            self.settle()
+            self.maybe_advance_high_watermark()
             self.wake(UNCOUNTED_BYTES)  # may cover several appends
 
-    def settle(self) -> None:
-        """Advance the leader's high watermark as far as allowed."""
+    def maybe_advance_high_watermark(self) -> None:
+        """Advance the leader's high watermark to the end of what the whole ISR has."""
         end = self.log.log_end_offset if self.flushing is None else self.flushing.written_end
         if self.followers is not None:
             if self._lacks_replicas(self.followers):

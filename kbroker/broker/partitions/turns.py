@@ -69,13 +69,13 @@ class Turns:
             await self.pause()
         self._cost += ceil(TURN_COST / items_a_turn)
 
-    async def spend_time(self) -> None:
-        """Pause if the turn has lasted TIMED_TURN_S. Call between steps that are much shorter."""
+    async def spend_time(self, turn_s: float = TIMED_TURN_S) -> None:
+        """Pause if the turn has lasted `turn_s`. Call between steps that are much shorter."""
         if self._ends_s is not None:
             if trio.current_time() < self._ends_s:
                 return
             await self.pause()
-        self._ends_s = trio.current_time() + TIMED_TURN_S
+        self._ends_s = trio.current_time() + turn_s
 
     async def pause(self) -> None:
         """Let other tasks run, and begin the next turn."""

@@ -68,6 +68,7 @@ NO_SESSION: Final = 0
 EPOCH_INITIAL: Final = 0
 
 Key = tuple[bytes, int]  # topic id, partition
+TURN_S: Final = 0.002  # of work between two checkpoints
 
 log = logging.getLogger("kbroker.replication")
 
@@ -341,7 +342,7 @@ class Fetcher:
         flushing: dict[Key, Following] = {}
         for topic in response.responses:
             for data in topic.partitions:
-                await turns.spend_time()
+                await turns.spend_time(TURN_S)
                 key = (topic.topic_id, data.partition_index)
                 following = self._following.get(key)
                 if following is None or not following.is_asked:

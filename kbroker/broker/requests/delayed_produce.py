@@ -52,20 +52,24 @@ class DelayedProduce(DelayedOperation[ProduceResponse | None]):
         self._ctx = ctx
         self._done_count = 0  # the futures at the start of `pending` that have an outcome
         self._callback: CommitCallback | None = None  # on the first future without one
-        self.is_due = self.is_ready(is_expired=False)
+        self._watch_next_future()
+
+    def _watch_next_future(self) -> None:
+        """Let the first future without an outcome call `wake`. If none is left, become due."""
+        while self._done_count < len(self._pending):
+            _, future, _ = self._pending[self._done_count]
+            if future.outcome is None:
+                self._callback = future.add_callback(self.wake)
+                break
+            self._done_count += 1
+        self.is_due = self._callback is None
 
     def is_ready(self, *, is_expired: bool) -> bool:
         self.stop_watching()
         if is_expired:
             return True
-        while self._done_count < len(self._pending):
-            _, future, _ = self._pending[self._done_count]
-            if future.outcome is None:
-                self.is_due = False
-                self._callback = future.add_callback(self.wake)
-                return False
-            self._done_count += 1
-        return True
+        self._watch_next_future()
+        return self.is_due
 
     def stop_watching(self) -> None:
         if self._callback is not None:

@@ -212,7 +212,7 @@ class FetchReader:
             diverging = _diverging_epoch(log, want)
         # A fetch that has waited is not fresh evidence: the follower may have lost its log since.
         if self.replica_id >= 0 and diverging is None and not want.is_noted and not self.has_waited:
-            self._note_follower(partition, want)
+            self._update_follower_state(partition, want)  # this may commit Produces
             want.is_noted = True
         # Keyword arguments would triple the cost of building the response.
         answer = PartitionData(
@@ -275,8 +275,8 @@ class FetchReader:
         """Return True if the session can skip this partition until it changes."""
         return want.has_read_all and (self.replica_id < 0 or want.is_noted)
 
-    def _note_follower(self, partition: Partition, want: FetchPartition) -> None:
-        """Report a follower's fetch position to the partition.
+    def _update_follower_state(self, partition: Partition, want: FetchPartition) -> None:
+        """Tell the partition how far the follower is, which may advance the high watermark.
 
         Raises OffsetOutOfRange if it is outside the log, and RequestError if the partition refuses
         the follower.

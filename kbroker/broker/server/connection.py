@@ -141,7 +141,7 @@ class Connection:
         """Stay in `state` until the purgatory has completed the operation, and calls `resume`."""
         self._enter(state)
         self._ticket = self._shared.purgatory.add(operation, self)
-        if self.state is CLOSED:
+        if self.state is CLOSED:  # the handler has closed it, so `_enter` had no effect
             self._shared.purgatory.cancel(self._ticket)
 
     def resume(self, result: Any, now_s: float) -> Send:

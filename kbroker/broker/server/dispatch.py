@@ -40,6 +40,7 @@ if TYPE_CHECKING:
     from .quotas import ClientQuotas
     from .route import Dispatched
 
+    Routes = dict[tuple[int, int], Route | CachingRoute]  # by API key and version
     Intercept = Callable[[Message, RequestContext, Handle], Result]
 
 log = logging.getLogger("kbroker.server")
@@ -69,8 +70,8 @@ class Dispatcher:
         self.add_metrics: Callable[[Api, int, Handle], Handle] | None = None
         self._enforces_quotas = enforces_quotas
         self._apis: dict[int, Api] = {api.key: api for api in apis}
-        # By API, version, and whether any quota exists.
-        self._routes: dict[tuple[int, int, bool], Route | CachingRoute] = {}
+        self._routes: Routes = {}
+        self._routes_with_quotas: Routes = {}  # used instead while any quota exists
         self._intercepts: dict[int, Intercept] = {}
         # Each API has its own queue, so that no producer waits for dashboards.
         self._large_responses: dict[int, LargeResponses] = defaultdict(LargeResponses)
@@ -88,25 +89,26 @@ class Dispatcher:
             header = parse_request_header(frame, self.limits)
         except ProtocolError as error:
             raise CloseConnection(f"malformed request header: {error}") from error
-        key = header.api_key, header.api_version, bool(self.services.image.kept.quotas)
-        route = self._routes.get(key) or self._add_route(*key)
+        key, version = header.api_key, header.api_version
+        routes = self._routes_with_quotas if self.services.image.kept.quotas else self._routes
+        route = routes.get((key, version)) or self._add_route(routes, key, version)
         ctx = RequestContext(
             self.services,
             connection,
-            header.api_key,
-            header.api_version,
+            key,
+            version,
             header.correlation_id,
             header.client_id,
             route.large_responses,
         )
         return route.dispatch(frame, header.body_position, ctx)
 
-    def _add_route(self, key: int, version: int, has_quotas: bool) -> Route | CachingRoute:
+    def _add_route(self, routes: Routes, key: int, version: int) -> Route | CachingRoute:
         api = self._apis.get(key)
         if api is not None and key == ApiKey.API_VERSIONS and not api.serves(version):
             return self._route_of_unknown_api_versions(api)
         route = self._with_features(self.plain_route(key, version), version)
-        self._routes[key, version, has_quotas] = route
+        routes[key, version] = route
         return route
 
     def plain_route(self, key: int, version: int) -> Route:
@@ -144,6 +146,7 @@ class Dispatcher:
         else:
             self._intercepts[key] = hook
         self._routes.clear()
+        self._routes_with_quotas.clear()
 
     @property
     def quotas(self) -> ClientQuotas | None:

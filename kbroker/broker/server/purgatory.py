@@ -1,9 +1,9 @@
 """Keeps a server's delayed operations until they complete: Kafka's DelayedOperationPurgatory.
 
 Most become due through another request: an append completes fetches, and a follower's fetch
-completes a Produce. So requests are handled inside `serve_after`, which then sends those responses
-without another pass of the event loop. An alarm serves deadlines, and whatever else makes an
-operation due.
+completes a Produce. So the poller handles requests inside `call_then_complete_due`, which sends
+those responses without another pass of the event loop. An alarm serves deadlines, and whatever else
+makes an operation due.
 
 Limit: a connection has at most one delayed operation.
 """
@@ -61,9 +61,9 @@ class Purgatory:
         self._deadlines: list[tuple[float, int]] = []  # a heap
         self._running: dict[int, Worker] = {}  # the tasks of DelayedCoroutines
         self._workers = Workers(nursery)
-        self._is_serving = False  # inside `serve_after`
+        self._is_serving = False  # inside `call_then_complete_due`
         self._now_s = trio.lowlevel.current_clock().current_time
-        self._alarm = Alarm(partial(self.serve_after, self._note_expired))
+        self._alarm = Alarm(partial(self.call_then_complete_due, self._note_expired))
         nursery.start_soon(self._alarm.run)
 
     def __len__(self) -> int:
@@ -91,7 +91,7 @@ class Purgatory:
             with contained("giving up a delayed response"):
                 operation.stop_watching()
 
-    def serve_after(self, function: Callable[..., T], *arguments: object) -> T:
+    def call_then_complete_due(self, function: Callable[..., T], *arguments: object) -> T:
         """Call a function, such as one that handles requests, and then complete what is due."""
         self._is_serving = True
         result = function(*arguments)
@@ -147,7 +147,9 @@ class Purgatory:
             self.cancel(ticket)
             owner.fail(error)
         else:
-            self.serve_after(operation.wake)
+            # Only this one: if each finished coroutine took a turn, they could hold the loop.
+            if (send := self._try_complete(ticket, self._now_s())) is not None:
+                send()
         finally:
             del self._running[ticket]
 

@@ -101,7 +101,7 @@ class Readiness:
     async def _serve(self, events: deque[Event]) -> None:
         """Serve the readable connections, and let other tasks run between two turns."""
         while True:
-            self._purgatory.serve_after(self._read_for_a_turn, events)
+            self._purgatory.call_then_complete_due(self._read_for_a_turn, events)
             if not events:
                 return
             await trio.lowlevel.checkpoint()

@@ -11,6 +11,7 @@ from kbroker.broker.requests.delayed import DelayedCoroutine, DelayedOperation
 from kbroker.broker.requests.results import AWAITABLE, catch, completed
 from kbroker.broker.requests.services import CloseConnection
 from kbroker.wire.errors import ErrorCode
+from kbroker.wire.message import Message
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
@@ -18,7 +19,6 @@ if TYPE_CHECKING:
     from kbroker.broker.requests.api import Api, Handle
     from kbroker.broker.requests.results import Result
     from kbroker.broker.requests.services import RequestContext
-    from kbroker.wire.message import Message
 
     from .decoding import Decode, RequestDecoder
     from .encoding import ResponseEncoder, ResponseFrame
@@ -44,16 +44,17 @@ class Route:
         An error of the handler becomes an error response. Raises CloseConnection.
         """
         request: Any = self.decode(frame, body_position, ctx)
-        if ctx.is_wide:  # it is still being decoded
+        if type(request) is CoroutineType:  # a wide request takes several turns to decode
             return DelayedCoroutine(self._respond_to_wide(request, ctx))
         try:
             result: Any = self.handle(request, ctx)
+            if isinstance(result, Message) or result is None:
+                return self.encode(ctx, result)
             if type(result) is CoroutineType:  # the handler awaits something, as JoinGroup's does
                 return DelayedCoroutine(self._respond_later(request, ctx, result))
-            if isinstance(result, DelayedOperation):  # it waits for replicas or for records
-                encoded = result.then(partial(self.encode, ctx))
-                return encoded.catch(partial(self._refuse, request, ctx))
-            return self.encode(ctx, result)
+            delayed: DelayedOperation[Any] = result  # it waits for replicas or for records
+            encoded = delayed.then(partial(self.encode, ctx))
+            return encoded.catch(partial(self._refuse, request, ctx))
         except Exception as error:
             return self._refuse(request, ctx, error)
 

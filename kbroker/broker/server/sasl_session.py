@@ -198,10 +198,13 @@ class SaslSession:
     def _refuse(self, header: RequestHeader, view: memoryview, message: str) -> bytes:
         """Build the frame that refuses a request with ILLEGAL_SASL_STATE.
 
-        Returns no bytes if the request has no response, or is too large to decode in one turn.
-        Raises CloseConnection if it is unsupported, and ProtocolError if it is malformed.
+        Returns no bytes if the request is unsupported, has no response, or is too large to decode
+        in one turn. Raises ProtocolError if it is malformed.
         """
-        api = self._dispatcher.plain_route(header.api_key, header.api_version).api
+        try:
+            api = self._dispatcher.plain_route(header.api_key, header.api_version).api
+        except CloseConnection:
+            return b""  # the caller closes the connection, and logs the failed login
         if len(view) > DECODED_AT_ONCE_BYTES_MAX:
             return b""
         request = _decode(api.request, header, view, self._dispatcher.limits)

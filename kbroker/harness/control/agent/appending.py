@@ -72,5 +72,5 @@ def _append_old(partition: Partition, skipped: int, batch: bytes, magic: int, no
         now_ms=now_ms,
         origin=Origin.REPLICATION,
     )
-    partition.settle()
+    partition.maybe_advance_high_watermark()
     partition.wake()

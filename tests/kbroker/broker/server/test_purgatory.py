@@ -4,7 +4,7 @@ import pytest
 import trio
 import trio.testing
 
-from kbroker.broker.requests.delayed import DelayedOperation
+from kbroker.broker.requests.delayed import DelayedCoroutine, DelayedOperation
 from kbroker.broker.server.held_responses import HELD_MAX, TURN_S
 from kbroker.broker.server.purgatory import STALE_DEADLINES_MAX, Purgatory
 
@@ -60,7 +60,7 @@ async def test_each_response_is_resumed_once_at_its_own_deadline(purgatory, auto
 async def test_a_response_that_is_due_outside_a_request_is_sent_without_delay(
     purgatory, autojump_clock
 ):
-    purgatory.serve_after(lambda: None)
+    purgatory.call_then_complete_due(lambda: None)
     at_once, later = Parked(purgatory, [], is_due=True), Parked(purgatory, [])
     await trio.sleep(1)
     later.wake()
@@ -87,7 +87,7 @@ async def test_due_responses_are_sent_in_groups_and_so_are_those_that_they_make_
     for _ in range(HELD_MAX + 2):
         Parked(purgatory, events, is_due=True)
     Parked(purgatory, events, is_due=True, sent=last.wake)
-    purgatory.serve_after(lambda: None)
+    purgatory.call_then_complete_due(lambda: None)
     assert "".join(events) == "".join("r" * size + "s" * size for size in (HELD_MAX, 3, 1))
 
 
@@ -95,7 +95,7 @@ async def test_responses_that_do_not_fit_in_a_turn_are_sent_in_the_next(purgator
     events = []
     for _ in range(3 * HELD_MAX):
         Parked(purgatory, events, is_due=True, sent=lambda: mock_clock.jump(TURN_S / 10))
-    purgatory.serve_after(lambda: None)
+    purgatory.call_then_complete_due(lambda: None)
     assert events.count("s") == HELD_MAX
     await trio.testing.wait_all_tasks_blocked()
     assert events.count("s") == 3 * HELD_MAX
@@ -111,3 +111,22 @@ async def test_deadlines_of_removed_responses_are_dropped_and_the_others_still_f
     assert len(purgatory._deadlines) < 2 * STALE_DEADLINES_MAX
     await trio.sleep(10)
     assert [each.resumed for each in staying] == [[(at_s, True)] for at_s in (7, 6, 3, 5)]
+
+
+async def test_a_finished_coroutine_responds_at_once_and_leaves_a_backlog_to_the_alarm(
+    purgatory, mock_clock
+):
+    events = []
+
+    async def make_others_due():
+        for _ in range(3):
+            Parked(purgatory, events, is_due=True)
+        return "own "
+
+    class Owner:
+        def resume(self, result, _now_s):
+            return lambda: events.append(result)
+
+    purgatory.add(DelayedCoroutine(make_others_due()), Owner())
+    await trio.testing.wait_all_tasks_blocked()
+    assert "".join(events) == "own rrrsss"
