@@ -276,11 +276,12 @@ class Log:
         pack_batch_start(batch, 0, first_offset, header.length, leader_epoch)
         is_written = False
         try:
+            # Load the producer state before the log changes. The first operand only saves a call.
             producers = self.loaded_producers or self.producers
-            timestamp = header.max_timestamp
-            try:  # with_descriptors, inlined for speed
+            timestamp = header.max_timestamp  # the time index maps it to `last_offset`
+            try:
                 segment = self.write(batch, last_offset, timestamp, last_offset, now_ms, may_roll)
-            except OutOfDescriptors:
+            except OutOfDescriptors:  # nothing was written, so close idle files and retry once
                 if not self.owner.release_descriptors():
                     raise
                 segment = self.write(batch, last_offset, timestamp, last_offset, now_ms, may_roll)

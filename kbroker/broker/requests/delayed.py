@@ -16,6 +16,8 @@ import trio
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Generator
 
+    Callback = Callable[[Any], Any] | None
+
 T = TypeVar("T")
 U = TypeVar("U")
 
@@ -40,7 +42,7 @@ class DelayedOperation(Generic[T]):
         self.deadline_s = deadline_s  # on Trio's clock
         self.is_due = False
         self.on_change: Callable[[], None] = _nothing
-        self._callbacks: list[tuple[Callable[[Any], Any], bool]] = []  # True if it takes an error
+        self._callbacks: list[tuple[Callback, Callback]] = []  # for a result, and for an error
 
     # A subclass implements these three.
 
@@ -77,19 +79,19 @@ class DelayedOperation(Generic[T]):
 
     def then(self, convert: Callable[[T], U]) -> DelayedOperation[U]:
         """Replace the result with `convert(result)` on completion."""
-        self._callbacks.append((convert, False))
+        self._callbacks.append((convert, None))
         return self  # type: ignore[return-value]
 
     def catch(self, recover: Callable[[Exception], T]) -> DelayedOperation[T]:
         """Use `recover(error)` as the result if the operation or an earlier callback raises."""
-        self._callbacks.append((recover, True))
+        self._callbacks.append((None, recover))
         return self
 
     # The owner uses one of these two.
 
     def try_complete(self, *, is_expired: bool) -> bool:
         """Set `result` and return True, unless the wait goes on. Raises an uncaught error."""
-        outcome: Any
+        outcome: Any  # a result or an error, which each callback may replace
         try:
             if not self.is_ready(is_expired=is_expired):
                 return False
@@ -97,8 +99,9 @@ class DelayedOperation(Generic[T]):
         except Exception as error:
             self.stop_watching()
             outcome = error
-        for callback, takes_error in self._callbacks:
-            if takes_error == isinstance(outcome, Exception):
+        for convert, recover in self._callbacks:
+            callback = recover if isinstance(outcome, Exception) else convert
+            if callback is not None:
                 try:
                     outcome = callback(outcome)
                 except Exception as error:

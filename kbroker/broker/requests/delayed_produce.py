@@ -52,24 +52,24 @@ class DelayedProduce(DelayedOperation[ProduceResponse | None]):
         self._ctx = ctx
         self._done_count = 0  # the futures at the start of `pending` that have an outcome
         self._callback: CommitCallback | None = None  # on the first future without one
-        self._watch_next_future()
+        self.is_due = not self._watch_next_future()
 
-    def _watch_next_future(self) -> None:
-        """Let the first future without an outcome call `wake`. If none is left, become due."""
+    def _watch_next_future(self) -> bool:
+        """Let the first future without an outcome call `wake`. Return False if none is left."""
         while self._done_count < len(self._pending):
             _, future, _ = self._pending[self._done_count]
             if future.outcome is None:
                 self._callback = future.add_callback(self.wake)
-                break
+                return True
             self._done_count += 1
-        self.is_due = self._callback is None
+        return False
 
     def is_ready(self, *, is_expired: bool) -> bool:
-        self.stop_watching()
-        if is_expired:
-            return True
-        self._watch_next_future()
-        return self.is_due
+        self.stop_watching()  # the watched future has its outcome, or the time is up
+        if not is_expired and self._watch_next_future():
+            self.is_due = False
+            return False
+        return True
 
     def stop_watching(self) -> None:
         if self._callback is not None:

@@ -155,11 +155,11 @@ class Connection:
         return self._respond
 
     def _respond(self) -> None:
-        """Send the response, if it holds one, and serve the requests that are buffered."""
+        """Send the response, if it holds one, and then do what had to wait for it."""
         try:
             if self.state is RESPONDING:
                 self._send_response()
-            if self._received.size or self._is_muted or self.is_ending:
+            if self.is_ending or self._received.size or self._is_muted:
                 self._catch_up()
         except Exception as error:
             self.fail(error)
@@ -178,17 +178,20 @@ class Connection:
         return sent
 
     def _catch_up(self) -> None:
-        """Do what had to wait for a response: close after `stop`, or serve further requests."""
+        """Close after `stop`. Otherwise serve the buffered requests, and then unmute the socket."""
         requests, sent = 1, 0
         while self.state is READING:
             if self.is_ending:
                 self.close()
             elif requests >= REQUESTS_A_TURN_MAX or sent >= SENT_A_TURN_BYTES_MAX:
                 self._pause()
+            elif not self._received.size:
+                self._unmute()
+                return
             elif self._handle_request() is RESPONDING:
                 sent += self._send_response()
                 requests += 1
-            else:  # it waits for bytes or for an operation
+            else:  # the request is incomplete, throttled or delayed
                 return
 
     def _enter(self, state: State) -> None:
