@@ -9,6 +9,7 @@ import trio.testing
 from kbroker.broker.access_rules.call import guarded
 from kbroker.broker.apis import apis_of
 from kbroker.broker.handlers import fetch
+from kbroker.broker.metrics.requests import meter_for
 from kbroker.broker.requests.fetch_reader import FetchReader
 from kbroker.broker.server.connection import Connection
 from kbroker.broker.server.dispatch import Dispatcher
@@ -158,13 +159,20 @@ async def test_a_fetch_that_is_woken_with_too_few_bytes_goes_on_waiting(leader, 
     assert not leader.partition._listeners
 
 
-async def test_a_bug_in_a_delayed_response_becomes_an_error_code(leader, monkeypatch, caplog):
+@pytest.mark.parametrize("has_metrics", [False, True])
+async def test_a_bug_in_a_delayed_response_becomes_an_error_code(
+    leader, monkeypatch, caplog, has_metrics
+):
+    meter = meter_for(leader.dispatcher.plain_route(ApiKey.FETCH, VERSION).api, {})
+    if has_metrics:
+        leader.dispatcher.add_metrics = lambda api, version, handle: meter.around(handle)
     client = leader.connect()
     await client.send(poll())
     monkeypatch.setattr(FetchReader, "respond", lambda _: 1 / 0)
     leader.partition.wake()
     assert (await client.receive(FetchResponse)).error_code == ErrorCode.UNKNOWN_SERVER_ERROR
     assert "ZeroDivisionError" in caplog.text
+    assert meter.requests == int(has_metrics)
 
 
 async def test_a_fetch_whose_task_is_cancelled_stops_watching_its_partition(leader, autojump_clock):

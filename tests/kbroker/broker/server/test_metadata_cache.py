@@ -104,6 +104,9 @@ async def test_metadata_is_not_cached_with_errors_metrics_quotas_or_large_size(r
     for _ in range(2):
         broker.ask("x" if reason == "error" else "")
     assert broker.handled == 2
+    broker.dispatcher.intercept(ApiKey.METADATA, fail_always)  # replaces the route that was in use
+    broker.ask("a")
+    assert broker.handled == 2
 
 
 @pytest.mark.parametrize(("limit", "value"), [("ENTRIES_MAX", 2), ("BYTES_MAX", 600)])

@@ -337,14 +337,14 @@ async def test_partly_received_requests_are_bounded_by_queued_max_request_bytes(
         await trio.sleep(0.1)
         assert await service.served(whole) == 1
         assert service.harness.seen == [""]
-        await second.send_all(request[1000:])
+        await second.send_all(request[1000:] + request[:2])
         await trio.sleep(0.1)
-        # the second completes and frees memory for the third
+        # the second completes and frees memory for the third, although its next request has begun
         assert service.harness.seen == ["", name, name]
         await first.aclose()
         await trio.sleep(0.1)
-        for stream in (second, third):
-            await stream.send_all(request[:1000])
+        await second.send_all(request[2:1000])
+        await third.send_all(request[:1000])
         await trio.sleep(0.1)
         for stream in (third, second):
             await stream.send_all(request[1000:])
