@@ -69,7 +69,7 @@ NOT_FOR_A_START = {
     ),
     *("kbroker.broker.coordinators.group", "kbroker.broker.coordinators.runtime.driver"),
     "kbroker.broker.handlers.produce",
-    "kbroker.broker.server.wide_requests",
+    "kbroker.wire.freeing",
     "kbroker.storage.segment.index_rebuild",
     *LATE_MODULES,
 }

@@ -212,13 +212,13 @@ async def test_a_response_that_must_wait_longer_is_neither_due_nor_late(leader, 
     """Otherwise a task that waits for it, as with a quota, would never yield."""
     fill(leader.partition, 1, 1)
     message = poll(min_bytes=leader.partition.log_size)
-    pending = leader.dispatcher.dispatch(frame_of(message), connection())
-    deadline_s = inf if is_held else pending.delayed.deadline_s
+    delayed = leader.dispatcher.dispatch(frame_of(message), connection())
+    deadline_s = inf if is_held else delayed.deadline_s
     leader.tap.pause.set(is_held)
     await replicate(leader.partition, 1)
-    assert pending.delayed.is_due
-    assert not pending.complete(is_expired=is_held)
-    assert (pending.delayed.is_due, pending.delayed.deadline_s) == (False, deadline_s)
+    assert delayed.is_due
+    assert not delayed.try_complete(is_expired=is_held)
+    assert (delayed.is_due, delayed.deadline_s) == (False, deadline_s)
 
 
 async def test_an_entry_of_a_produce_names_its_transactional_id(leader):
