@@ -7,7 +7,7 @@ section, but the response to ApiVersions has none: older clients must be able to
 from __future__ import annotations
 
 import struct
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from .api_keys import API_TABLE, ApiKey
 from .errors import ProtocolError
@@ -31,14 +31,11 @@ _NEVER: Final = 1 << 16  # no API version is as high
 _HEADER: Final = struct.Struct(">hhih")  # key, version, correlation id, length of the client id
 _CORRELATION_ID: Final = struct.Struct(">i")
 
-_new = object.__new__
 _unpack = _HEADER.unpack_from
 
 
-class RequestHeader:
+class RequestHeader(NamedTuple):
     """A parsed request header. The body starts at `body_position`."""
-
-    __slots__ = ("api_key", "api_version", "body_position", "client_id", "correlation_id")
 
     api_key: int
     api_version: int
@@ -46,12 +43,13 @@ class RequestHeader:
     client_id: str | None
     body_position: int
 
-    def __repr__(self) -> str:
-        fields = ", ".join(f"{name}={getattr(self, name)!r}" for name in self.__slots__)
-        return f"RequestHeader({fields})"
-
 
 def parse_request_header(view: Buffer, limits: Limits = NO_LIMITS) -> RequestHeader:
+    """Return the fields of `request_header_fields` with their names."""
+    return RequestHeader(*request_header_fields(view, limits))
+
+
+def request_header_fields(view: Buffer, limits: Limits) -> tuple[int, int, int, str | None, int]:
     """Parse the header of a frame without its size. Raises ProtocolError if malformed.
 
     An unknown key or version is not an error here, because future ApiVersions versions need a
@@ -59,29 +57,24 @@ def parse_request_header(view: Buffer, limits: Limits = NO_LIMITS) -> RequestHea
     """
     try:
         api_key, api_version, correlation_id, length = _unpack(view, 0)
-        header = _new(RequestHeader)
-        header.api_key = api_key
-        header.api_version = api_version
-        header.correlation_id = correlation_id
         position = 10
         if length >= 0:
             end = position + length
             if end > len(view):
                 raise ProtocolError(f"client id of {length} bytes in a frame of {len(view)}")
             try:
-                header.client_id = str(view[position:end], "utf-8")
+                client_id = str(view[position:end], "utf-8")
             except UnicodeDecodeError:
-                header.client_id = with_replacements(bytes(view[position:end]))
+                client_id = with_replacements(bytes(view[position:end]))
             position = end
         else:
-            header.client_id = None  # Kafka accepts any negative length
+            client_id = None  # Kafka accepts any negative length
         if api_version >= _FIRST_FLEXIBLE.get(api_key, _NEVER):
             tags = view[position]
             position += 1
             if tags:
                 position = _skip_tags(view, position, tags, limits)
-        header.body_position = position
-        return header
+        return api_key, api_version, correlation_id, client_id, position
     except (struct.error, IndexError) as error:
         raise ProtocolError(f"request header is cut short at {len(view)} bytes") from error
 

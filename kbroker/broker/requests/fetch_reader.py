@@ -14,6 +14,7 @@ from kbroker.broker.partitions.isr_upkeep import note_follower_fetch
 from kbroker.broker.partitions.partition import NO_LEADER_EPOCH
 from kbroker.broker.requests.leaders import current_leader, leader_endpoints
 from kbroker.broker.requests.nearest_replica import nearest_replica
+from kbroker.storage.disk.interface import FileRange
 from kbroker.storage.errors import OffsetOutOfRange, StorageError
 from kbroker.storage.log.reader import aborted_transactions
 from kbroker.wire.errors import ErrorCode, RequestError
@@ -143,7 +144,7 @@ class FetchReader:
                 refused = refusal(error, f"Fetch from {want.topic}-{want.index}")
                 answer = self._failure(want, refused.code, None)
             else:
-                size = len(answer.records) if answer.records is not None else 0
+                size = answer.records.size if type(answer.records) is FileRange else 0
                 if size:
                     self.bytes_read += size
                     left = max(0, left - size)

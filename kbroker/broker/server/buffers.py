@@ -5,6 +5,7 @@ A connection holds a buffer only while it has bytes to read; an idle one holds n
 
 from __future__ import annotations
 
+from collections import deque
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
@@ -22,7 +23,7 @@ class BufferPool:
     __slots__ = ("_free", "lent")
 
     def __init__(self) -> None:
-        self._free: list[memoryview] = []
+        self._free: deque[memoryview] = deque(maxlen=POOLED_BUFFERS_MAX)
         self.lent = 0
 
     @property
@@ -36,10 +37,8 @@ class BufferPool:
 
     def give_back(self, buffer: memoryview) -> None:
         """Return an unreferenced buffer to the pool. Buffers of other sizes are ignored."""
-        if len(buffer) != POOLED_BUFFER_BYTES:
-            return
-        self.lent -= 1
-        if len(self._free) < POOLED_BUFFERS_MAX:
+        if len(buffer) == POOLED_BUFFER_BYTES:
+            self.lent -= 1
             self._free.append(buffer)
 
 

@@ -17,7 +17,7 @@ from kbroker.broker.log_once import LogOnce
 from kbroker.broker.requests.services import CloseConnection, RequestContext
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.errors import ProtocolError
-from kbroker.wire.frame import parse_request_header
+from kbroker.wire.frame import request_header_fields
 from kbroker.wire.limits import NO_LIMITS
 
 from .buffers import RequestMemory
@@ -86,10 +86,10 @@ class Dispatcher:
         CloseConnection if the request is malformed or unsupported.
         """
         try:
-            header = parse_request_header(frame, self.limits)
+            header = request_header_fields(frame, self.limits)
         except ProtocolError as error:
             raise CloseConnection(f"malformed request header: {error}") from error
-        key, version = header.api_key, header.api_version
+        key, version, correlation_id, client_id, body_position = header
         routes = self._routes_with_quotas if self.services.image.kept.quotas else self._routes
         route = routes.get((key, version)) or self._add_route(routes, key, version)
         ctx = RequestContext(
@@ -97,11 +97,11 @@ class Dispatcher:
             connection,
             key,
             version,
-            header.correlation_id,
-            header.client_id,
+            correlation_id,
+            client_id,
             route.large_responses,
         )
-        return route.dispatch(frame, header.body_position, ctx)
+        return route.dispatch(frame, body_position, ctx)
 
     def _add_route(self, routes: Routes, key: int, version: int) -> Route | CachingRoute:
         api = self._apis.get(key)
