@@ -253,7 +253,7 @@ class Log:
             raise RecordBatchTooLarge(size, partition, self.config.segment_bytes)
         last_offset = first_offset + header.last_offset_delta
         active_before = self.segments.active
-        producer = None
+        producer_update = None
         if header.producer_id != NO_PRODUCER_ID:
             checked = self.producers.check_and_prepare(
                 header,
@@ -270,9 +270,9 @@ class Log:
                     self.log_start_offset,
                     duplicate=True,
                 )
-            producer = checked
-            if producer.is_aborted:
-                self._index_abort_marker(producer, header, last_offset, now_ms)
+            producer_update = checked
+            if producer_update.is_aborted:
+                self._index_abort_marker(producer_update, header, last_offset, now_ms)
         pack_batch_start(batch, 0, first_offset, header.length, leader_epoch)
         is_written = False
         try:
@@ -290,16 +290,16 @@ class Log:
                 self.epochs.assign(leader_epoch, first_offset, write=False)
             self.log_end_offset = last_offset + 1
             self.last_append_bytes = size
-            if producer is None:
+            if producer_update is None:
                 producers.map_end_offset = last_offset + 1
             else:
-                completed = producers.commit(producer, last_offset)
+                completed = producers.commit(producer_update, last_offset)
                 if completed is not None:
                     producers.complete_transaction(completed)
         except DiskError as error:
             if is_written or not isinstance(error, DiskFull):
                 self.fail(error)
-            elif producer is not None and producer.is_aborted:
+            elif producer_update is not None and producer_update.is_aborted:
                 self.unindex_aborted(first_offset)
             raise
         except RollDue:

@@ -54,7 +54,6 @@ class LogSegment:
     """A log file with its indexes. Not thread-safe."""
 
     __slots__ = (
-        "_before_tail",
         "_bookmarks",
         "_bytes_since_index_entry",
         "_config",
@@ -63,6 +62,7 @@ class LogSegment:
         "_is_gap_noted",
         "_last_offset",
         "_max_timestamp",
+        "_offset_before_tail",
         "_size",
         "_tail_batch_bytes",
         "_tail_position",
@@ -99,12 +99,12 @@ class LogSegment:
         self._first_timestamp: int | None = None
         self._max_timestamp: tuple[int, int] | None = None
         self._is_gap_noted = False
-        # A shortcut to the last append, which most readers want: offsets above `_before_tail` are
+        # A shortcut to the last append, which most readers want: offsets above `_offset_before_tail` are
         # at or after `_tail_position`.
         self._tail_position = 0
         # The size of the last append if it was one batch above walk.SCAN_BYTES, else 0.
         self._tail_batch_bytes = 0
-        self._before_tail = self._last_offset = INT64_MAX
+        self._offset_before_tail = self._last_offset = INT64_MAX
         # Offset -> position, where recent readers will probably go on. All batches before the
         # position end below the offset.
         self._bookmarks: dict[int, int] = {}
@@ -224,16 +224,18 @@ class LogSegment:
         is_due = self._bytes_since_index_entry > self._config.index_interval_bytes
         gets_entry = is_due and self._reserve_entry()  # most small appends save the call
         if not self._size:
+            # Create the file, since a start recovers a segment that has records but no time index.
             self.disk.open(self.path(file_names.TIME_INDEX), create=True)
         position = file.append(batches)
         size = len(batches)
         self._size = position + size
+        # Remember where this write lies, so that a fetch of it needs no search.
         self._tail_position = position
         is_large = (
             size > batch_scan.SCAN_BYTES and _LENGTH.unpack_from(batches)[0] + LOG_OVERHEAD == size
         )
         self._tail_batch_bytes = size if is_large else 0
-        self._before_tail = self._last_offset
+        self._offset_before_tail = self._last_offset
         self._last_offset = last_offset
         self.is_written = True
         if not position:
@@ -349,7 +351,7 @@ class LogSegment:
         file = self._file or self.file
         end = self._size
         chunk = b""
-        if offset > self._before_tail:
+        if offset > self._offset_before_tail:
             position = self._tail_position
             if self._tail_batch_bytes and offset <= self._last_offset:
                 return position, self._tail_batch_bytes, b""

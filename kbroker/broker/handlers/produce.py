@@ -166,7 +166,7 @@ class _Produce:
         appended = partition.append_validated(batch, self._now_ms, verification, may_roll=may_roll)
         future = partition.acks_future(appended, self._request.acks)
         if self._ctx.on_appended is not None and not appended.duplicate:
-            self._ctx.on_appended(partition, appended.first_offset)
+            self._ctx.on_appended(partition, appended.first_offset)  # for the checker
         result.base_offset = appended.first_offset
         result.log_append_time_ms = appended.append_time_ms
         result.log_start_offset = appended.log_start_offset

@@ -298,11 +298,12 @@ class Partition:
         flush_messages = log.config.flush_messages
         if flush_messages < INT64_MAX and log.unflushed_records >= flush_messages:
             self.begin_flush(info.first_offset)  # the high watermark moves after the flush
-        elif self.followers is not None:
+        elif self.followers is None:  # the only replica commits at once
+            if self.flushing is None:  # or when an earlier flush ends
+                self.advance(log.log_end_offset)
+        else:
             self.maybe_advance_high_watermark()  # it moves only if the leader is alone in the ISR
-        elif self.flushing is None:
-            self.advance(log.log_end_offset)
-        if self._end_listeners:
+        if self._end_listeners:  # the waiting fetches of followers
             _notify(self._end_listeners, log.last_append_bytes)
         return info
 

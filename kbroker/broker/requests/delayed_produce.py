@@ -2,6 +2,9 @@
 
 With acks=all it waits for the high watermark. Otherwise it waits only for a flush that
 `flush.messages` demands. With acks=0 that delays the connection's next request, with no timeout.
+
+A follower's Fetch ends the wait: `note_follower_fetch` lets the `Partition` advance its high
+watermark, whose `CommitQueue` then calls `wake`. The purgatory does the rest.
 """
 
 from __future__ import annotations

@@ -5,8 +5,8 @@ socket, as when Kafka mutes a channel. Idempotent producers rely on this: a brok
 five batches of each, so it must not store batches behind one that it has not acknowledged.
 
 A connection has no task. The poller calls `read` when bytes arrive, and the purgatory calls
-`resume` when a wait is over. Neither sends: each returns `_respond`, which the caller runs a moment
-later, together with those of other connections (`held_responses.py`).
+`resume` when a wait is over. Neither sends: each returns `_send_and_continue`, which the caller
+runs a moment later, together with those of other connections (`held_responses.py`).
 """
 
 from __future__ import annotations
@@ -117,7 +117,7 @@ class Connection:
                 self.close()
         except Exception as error:
             self.fail(error)
-        return self._respond if self.state is RESPONDING else None
+        return self._send_and_continue if self.state is RESPONDING else None
 
     def _handle_request(self) -> State:
         """Dispatch the first request, unless it is incomplete or throttled. Return the state."""
@@ -150,12 +150,12 @@ class Connection:
         if self.state is DELAYED:
             self._response = result
             self._enter(RESPONDING)
-        else:  # SENDING or PAUSED
+        else:  # SENDING or PAUSED: there is nothing to send, but requests may be buffered
             self._enter(READING)
-        return self._respond
+        return self._send_and_continue
 
-    def _respond(self) -> None:
-        """Send the response, if it holds one, and then do what had to wait for it."""
+    def _send_and_continue(self) -> None:
+        """Send the response, if it holds one, and go on with any pipelined requests."""
         try:
             if self.state is RESPONDING:
                 self._send_response()
@@ -170,7 +170,7 @@ class Connection:
         if not isinstance(response, bytes):
             self._send_in_task(response)
             return 0
-        sent = send_some(self._transport, response, False) if response else 0
+        sent = send_some(self._transport, response, has_more=False) if response else 0
         if sent < len(response):
             self._send_in_task(ChunkedFrame([memoryview(response)[sent:]]))
         else:

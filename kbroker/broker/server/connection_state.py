@@ -1,7 +1,7 @@
 """The states of a client connection, and the transitions between them.
 
-A Produce with acks=1 goes from READING to RESPONDING and back. With acks=all it is DELAYED in
-between. Only READING takes a request, which is how requests take effect one at a time.
+A Produce goes from READING to RESPONDING and back. If it must wait for followers or for a flush, it
+is DELAYED in between. Only READING takes a request, so requests take effect one at a time.
 """
 
 from __future__ import annotations

@@ -11,7 +11,8 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    Send = Callable[[], None]  # sends one held response
+    # Sends a connection's held response, and then serves the requests that it has buffered.
+    Send = Callable[[], None]
 
 # How long connections are served in a row before other tasks have their turn.
 TURN_S = 0.002
