@@ -278,13 +278,17 @@ class Log:
         try:
             # Load the producer state before the log changes. The first operand only saves a call.
             producers = self.loaded_producers or self.producers
-            timestamp = header.max_timestamp  # the time index maps it to `last_offset`
+            max_timestamp, offset_of_max_timestamp = header.max_timestamp, last_offset
             try:
-                segment = self.write(batch, last_offset, timestamp, last_offset, now_ms, may_roll)
+                segment = self.write(
+                    batch, last_offset, max_timestamp, offset_of_max_timestamp, now_ms, may_roll
+                )
             except OutOfDescriptors:  # nothing was written, so close idle files and retry once
                 if not self.owner.release_descriptors():
                     raise
-                segment = self.write(batch, last_offset, timestamp, last_offset, now_ms, may_roll)
+                segment = self.write(
+                    batch, last_offset, max_timestamp, offset_of_max_timestamp, now_ms, may_roll
+                )
             is_written = True
             if self.epochs.latest_epoch != leader_epoch:
                 self.epochs.assign(leader_epoch, first_offset, write=False)

@@ -224,7 +224,7 @@ class LogSegment:
         is_due = self._bytes_since_index_entry > self._config.index_interval_bytes
         gets_entry = is_due and self._reserve_entry()  # most small appends save the call
         if not self._size:
-            # Create the file, since a start recovers a segment that has records but no time index.
+            # Create the empty time index now, or the next start would have to rebuild it.
             self.disk.open(self.path(file_names.TIME_INDEX), create=True)
         position = file.append(batches)
         size = len(batches)
@@ -240,7 +240,9 @@ class LogSegment:
         self.is_written = True
         if not position:
             self._first_timestamp = max_timestamp
-        self._note(position, size, last_offset, max_timestamp, offset_of_max_timestamp, gets_entry)
+        self._update_indexes(
+            position, size, last_offset, max_timestamp, offset_of_max_timestamp, gets_entry
+        )
         return position
 
     def _reserve_entry(self) -> bool:
@@ -254,7 +256,7 @@ class LogSegment:
             and self.time_index.reserve()
         )
 
-    def _note(
+    def _update_indexes(
         self,
         position: int,
         size: int,
@@ -635,7 +637,7 @@ class LogSegment:
         # The index may fill up: appends restart the interval at each open, so they added fewer
         # entries.
         gets_entry = self._reserve_entry()
-        self._note(
+        self._update_indexes(
             position,
             header.size_bytes,
             last_offset,

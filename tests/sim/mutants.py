@@ -257,8 +257,8 @@ MUTANTS = [
     Mutant(
         "the high watermark is above what is flushed",
         "kbroker/broker/partitions/partition.py",
-        "elif self.flushing is None:\n            self.advance(log.log_end_offset)",
-        "self.advance(log.log_end_offset)",
+        "if self.flushing is None:  # or when an earlier flush ends",
+        "if True:",
     ),
     Mutant(
         "a fetch reads above the high watermark",

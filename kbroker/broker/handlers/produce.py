@@ -64,10 +64,12 @@ _CLIENT = Origin.CLIENT  # looking up the member of an enum is slow
 
 
 def handle(request: ProduceRequest, ctx: RequestContext) -> ProduceResult:
-    verified = None if request.transactional_id is None else verify_transaction(request, ctx)
-    if verified is None or isinstance(verified, VerifiedPartitions):
-        return _Produce(request, ctx, verified).run()
-    return _run_when_verified(request, ctx, verified)
+    if request.transactional_id is None:
+        return _Produce(request, ctx, None).run()
+    verification = verify_transaction(request, ctx)
+    if isinstance(verification, VerifiedPartitions):  # the coordinator need not be asked
+        return _Produce(request, ctx, verification).run()
+    return _run_when_verified(request, ctx, verification)
 
 
 async def _run_when_verified(

@@ -204,7 +204,7 @@ class Partition:
         Epoch -1 matches any. Other negative epochs count as stale.
         """
         if current_leader_epoch != NO_LEADER_EPOCH or self.removed or self.offline:
-            self.check_epoch(current_leader_epoch)  # an append saves the call
+            self.check_epoch(current_leader_epoch)  # this test spares a Produce the call
         if self.leader_id != self.node_id:
             raise RequestError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
 

@@ -159,8 +159,13 @@ class Connection:
         try:
             if self.state is RESPONDING:
                 self._send_response()
-            if self.is_ending or self._received.size or self._is_muted:
-                self._catch_up()
+            if self._received.size:
+                self._serve_pipelined()
+            if self.state is READING:  # it waits for nothing but the client
+                if self.is_ending:
+                    self.close()
+                elif self._is_muted:
+                    self._unmute()
         except Exception as error:
             self.fail(error)
 
@@ -177,22 +182,17 @@ class Connection:
             self._enter(READING)
         return sent
 
-    def _catch_up(self) -> None:
-        """Close after `stop`. Otherwise serve the buffered requests, and then unmute the socket."""
-        requests, sent = 1, 0
-        while self.state is READING:
-            if self.is_ending:
-                self.close()
-            elif requests >= REQUESTS_A_TURN_MAX or sent >= SENT_A_TURN_BYTES_MAX:
+    def _serve_pipelined(self) -> None:
+        """Serve the buffered requests, until one is incomplete or must wait."""
+        requests, sent = 1, 0  # the one that has just got its response counts too
+        while self.state is READING and self._received.size and not self.is_ending:
+            if requests >= REQUESTS_A_TURN_MAX or sent >= SENT_A_TURN_BYTES_MAX:
                 self._pause()
-            elif not self._received.size:
-                self._unmute()
                 return
-            elif self._handle_request() is RESPONDING:
-                sent += self._send_response()
-                requests += 1
-            else:  # the request is incomplete, throttled or delayed
+            if self._handle_request() is not RESPONDING:
                 return
+            sent += self._send_response()
+            requests += 1
 
     def _enter(self, state: State) -> None:
         if state in TRANSITIONS[self.state]:
@@ -203,16 +203,15 @@ class Connection:
     # The other waits.
 
     def _wait_for_bytes(self) -> None:
-        """Read on, once there is memory for the incomplete request."""
+        """Keep the incomplete request. Stop reading if there is no memory for its rest."""
         self._received.shrink()
-        if self._received.reserve_memory(self._memory_freed):
-            self._unmute()
-        else:
+        if not self._received.reserve_memory(self._memory_freed):
             self._enter(OUT_OF_MEMORY)
             self._mute()
 
     def _memory_freed(self) -> None:
         self._enter(READING)
+        self._unmute()
         self._wait_for_bytes()
 
     def _pause(self) -> None:
@@ -242,9 +241,8 @@ class Connection:
             self._shared.readiness.remove(self._transport)
 
     def _unmute(self) -> None:
-        if self._is_muted:
-            self._is_muted = False
-            self._shared.readiness.add(self._transport, self)
+        self._is_muted = False
+        self._shared.readiness.add(self._transport, self)
 
     # The end.
 

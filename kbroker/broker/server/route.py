@@ -53,8 +53,9 @@ class Route:
             if type(result) is CoroutineType:  # the handler awaits something, as JoinGroup's does
                 return DelayedCoroutine(self._respond_later(request, ctx, result))
             delayed: DelayedOperation[Any] = result  # it waits for replicas or for records
-            encoded = delayed.then(partial(self.encode, ctx))
-            return encoded.catch(partial(self._refuse, request, ctx))
+            delayed.then(partial(self.encode, ctx))
+            delayed.catch(partial(self._refuse, request, ctx))
+            return delayed
         except Exception as error:
             return self._refuse(request, ctx, error)
 
