@@ -278,17 +278,7 @@ class Log:
         try:
             # Load the producer state before the log changes. The first operand only saves a call.
             producers = self.loaded_producers or self.producers
-            max_timestamp, offset_of_max_timestamp = header.max_timestamp, last_offset
-            try:
-                segment = self.write(
-                    batch, last_offset, max_timestamp, offset_of_max_timestamp, now_ms, may_roll
-                )
-            except OutOfDescriptors:  # nothing was written, so close idle files and retry once
-                if not self.owner.release_descriptors():
-                    raise
-                segment = self.write(
-                    batch, last_offset, max_timestamp, offset_of_max_timestamp, now_ms, may_roll
-                )
+            segment = self._write_one(batch, last_offset, header.max_timestamp, now_ms, may_roll)
             is_written = True
             if self.epochs.latest_epoch != leader_epoch:
                 self.epochs.assign(leader_epoch, first_offset, write=False)
@@ -301,6 +291,7 @@ class Log:
                 if completed is not None:
                     producers.complete_transaction(completed)
         except DiskError as error:
+            # The log survives only a full disk that has taken nothing.
             if is_written or not isinstance(error, DiskFull):
                 self.fail(error)
             elif producer_update is not None and producer_update.is_aborted:
@@ -319,6 +310,19 @@ class Log:
             self.log_start_offset,
             segment is not active_before,  # rolled
         )
+
+    def _write_one(
+        self, batch: memoryview, last_offset: int, max_timestamp: int, now_ms: int, may_roll: bool
+    ) -> LogSegment:
+        """Write one batch. If file descriptors have run out, close idle files and retry once."""
+        offset_of_max_timestamp = last_offset
+        arguments = batch, last_offset, max_timestamp, offset_of_max_timestamp, now_ms, may_roll
+        try:
+            return self.write(*arguments)
+        except OutOfDescriptors:
+            if not self.owner.release_descriptors():
+                raise
+            return self.write(*arguments)
 
     def _index_abort_marker(
         self, producer: ProducerAppendInfo, marker: BatchHeader, last_offset: int, now_ms: int

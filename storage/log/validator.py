@@ -102,7 +102,7 @@ def validate(
     now_ms: int,
     origin: Origin = Origin.CLIENT,
 ) -> ValidatedBatch:
-    """Validate the one batch in `view` for an append by CLIENT or COORDINATOR.
+    """Validate the one batch in `view` for a leader's append.
 
     Raises CorruptBatch, InvalidRecord, InvalidTimestamp, RecordTooLarge or UnsupportedCompression,
     in Kafka's order of checks. The Produce handler makes the checks that do not depend on the log,

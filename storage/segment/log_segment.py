@@ -99,8 +99,8 @@ class LogSegment:
         self._first_timestamp: int | None = None
         self._max_timestamp: tuple[int, int] | None = None
         self._is_gap_noted = False
-        # A shortcut to the last append, which most readers want: offsets above `_offset_before_tail` are
-        # at or after `_tail_position`.
+        # A shortcut to the last append, which most readers want: offsets above
+        # `_offset_before_tail` are at or after `_tail_position`.
         self._tail_position = 0
         # The size of the last append if it was one batch above walk.SCAN_BYTES, else 0.
         self._tail_batch_bytes = 0

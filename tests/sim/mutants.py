@@ -257,8 +257,8 @@ MUTANTS = [
     Mutant(
         "the high watermark is above what is flushed",
         "kbroker/broker/partitions/partition.py",
-        "if self.flushing is None:  # or when an earlier flush ends",
-        "if True:",
+        "if self._end_listeners:  # the waiting fetches of followers",
+        "self.advance_high_watermark(log.log_end_offset)\n        if self._end_listeners:",
     ),
     Mutant(
         "a fetch reads above the high watermark",

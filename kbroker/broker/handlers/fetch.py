@@ -172,7 +172,7 @@ class _DelayedFetch(DelayedOperation[FetchResponse]):
             self._is_gathering = True
             self.expire_by(trio.current_time() + GATHER_S)
 
-    def is_ready(self, *, is_expired: bool) -> bool:
+    def try_end_wait(self, *, is_expired: bool) -> bool:
         self.stop_watching()
         reader = self._reader
         reader.read()

@@ -10,6 +10,8 @@ from kbroker.storage.log.follower_append import append_assigned
 from kbroker.storage.log.truncation import increment_log_start_offset
 from kbroker.storage.record.batch import INT64_MAX
 
+from .partition import ONLY_OFFSETS
+
 if TYPE_CHECKING:
     from .partition import Partition
 
@@ -45,12 +47,12 @@ def append_fetched(
             partition.request_flush(partition)
     high_watermark = min(high_watermark, log.log_end_offset)
     if high_watermark > partition.high_watermark:
-        partition.advance(high_watermark)
+        partition.advance_high_watermark(high_watermark)
         if log.loaded_producers is not None:
             log.loaded_producers.on_high_watermark(high_watermark)
     if log_start_offset > log.log_start_offset:
         increment_log_start_offset(log, min(log_start_offset, partition.high_watermark))
-        partition.wake(0)
+        partition.wake(ONLY_OFFSETS)
 
 
 async def wait_flushed(partition: Partition) -> None:

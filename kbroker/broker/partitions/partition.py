@@ -56,6 +56,7 @@ ACKS_ALL, ACKS_LEADER, ACKS_NONE = -1, 1, 0
 logger = logging.getLogger("kbroker.partition")
 NO_LEADER_EPOCH = -1
 UNCOUNTED_BYTES = INT64_MAX  # makes listeners count the bytes themselves
+ONLY_OFFSETS = 0  # no bytes: a fetch goes on waiting, but its response will have the new offsets
 
 
 class Partition:
@@ -300,7 +301,7 @@ class Partition:
             self.begin_flush(info.first_offset)  # the high watermark moves after the flush
         elif self.followers is None:  # the only replica commits at once
             if self.flushing is None:  # or when an earlier flush ends
-                self.advance(log.log_end_offset)
+                self.advance_high_watermark(log.log_end_offset)
         else:
             self.maybe_advance_high_watermark()  # it moves only if the leader is alone in the ISR
         if self._end_listeners:  # the waiting fetches of followers
@@ -414,21 +415,22 @@ class Partition:
                 return
             end = self.followers.committed_end(end, self.isr_keeper.now_ms())
         if end > self.high_watermark:
-            self.advance(end)
+            self.advance_high_watermark(end)
 
-    def advance(self, high_watermark: int) -> None:
+    def advance_high_watermark(self, high_watermark: int) -> None:
         """Raise the high watermark, and complete the writes and fetches that waited for it."""
-        appended = high_watermark - self.high_watermark
+        has_risen = high_watermark > self.high_watermark
         self.high_watermark = high_watermark
         self.unsaved_high_watermarks[self] = None
         self._commits.release(high_watermark)
-        if appended > 0 and self._listeners:
-            # Where there are other replicas, one step may take in several appends.
+        if has_risen and self._listeners:  # the waiting fetches of consumers
+            # With other replicas, several appends may have been committed at once.
             is_alone = self.followers is None and self.is_leader
             appended_bytes = self.log.last_append_bytes if is_alone else UNCOUNTED_BYTES
             _notify(self._listeners, appended_bytes)
         if self._end_listeners:
-            _notify(self._end_listeners, 0)  # followers hear of it with the next records
+            # The followers' fetch sessions must put the new high watermark in their next response.
+            _notify(self._end_listeners, ONLY_OFFSETS)
 
     def low_watermark(self) -> int:
         """Return the lowest log start offset among the live replicas."""
@@ -525,7 +527,7 @@ class Partition:
         self._end_listeners.pop(listener, None)
 
     def wake(self, appended_bytes: int | None = None) -> None:
-        """Wake waiting fetches. None makes them respond, and 0 only signals a new log start."""
+        """Tell waiting fetches of appended bytes, or ONLY_OFFSETS. None makes them respond."""
         _notify(self._listeners, appended_bytes)
         _notify(self._end_listeners, appended_bytes)
 
@@ -539,7 +541,7 @@ class Partition:
 
     def start_moved(self) -> None:
         """Notify listeners and the fetcher that retention has advanced the log start offset."""
-        self.wake(0)
+        self.wake(ONLY_OFFSETS)
         if self.on_start_moved is not None:
             self.on_start_moved(self)
 

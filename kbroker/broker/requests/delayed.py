@@ -47,7 +47,7 @@ class DelayedOperation(Generic[T]):
     # A subclass implements these three.
 
     @abstractmethod
-    def is_ready(self, *, is_expired: bool) -> bool:
+    def try_end_wait(self, *, is_expired: bool) -> bool:
         """Stop watching and return True if the wait is over.
 
         Otherwise clear `is_due` and go on watching. With `is_expired`, that needs a later deadline.
@@ -55,7 +55,7 @@ class DelayedOperation(Generic[T]):
 
     @abstractmethod
     def on_complete(self) -> T:
-        """Build the result, once `is_ready` has returned True."""
+        """Build the result, once `try_end_wait` has returned True."""
 
     @abstractmethod
     def stop_watching(self) -> None:
@@ -93,7 +93,7 @@ class DelayedOperation(Generic[T]):
         """Set `result` and return True, unless the wait goes on. Raises an uncaught error."""
         outcome: Any  # a result or an error, which each callback may replace
         try:
-            if not self.is_ready(is_expired=is_expired):
+            if not self.try_end_wait(is_expired=is_expired):
                 return False
             outcome = self.on_complete()
         except Exception as error:
@@ -147,7 +147,7 @@ class DelayedCoroutine(DelayedOperation[T]):
         """Run the coroutine. Its errors are raised here, so `catch` does not see them."""
         self.result = await self._coroutine
 
-    def is_ready(self, *, is_expired: bool) -> bool:
+    def try_end_wait(self, *, is_expired: bool) -> bool:
         return True
 
     def on_complete(self) -> T:

@@ -67,8 +67,9 @@ class DelayedProduce(DelayedOperation[ProduceResponse | None]):
             self._done_count += 1
         return False
 
-    def is_ready(self, *, is_expired: bool) -> bool:
-        self.stop_watching()  # the watched future has its outcome, or the time is up
+    def try_end_wait(self, *, is_expired: bool) -> bool:
+        """Move on to the next future. Return True if none is left, or if the time is up."""
+        self.stop_watching()
         if not is_expired and self._watch_next_future():
             self.is_due = False
             return False

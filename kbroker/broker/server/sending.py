@@ -1,4 +1,4 @@
-"""Sends a response that takes more than one write: a long one, or one whose client reads slowly."""
+"""Writes responses. Most need one `send_some`; a long one, or a slow client, needs a `Sender`."""
 
 from __future__ import annotations
 

@@ -94,7 +94,7 @@ class DelayedOutcome(DelayedOperation[Any]):
             self.is_due, self.deadline_s = inner.is_due, inner.deadline_s
             self.on_change()
 
-    def is_ready(self, *, is_expired: bool) -> bool:
+    def try_end_wait(self, *, is_expired: bool) -> bool:
         if (inner := self._inner) is not None:
             try:
                 if not inner.try_complete(is_expired=is_expired):

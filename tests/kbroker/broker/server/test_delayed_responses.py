@@ -188,7 +188,7 @@ async def test_a_produce_that_is_committed_before_its_handler_returns_does_not_w
 
     def append_and_commit(*arguments, **options):
         if leader.partition.log_end_offset:
-            leader.partition.advance(1)
+            leader.partition.advance_high_watermark(1)
         return append(*arguments, **options)
 
     append = type(other).append_validated

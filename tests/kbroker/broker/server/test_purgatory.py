@@ -19,7 +19,7 @@ class Parked(DelayedOperation):
         self._events, self._sent = events, sent
         self.ticket = purgatory.add(self, self)
 
-    def is_ready(self, *, is_expired):
+    def try_end_wait(self, *, is_expired):
         self._is_expired = is_expired
         return True
 

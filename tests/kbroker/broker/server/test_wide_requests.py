@@ -76,7 +76,7 @@ class Ready(DelayedOperation):
         super().__init__(0)
         self._response = echo(request)
 
-    def is_ready(self, *, is_expired):
+    def try_end_wait(self, *, is_expired):
         return True
 
     def on_complete(self):
