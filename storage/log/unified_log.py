@@ -276,9 +276,11 @@ class Log:
         pack_batch_start(batch, 0, first_offset, header.length, leader_epoch)
         is_written = False
         try:
-            # Load the producer state before the log changes. The first operand only saves a call.
-            producers = self.loaded_producers or self.producers
-            segment = self._write_one(batch, last_offset, header.max_timestamp, now_ms, may_roll)
+            # The producer state is loaded on first use, which must come before the log changes.
+            producers = self.producers
+            segment = self._write_with_retry(
+                batch, last_offset, header.max_timestamp, now_ms, may_roll
+            )
             is_written = True
             if self.epochs.latest_epoch != leader_epoch:
                 self.epochs.assign(leader_epoch, first_offset, write=False)
@@ -311,7 +313,7 @@ class Log:
             segment is not active_before,  # rolled
         )
 
-    def _write_one(
+    def _write_with_retry(
         self, batch: memoryview, last_offset: int, max_timestamp: int, now_ms: int, may_roll: bool
     ) -> LogSegment:
         """Write one batch. If file descriptors have run out, close idle files and retry once."""

@@ -231,10 +231,10 @@ class LogSegment:
         self._size = position + size
         # Remember where this write lies, so that a fetch of it needs no search.
         self._tail_position = position
-        is_large = (
+        is_one_long_batch = (
             size > batch_scan.SCAN_BYTES and _LENGTH.unpack_from(batches)[0] + LOG_OVERHEAD == size
         )
-        self._tail_batch_bytes = size if is_large else 0
+        self._tail_batch_bytes = size if is_one_long_batch else 0
         self._offset_before_tail = self._last_offset
         self._last_offset = last_offset
         self.is_written = True

@@ -3,7 +3,7 @@
 A leader's high watermark follows its own log end, or the flushed part of the log if
 `flush.messages` is set, and the slowest follower that counts (`followers.py`). It stands still
 while the ISR is smaller than `min.insync.replicas`. A follower's high watermark is what its leader
-says. It moves up only in `advance`.
+says. It moves up only in `advance_high_watermark`.
 
 A Produce calls `validate`, `append_validated` and `acks_future`. The broker's own writers call
 `append`. A write's future belongs to the leadership in which it was made (`commit_queue.py`).
@@ -299,8 +299,9 @@ class Partition:
         flush_messages = log.config.flush_messages
         if flush_messages < INT64_MAX and log.unflushed_records >= flush_messages:
             self.begin_flush(info.first_offset)  # the high watermark moves after the flush
-        elif self.followers is None:  # the only replica commits at once
-            if self.flushing is None:  # or when an earlier flush ends
+        elif self.followers is None:
+            # A sole replica commits now. If a flush is pending, the end of that flush commits.
+            if self.flushing is None:
                 self.advance_high_watermark(log.log_end_offset)
         else:
             self.maybe_advance_high_watermark()  # it moves only if the leader is alone in the ISR
