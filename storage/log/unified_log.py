@@ -276,7 +276,7 @@ class Log:
         pack_batch_start(batch, 0, first_offset, header.length, leader_epoch)
         is_written = False
         try:
-            # The producer state is loaded on first use, which must come before the log changes.
+            # A batch without a producer id has not loaded this state yet. Load it before the write.
             producers = self.producers
             segment = self._write_with_retry(
                 batch, last_offset, header.max_timestamp, now_ms, may_roll

@@ -221,8 +221,9 @@ class LogSegment:
         """
         file = self._file or self.file
         # Reserve the index entry first: nothing may fail after the batches are written.
-        is_due = self._bytes_since_index_entry > self._config.index_interval_bytes
-        gets_entry = is_due and self._reserve_entry()  # most small appends save the call
+        is_index_entry_due = self._bytes_since_index_entry > self._config.index_interval_bytes
+        # `_reserve_entry` tests the same, but most small appends are spared the call.
+        gets_entry = is_index_entry_due and self._reserve_entry()
         if not self._size:
             # Create the empty time index now, or the next start would have to rebuild it.
             self.disk.open(self.path(file_names.TIME_INDEX), create=True)

@@ -341,10 +341,10 @@ class Partition:
             self.flush_soon()
         return CommitFuture(self._commits, info.last_offset)
 
-    def begin_flush(self, written_end: int) -> None:
-        """Hold back the records from `written_end` on until they are flushed."""
+    def begin_flush(self, held_from: int) -> None:
+        """Hold back the records from `held_from` on until they are flushed."""
         if self.flushing is None:
-            self.flushing = PendingFlush(written_end)
+            self.flushing = PendingFlush(held_from)
         self.request_flush(self)
 
     def log_end_future(self) -> CommitFuture:
@@ -410,7 +410,7 @@ class Partition:
 
     def maybe_advance_high_watermark(self) -> None:
         """Advance the leader's high watermark to the end of what the whole ISR has."""
-        end = self.log.log_end_offset if self.flushing is None else self.flushing.written_end
+        end = self.log.log_end_offset if self.flushing is None else self.flushing.held_from
         if self.followers is not None:
             if self._lacks_replicas(self.followers):
                 return

@@ -53,7 +53,7 @@ class Route:
             if type(result) is CoroutineType:  # the handler awaits something, as JoinGroup's does
                 return DelayedCoroutine(self._respond_later(request, ctx, result))
             delayed: DelayedOperation[Any] = result  # it waits for replicas or for records
-            # These callbacks run when it completes, and make its result a frame.
+            # Add callbacks to it, which turn its result into a frame when it completes.
             delayed.then(partial(self.encode, ctx))
             delayed.catch(partial(self._refuse, request, ctx))
             return delayed
