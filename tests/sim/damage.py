@@ -15,6 +15,7 @@ if TYPE_CHECKING:
     from random import Random
 
     from .cluster import Node
+    from .history import Replica
     from .model import Model
     from .replicas import Replicas
 
@@ -33,6 +34,7 @@ class Damages:
         self._damaged: dict[tuple[Node, str], bytes | None] = {}  # the last contents of side files
         self._older: dict[Node, dict[str, Contents]] = {}
         self._originals: dict[Node, dict[str, bytes | None]] = {}  # of files that may be refused
+        self._altered_segments: set[tuple[Node, str]] = set()  # by path
 
     def keep_copy(self, node: Node) -> None:
         """Copy a node's files, for a later damage to restore."""
@@ -78,6 +80,18 @@ class Damages:
         self._model.count(f"fault: {damage}", directory.rpartition("-")[0])
         with self._replicas.fault(node, cause, f"{DATA}/{directory}"):
             _put(node, changes)
+        if changes.get(path):
+            self._altered_segments.add((node, f"{DATA}/{path}"))
+
+    def has_left_invalid(self, replica: Replica) -> bool:
+        """Return whether a replica has invalid bytes that a fault explains.
+
+        Damage to a batch that compaction has emptied destroys no record, yet followers stop at it.
+        """
+        return any(
+            replica.destroyed or (replica.node, path) in self._altered_segments
+            for path in replica.files.invalid_segments
+        )
 
     def remove_invalid(self, node: Node, directory: str) -> None:
         """Delete a partition's directory on a stopped node, as docs/durability.md advises."""

@@ -360,7 +360,7 @@ class _Life:
         await trio.sleep(WARM_UP_S)
         for history in list(self._replicas.histories.values()):
             for replica in history.replicas.values():
-                if replica.files.invalid_from is not None and replica.destroyed:
+                if self._damages.has_left_invalid(replica):
                     replica.node.stop()
                     await replica.node.ended()
                     self._damages.remove_invalid(replica.node, replica.files.directory)

@@ -123,6 +123,15 @@ class Files:
         """Return whether compaction is replacing segments, so that their indexes may be missing."""
         return any(name.endswith(".swap") for name in self._node.disk.names(self.directory))
 
+    @property
+    def invalid_segments(self) -> list[str]:
+        """Return the paths of the segments that have a torn or corrupt batch."""
+        return [
+            f"{self.directory}/{name}"
+            for name, segment in self._segments.items()
+            if segment.invalid_from is not None
+        ]
+
     def aborted(self) -> list[Aborted]:
         """Return the entries of the transaction indexes."""
         disk = self._node.disk
