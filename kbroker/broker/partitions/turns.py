@@ -70,7 +70,7 @@ class Turns:
         self._cost += ceil(TURN_COST / items_a_turn)
 
     async def spend_time(self, turn_s: float = TIMED_TURN_S) -> None:
-        """Pause if the turn has lasted `turn_s`. Call between steps that are much shorter."""
+        """Pause if the turn has lasted `turn_s`. Call before each of many short steps."""
         if self._ends_s is not None:
             if trio.current_time() < self._ends_s:
                 return

@@ -105,6 +105,7 @@ class Loader(Generic[ShardT]):
         serve: Callable[[CoordinatedPartition[ShardT]], None],
     ) -> None:
         turns = Turns()
+        await turns.spend_time()  # starts the clock, so that the first load counts
         while True:
             partition = await queue.next()
             with partition.loading:
