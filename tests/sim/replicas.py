@@ -1,8 +1,8 @@
 """Watch the replicas of a simulated cluster, and check each partition's `History`.
 
-The checks run periodically, and before each disk call that can remove records. They take no virtual
-time and change nothing. After the faults end, every replica is in sync, and all have the same
-records, open transactions and last stable offset.
+The checks run periodically, before each disk call that can remove records, and before a new leader
+can be replaced. They take no virtual time and change nothing. After the faults end, every replica
+is in sync, and all have the same records, open transactions and last stable offset.
 """
 
 from __future__ import annotations
@@ -21,6 +21,7 @@ from .history import Cause, History
 from .jobs import at_work
 from .model import Model, Violation
 from .process import current
+from .quorum import LOG as METADATA_LOG
 from .stored import SEGMENT, SWAPPED
 
 if TYPE_CHECKING:
@@ -124,6 +125,14 @@ class Replicas(Observer):
                 for history, replica in self._on(node):
                     history.note_ready(replica)
 
+    def _check_new_leaders(self) -> None:
+        """Check the partitions that have a new leader, which may lead for less than LOOK_S."""
+        for node in self._cluster.nodes:
+            for each in node.partitions:
+                history = self.histories.get((each.topic_id, each.index))
+                if history and each.is_leader and not history.knows_leader(each.leader_epoch):
+                    self._look(history)
+
     def _check(self, key: Key, history: History, image: MetadataImage | None) -> None:
         topic = None if image is None else image.topics_by_id.get(key[0])
         if topic is not None:
@@ -166,6 +175,8 @@ class Replicas(Observer):
 
     def before_call(self, node: Node, operation: str, path: str) -> None:
         directory, _, name = path.rpartition("/")
+        if directory == METADATA_LOG and operation == "append":
+            self._check_new_leaders()
         if directory == DATA and operation == "rename":
             directory = path
         elif not _changes_segment(operation, name):

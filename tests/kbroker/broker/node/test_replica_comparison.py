@@ -1,25 +1,29 @@
 """The simulations' comparison of replicas reports differing records and transactions."""
 
-from contextlib import aclosing
+from contextlib import aclosing, nullcontext
 from random import Random
 
 import pytest
 import trio
 
+from kbroker.broker.log_dirs import cleaner
+from kbroker.storage.append_origin import Origin
 from kbroker.storage.log.truncation import increment_log_start_offset, truncate_to
 from kbroker.storage.record.batch import BatchHeader
+from kbroker.storage.record.builder import NewRecord, build_batch, build_marker
 from tests.sim.aimed_storm import create_on as create_on_brokers
 from tests.sim.clients import Context
-from tests.sim.cluster import simulate
+from tests.sim.cluster import BEGAN_MS, DATA, simulate
+from tests.sim.history import Cause
 from tests.sim.model import Model, Violation
 from tests.sim.replicas import Replicas
 from tests.sim.stored import segments_of
 from tests.sim.table import Table
 from tests.storage.logs import batch_of
 
-from .replicated import create, create_on, whole
+from .replicated import create, create_on, in_sync, led, reassign, whole
 from .retries import connect, numbered_requests, results, send
-from .several import settings
+from .several import brokers_of, settings, start
 
 
 async def write(cluster, *values):
@@ -102,5 +106,79 @@ def test_equal_logs_with_differing_transactions_are_reported(what):
         else:
             partition.high_watermark = 1
         assert f"node2 has the {what}" in Replicas(cluster).differing_transactions
+
+    simulate(story, nodes=3, settings=settings, limit_s=60)
+
+
+def observe(cluster):
+    """Return a `Replicas` that learns of the nodes' events, and makes no periodic checks."""
+    replicas = Replicas(cluster)
+    for node in cluster.nodes:
+        node.observe(replicas)
+    replicas.look()
+    return replicas
+
+
+async def stop(node):
+    node.stop()
+    await node.ended()
+
+
+def test_a_leader_that_is_replaced_between_two_periodic_checks_accounts_for_its_lost_end():
+    async def story(cluster):
+        await cluster.ready()
+        await create_on(cluster, [1])
+        await write(cluster, b"lost")
+        replicas, node = observe(cluster), cluster.node(1)
+        await stop(node)
+        with replicas.fault(node, Cause.UNNOTICED, f"{DATA}/t-0"):
+            node.disk.put(f"{DATA}/t-0/{0:020}.log", b"")
+        await start(cluster, 1)
+        await reassign(cluster, 2, [2])
+        await led(cluster, 2, by=2)
+        assert replicas.history_of(("t", 0)).has_lost
+
+    simulate(story, nodes=3, settings=brokers_of(3), limit_s=60)
+
+
+@pytest.mark.parametrize("is_commit", [False, True])
+@pytest.mark.parametrize("restarts", [False, True])
+def test_compaction_by_an_unreplicated_marker_is_reported_unless_the_replica_has_restarted(
+    restarts, is_commit, monkeypatch
+):
+    records = [NewRecord(BEGAN_MS, b"key", bytes(200))] * 2
+    batch = build_batch(
+        records, producer_id=7, producer_epoch=0, base_sequence=0, is_transactional=True
+    )
+    marker = build_marker(7, 0, is_commit=is_commit, coordinator_epoch=0, timestamp=BEGAN_MS)
+    configs = {
+        "cleanup.policy": "compact",
+        "internal.segment.bytes": str(len(batch)),
+        "min.insync.replicas": "2",
+    }
+
+    async def story(cluster):
+        await cluster.ready()
+        await create_on_brokers(Context(cluster, Model(str), trio.Event()), "t", [[1, 2]], configs)
+        await led(cluster, 1, by=1)
+        replicas, node = observe(cluster), cluster.node(1)
+        (partition,) = node.partitions
+        node.process.call(lambda: partition.append(memoryview(batch), BEGAN_MS, Origin.CLIENT))
+        await trio.sleep(2)
+        await stop(cluster.node(2))
+        await in_sync(cluster, 1, 1)
+        node.process.call(
+            lambda: partition.append(memoryview(marker), BEGAN_MS, Origin.COORDINATOR)
+        )
+        if restarts:
+            await stop(node)
+            await start(cluster, 1)
+        else:
+            monkeypatch.setattr(cleaner, "_stable_end", lambda each, _: each.high_watermark)
+        await trio.sleep(20)
+        with nullcontext() if restarts else pytest.raises(Violation, match="node1 has removed"):
+            history = replicas.history_of(("t", 0))
+            assert history.end_offset == 2
+            assert [each.offset for each in history.needed] == ([1] if is_commit else [])
 
     simulate(story, nodes=3, settings=settings, limit_s=60)
