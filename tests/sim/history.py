@@ -119,7 +119,6 @@ class Replica:
         self.unreported: set[Record] = set()  # lost during a roll, and no start has warned of them
         self.must_leave = False  # the ISR and the ELR, since it was damaged after a clean stop
         self.lacks_marker = False  # in a gap, or it may have copied a log that did
-        self.markers_at_start: set[Record] = set()  # of its node's latest process
         self.epochs = HeldEpochs()
         self.rewinds = 0  # of the partition, that `epochs` has taken into account
         self.start_offset = 0
@@ -264,7 +263,6 @@ class History:
 
     def note_start(self, replica: Replica, *, is_clean: bool) -> None:
         """Note that the replica's node starts, with or without the record of a clean stop."""
-        replica.markers_at_start = {each for each in replica.files.records if each.is_marker}
         if not is_clean:
             replica.is_suspect, replica.is_bystander = True, False
             self.forget_losses(replica)  # the start that could notice them was interrupted
@@ -379,8 +377,6 @@ class History:
             self.ever_destroyed |= misjudged
             replica.destroyed.update(dict.fromkeys(misjudged, Cause.LOST_MARKER))
             gone -= misjudged
-        if self._is_compacted and gone & self.needed:
-            self.needed -= gone & self._obsolete_since_start(replica, files.records | gone)
         if gone:
             self._count("a committed record is removed only for a reason", len(gone))
         if (lost := gone & self.needed) and not replica.is_discarded:
@@ -388,20 +384,6 @@ class History:
                 f"{replica} has removed {_span(lost)}, all committed, of {self.name} "
                 f"({self._model.kinds[self.where[0]]})"
             )
-
-    def _obsolete_since_start(self, replica: Replica, log: set[Record]) -> set[Record]:
-        """Return the records that are aborted or superseded by uncommitted `markers_at_start`.
-
-        As in Apache Kafka, a producer snapshot does not say which markers are unreplicated, so
-        after a start the cleaner can act on them. A coordinator never changes its decision.
-        """
-        obsolete = set()
-        for record, marker in markers_of(log).items():
-            is_unreplicated = self._committed.get(marker.offset) is not marker
-            if is_unreplicated and marker in replica.markers_at_start and record in self.needed:
-                older = {x for x in log if x.key == record.key and x.offset < record.offset}
-                obsolete |= {record} if marker.is_abort else older
-        return obsolete
 
     def _check_leader(self, replica: Replica, partition: Partition) -> None:
         epoch = partition.leader_epoch

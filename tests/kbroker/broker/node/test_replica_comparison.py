@@ -1,6 +1,6 @@
 """The simulations' comparison of replicas reports differing records and transactions."""
 
-from contextlib import aclosing, nullcontext
+from contextlib import aclosing
 from random import Random
 
 import pytest
@@ -142,10 +142,7 @@ def test_a_leader_that_is_replaced_between_two_periodic_checks_accounts_for_its_
 
 
 @pytest.mark.parametrize("is_commit", [False, True])
-@pytest.mark.parametrize("restarts", [False, True])
-def test_compaction_by_an_unreplicated_marker_is_reported_unless_the_replica_has_restarted(
-    restarts, is_commit, monkeypatch
-):
+def test_compaction_by_an_unreplicated_marker_is_reported(is_commit, monkeypatch):
     records = [NewRecord(BEGAN_MS, b"key", bytes(200))] * 2
     batch = build_batch(
         records, producer_id=7, producer_epoch=0, base_sequence=0, is_transactional=True
@@ -170,15 +167,9 @@ def test_compaction_by_an_unreplicated_marker_is_reported_unless_the_replica_has
         node.process.call(
             lambda: partition.append(memoryview(marker), BEGAN_MS, Origin.COORDINATOR)
         )
-        if restarts:
-            await stop(node)
-            await start(cluster, 1)
-        else:
-            monkeypatch.setattr(cleaner, "_stable_end", lambda each, _: each.high_watermark)
+        monkeypatch.setattr(cleaner, "_stable_end", lambda each, _: each.high_watermark)
         await trio.sleep(20)
-        with nullcontext() if restarts else pytest.raises(Violation, match="node1 has removed"):
-            history = replicas.history_of(("t", 0))
-            assert history.end_offset == 2
-            assert [each.offset for each in history.needed] == ([1] if is_commit else [])
+        with pytest.raises(Violation, match="node1 has removed"):
+            replicas.history_of(("t", 0))
 
     simulate(story, nodes=3, settings=settings, limit_s=60)
