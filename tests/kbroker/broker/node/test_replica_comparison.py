@@ -141,8 +141,8 @@ def test_a_leader_that_is_replaced_between_two_periodic_checks_accounts_for_its_
     simulate(story, nodes=3, settings=brokers_of(3), limit_s=60)
 
 
-@pytest.mark.parametrize("is_commit", [False, True])
-def test_compaction_by_an_unreplicated_marker_is_reported(is_commit, monkeypatch):
+async def leave_marker_unreplicated(cluster, is_commit):
+    """End a transaction that fills a compacted segment, while the only follower is stopped."""
     records = [NewRecord(BEGAN_MS, b"key", bytes(200))] * 2
     batch = build_batch(
         records, producer_id=7, producer_epoch=0, base_sequence=0, is_transactional=True
@@ -153,23 +153,43 @@ def test_compaction_by_an_unreplicated_marker_is_reported(is_commit, monkeypatch
         "internal.segment.bytes": str(len(batch)),
         "min.insync.replicas": "2",
     }
+    await cluster.ready()
+    await create_on_brokers(Context(cluster, Model(str), trio.Event()), "t", [[1, 2]], configs)
+    await led(cluster, 1, by=1)
+    replicas, node = observe(cluster), cluster.node(1)
+    (partition,) = node.partitions
+    node.process.call(lambda: partition.append(memoryview(batch), BEGAN_MS, Origin.CLIENT))
+    await trio.sleep(2)
+    await stop(cluster.node(2))
+    await in_sync(cluster, 1, 1)
+    node.process.call(lambda: partition.append(memoryview(marker), BEGAN_MS, Origin.COORDINATOR))
+    return replicas
 
+
+@pytest.mark.parametrize("is_commit", [False, True])
+def test_compaction_by_an_unreplicated_marker_is_reported(is_commit, monkeypatch):
     async def story(cluster):
-        await cluster.ready()
-        await create_on_brokers(Context(cluster, Model(str), trio.Event()), "t", [[1, 2]], configs)
-        await led(cluster, 1, by=1)
-        replicas, node = observe(cluster), cluster.node(1)
-        (partition,) = node.partitions
-        node.process.call(lambda: partition.append(memoryview(batch), BEGAN_MS, Origin.CLIENT))
-        await trio.sleep(2)
-        await stop(cluster.node(2))
-        await in_sync(cluster, 1, 1)
-        node.process.call(
-            lambda: partition.append(memoryview(marker), BEGAN_MS, Origin.COORDINATOR)
-        )
+        replicas = await leave_marker_unreplicated(cluster, is_commit)
         monkeypatch.setattr(cleaner, "_stable_end", lambda each, _: each.high_watermark)
         await trio.sleep(20)
         with pytest.raises(Violation, match="node1 has removed"):
             replicas.history_of(("t", 0))
 
     simulate(story, nodes=3, settings=settings, limit_s=60)
+
+
+@pytest.mark.parametrize("is_commit", [False, True])
+def test_after_a_restart_compaction_waits_until_the_marker_is_replicated(is_commit):
+    async def story(cluster):
+        replicas = await leave_marker_unreplicated(cluster, is_commit)
+        await stop(cluster.node(1))
+        await start(cluster, 1)
+        await trio.sleep(20)
+        (partition,) = cluster.node(1).partitions
+        assert (partition.high_watermark, partition.log.cleaned_to) == (2, None)
+        await start(cluster, 2)
+        await trio.sleep(30)
+        assert (partition.high_watermark, partition.log.cleaned_to) == (3, 2)
+        replicas.history_of(("t", 0))
+
+    simulate(story, nodes=3, settings=settings, limit_s=120)
