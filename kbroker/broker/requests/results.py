@@ -44,11 +44,12 @@ def then(result: Result, convert: Callable[[Any], Message | None]) -> Result:
     if isinstance(result, DelayedOperation):
         return result.then(convert)
     if isinstance(result, types.CoroutineType):
-        return _convert_later(result, convert)
+        return convert_later(result, convert)
     return convert(result)
 
 
-async def _convert_later(result: Awaitable[Any], convert: Callable[[Any], Any]) -> Any:
+async def convert_later(result: Awaitable[Any], convert: Callable[[Any], T]) -> T:
+    """Wait for a result, and return it converted."""
     return convert(await result)
 
 

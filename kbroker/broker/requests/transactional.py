@@ -11,8 +11,10 @@ from kbroker.storage.producer.transaction_verification import HAS_BEGUN
 from kbroker.storage.record.batch import HEADER, MAGIC, BatchHeader
 from kbroker.wire.errors import ErrorCode, RequestError
 
+from .results import convert_later
+
 if TYPE_CHECKING:
-    from collections.abc import Callable, Coroutine, Mapping
+    from collections.abc import Coroutine, Mapping
 
     from kbroker.broker.partitions.partition import Partition
     from kbroker.broker.requests.services import RequestContext
@@ -131,13 +133,7 @@ def verify_transaction(
         for data in topic.partition_data:
             if isinstance(data.records, memoryview):
                 data.records = memoryview(bytearray(data.records))
-    return _later(codes, apply_codes)  # type: ignore[arg-type]
-
-
-async def _later(
-    codes: Coroutine[Any, Any, Codes], apply_codes: Callable[[Codes], VerifiedPartitions]
-) -> VerifiedPartitions:
-    return apply_codes(await codes)
+    return convert_later(codes, apply_codes)  # type: ignore[arg-type]
 
 
 def has_transactional_batch(request: ProduceRequest) -> bool:

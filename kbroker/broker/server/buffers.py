@@ -18,11 +18,15 @@ LENT_BUFFERS_MAX = 32
 
 
 class BufferPool:
-    """A pool of equal-sized buffers. Surplus ones are left to the garbage collector."""
+    """A pool of equal-sized buffers. Surplus ones are left to the garbage collector.
 
-    __slots__ = ("_free", "lent")
+    Any connection may read into `spare`. To keep those bytes while others read, it calls `take`.
+    """
+
+    __slots__ = ("_free", "lent", "spare")
 
     def __init__(self) -> None:
+        self.spare = _new_buffer()
         self._free: deque[memoryview] = deque(maxlen=POOLED_BUFFERS_MAX)
         self.lent = 0
 
@@ -32,12 +36,14 @@ class BufferPool:
         return self.lent > LENT_BUFFERS_MAX
 
     def take(self) -> memoryview:
+        """Lend the spare buffer with its contents, and replace it."""
         self.lent += 1
-        return self._free.pop() if self._free else memoryview(bytearray(POOLED_BUFFER_BYTES))
+        taken, self.spare = self.spare, self._free.pop() if self._free else _new_buffer()
+        return taken
 
     def give_back(self, buffer: memoryview) -> None:
-        """Return an unreferenced buffer to the pool. Buffers of other sizes are ignored."""
-        if len(buffer) == POOLED_BUFFER_BYTES:
+        """Return an unreferenced buffer to the pool. Buffers that it has not lent are ignored."""
+        if len(buffer) == POOLED_BUFFER_BYTES and buffer is not self.spare:
             self.lent -= 1
             self._free.append(buffer)
 
@@ -83,3 +89,7 @@ class RequestMemory:
             again = next(iter(self._waiting))
             del self._waiting[again]
             again()
+
+
+def _new_buffer() -> memoryview:
+    return memoryview(bytearray(POOLED_BUFFER_BYTES))

@@ -204,7 +204,7 @@ class Connection:
 
     def _wait_for_bytes(self) -> None:
         """Keep the incomplete request. Stop reading if there is no memory for its rest."""
-        self._received.shrink()
+        self._received.keep()
         if not self._received.reserve_memory(self._memory_freed):
             self._enter(OUT_OF_MEMORY)
             self._mute()
@@ -217,7 +217,7 @@ class Connection:
     def _pause(self) -> None:
         """Let other connections run, and wait out the client's throttle time if it has one."""
         until_s, self.info.throttled_until_s = self.info.throttled_until_s, 0.0
-        self._received.shrink()
+        self._received.keep()
         self._wait_for(DelayedCoroutine(trio.sleep_until(until_s)), PAUSED)
 
     def _send_in_task(self, frame: ChunkedFrame) -> None:

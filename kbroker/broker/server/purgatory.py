@@ -13,7 +13,7 @@ from __future__ import annotations
 import heapq
 from collections import deque
 from functools import partial
-from typing import TYPE_CHECKING, Any, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Protocol
 
 import trio
 
@@ -30,8 +30,6 @@ if TYPE_CHECKING:
     from kbroker.broker.requests.delayed import DelayedOperation
 
     from .held_responses import Send
-
-T = TypeVar("T")
 
 # Deadlines of finished operations are dropped once they outnumber the others by this many.
 STALE_DEADLINES_MAX = 64
@@ -91,14 +89,13 @@ class Purgatory:
             with contained("giving up a delayed response"):
                 operation.stop_watching()
 
-    def call_then_complete_due(self, function: Callable[..., T], *arguments: object) -> T:
+    def call_then_complete_due(self, function: Callable[..., None], *arguments: object) -> None:
         """Call a function, such as one that handles requests, and then complete what is due."""
         self._is_serving = True
-        result = function(*arguments)
+        function(*arguments)
         if self._due:
             self._complete_due()
         self._is_serving = False
-        return result
 
     def _note_change(self, ticket: int) -> None:
         """Note that an operation is due, or has an earlier deadline."""

@@ -28,7 +28,9 @@ _unpack_size: Final = Struct(">i").unpack_from
 class ReceiveBuffer:
     """The bytes that one connection has received and not yet handled.
 
-    They are `size` bytes from `_start` on. While there are none, the buffer is back in its pool.
+    They are `size` bytes from `_start` on. Most requests arrive whole, and are handled in the
+    pool's spare buffer. So `receive` must be followed by `drop`, `keep` or `clear` before any
+    other connection reads.
     """
 
     __slots__ = ("_buffer", "_memory", "_pool", "_reserved_bytes", "_start", "size")
@@ -46,7 +48,7 @@ class ReceiveBuffer:
         if self.size:
             space = self._make_space()
         else:
-            space = self._buffer = self._pool.take()
+            space = self._buffer = self._pool.spare
         try:
             received = transport.receive_nowait(space)
         except BlockingIOError:
@@ -70,27 +72,31 @@ class ReceiveBuffer:
     def drop(self, frame: memoryview) -> None:
         """Forget the first frame, whose bytes may be overwritten from now on."""
         frame_bytes = SIZE_BYTES + len(frame)
-        if frame_bytes >= self.size:
+        if frame_bytes < self.size:
+            self._start += frame_bytes
+            self.size -= frame_bytes
+            self.keep()
+            self._release_memory()
+        elif self._buffer is self._pool.spare:  # there is nothing to give back
+            self._buffer, self.size = _NO_BUFFER, 0
+        else:
             self.clear()
-            return
-        self._start += frame_bytes
-        self.size -= frame_bytes
-        self._release_memory()
-        self.shrink()
 
     def clear(self) -> None:
         """Forget all bytes, and give back the buffer and the reserved memory."""
         self._pool.give_back(self._buffer)
         self._buffer = _NO_BUFFER
         self._start = self.size = 0
-        if self._reserved_bytes:
-            self._release_memory()
+        self._release_memory()
 
-    def shrink(self) -> None:
-        """Prepare for a wait: give back a pooled buffer if it is empty, or if such are scarce."""
+    def keep(self) -> None:
+        """Keep the bytes during a wait: in a pooled buffer, or in a copy if such are scarce."""
         if not self.size:
             self.clear()
-        elif self._pool.is_scarce and self.size < len(self._buffer) == POOLED_BUFFER_BYTES:
+            return
+        if self._buffer is self._pool.spare:
+            self._pool.take()
+        if self._pool.is_scarce and self.size < len(self._buffer) == POOLED_BUFFER_BYTES:
             self._move_to(memoryview(bytearray(self.size)))
 
     def reserve_memory(self, retry: Callable[[], None]) -> bool:

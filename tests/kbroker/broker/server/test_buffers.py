@@ -18,6 +18,7 @@ def test_returned_buffers_are_reused_up_to_the_pool_size() -> None:
         pool.give_back(each)
     assert pool.lent == 0
     again = [pool.take() for _ in lent]
+    assert all(each is not pool.spare for each in again)
     assert len({id(each) for each in again}) == len(lent)
     assert len({id(each) for each in again} & {id(each) for each in lent}) == POOLED_BUFFERS_MAX
 
