@@ -97,7 +97,7 @@ class Cleaning:
         """
         log = self.log
         sources = self._sources()
-        aborted = [each for segment in log.segments for each in segment.txn_index.records()]
+        aborted = [each for segment in log.segments for each in segment.indexes.txn.records()]
         dirty = [each for each in sources if each.end_offset > self._start_offset]
         if not dirty:
             return
@@ -292,7 +292,7 @@ class Cleaning:
                     writer.add(kept.batch, kept.max_timestamp, header.last_offset)
                     self.bytes_written += len(kept.batch)
                 while cleaner.aborted:
-                    cleaned.txn_index.append(cleaner.aborted.pop(0))
+                    cleaned.indexes.txn.append(cleaner.aborted.pop(0))
         writer.flush()
         cleaned.deactivate()
         # Retention uses the modification time for empty segments and those without timestamps.
@@ -303,7 +303,7 @@ class Cleaning:
         """Sync the cleaned segment and close its files."""
         plan = FlushPlan(self._disk, INT64_MAX, cleaned.base_offset, 0)
         plan.files.append(cleaned.file)
-        plan.paths += cleaned.index_paths()
+        plan.paths += cleaned.indexes.paths()
         plan.run()
         cleaned.is_written = False
         cleaned.release_descriptors()

@@ -211,7 +211,7 @@ class Recovery:
         A truncation also drops the segments `behind`, unless they are known to be synced.
         """
         segment.reset_indexes()
-        segment.txn_index.reset()
+        segment.indexes.txn.reset()
         end_offset = segment.base_offset
         end_position = 0
         leader_epoch = -1
@@ -224,7 +224,7 @@ class Recovery:
                 if header.magic == MAGIC and header.base_offset > end_offset:
                     self.compacted_to = behind[0].base_offset if behind else header.base_offset
                 leader_epoch = max(leader_epoch, header.leader_epoch)
-                segment.reindex(position, header)
+                segment.indexes.add_stored(position, header)
                 end_offset = header.next_offset
                 end_position = position + header.size_bytes
         except (CorruptBatch, InvalidRecord) as error:
@@ -247,7 +247,7 @@ class Recovery:
         assert self.producers is not None
         completed = self.producers.update(header, batch)
         if completed is not None:
-            self.producers.complete_transaction(completed, segment.txn_index)
+            self.producers.complete_transaction(completed, segment.indexes.txn)
 
     def _check(
         self,

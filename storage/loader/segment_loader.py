@@ -139,7 +139,7 @@ class FoundSegments:
             missing = _INDEXES.difference(present)
             defect = None
             if file_names.TXN_INDEX in present:
-                defect = segment.txn_index.defect()
+                defect = segment.indexes.txn.defect()
                 if defect is None and base_offset < recovered_from:
                     defect = self._check_witness(segment)
             elif file_names.TXN_WITNESS in present:
@@ -150,7 +150,7 @@ class FoundSegments:
                 # interrupted start would leave no sign of it.
                 defect = self._mismatch_of_aborts()
             if defect is not None:
-                logger.warning("%s: rebuilding the index: %s", segment.txn_index.path, defect)
+                logger.warning("%s: rebuilding the index: %s", segment.indexes.txn.path, defect)
                 self._suspect(segment)
             elif missing and segment.size:
                 logger.warning(
@@ -169,12 +169,12 @@ class FoundSegments:
         Call it once any recovery has run.
         """
         for segment in self._unindexed:
-            if not self._disk.exists(segment.txn_index.path):
+            if not self._disk.exists(segment.indexes.txn.path):
                 self._disk.unlink(segment.path(file_names.TXN_WITNESS))
 
     def _check_witness(self, segment: LogSegment) -> str | None:
         """Return why the transaction index is incomplete, or else ensure that its witness fits."""
-        index = segment.txn_index
+        index = segment.indexes.txn
         is_witnessed = index.is_witnessed()
         if is_witnessed:
             return None

@@ -33,7 +33,7 @@ def close(log: Log, *, sync_log_dir: bool = True) -> None:
         _finish_writing(log)
         plan = begin_flush(log)
         if active.is_written:
-            plan.paths += active.index_paths()
+            plan.paths += active.indexes.paths()
         if not sync_log_dir:
             log_dir = log.directory.log_dir
             plan.directories = [path for path in plan.directories if path != log_dir]
@@ -59,7 +59,7 @@ def close_together(logs: Sequence[Log], sync: Callable[[], None]) -> None:
         with log.offline_after_error():
             _finish_writing(log)
             # The next log may need the descriptors of these mappings.
-            log.segments.active.release_indexes()
+            log.segments.active.indexes.release()
             if log.epochs.stage(log.log_end_offset):
                 staged.append(log)
     sync()

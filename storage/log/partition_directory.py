@@ -84,7 +84,7 @@ class PartitionDirectory:
         active.deactivate()
         self._durability.sync_before_roll(active, base_offset)
         # Each mapping holds a descriptor, and is reopened on demand.
-        active.release_indexes()
+        active.indexes.release()
         segments.add(self.create_segment(base_offset, config, now_ms))
 
     def discard_segment(self, segment: LogSegment, due_ms: int) -> None:

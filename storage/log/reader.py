@@ -101,12 +101,12 @@ def aborted_transactions(
         return found
     segment = segments.floor(fetched.segment_base_offset) or segments.first
     behind = segments.after(segment)
-    upper = segment.offset_index.upper_bound(fetched.position + len(fetched.records))
+    upper = segment.indexes.offset.upper_bound(fetched.position + len(fetched.records))
     if upper is None:
         upper = end_offset if behind is None else behind.base_offset
     candidate: LogSegment | None = segment
     while candidate is not None:
-        aborted, is_complete = candidate.txn_index.collect(offset, upper)
+        aborted, is_complete = candidate.indexes.txn.collect(offset, upper)
         found += aborted
         if is_complete:
             break

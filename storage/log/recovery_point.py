@@ -99,7 +99,7 @@ class Durability:
         if base_offset <= self._checkpointed_offset and segment.is_written:
             plan = FlushPlan(self._disk, base_offset, segment.base_offset, self._truncations)
             plan.files.append(segment.file)
-            plan.paths += segment.index_paths()
+            plan.paths += segment.indexes.paths()
             plan.run()
 
     def is_roll_synced(self, base_offset: int) -> bool:
@@ -125,7 +125,7 @@ class Durability:
                 break
             # This sync is free if the segment lies below the recovery point.
             plan.files.append(segment.file)
-            plan.paths += segment.index_paths()
+            plan.paths += segment.indexes.paths()
         plan.paths += self._paths
         plan.directories += sorted(self._directories)
         self._paths = []

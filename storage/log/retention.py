@@ -64,7 +64,7 @@ def retention(
             limit = min(limit, log.log_end_offset)
         for rule in _rules(log):
             outlived = _outlived(log, rule(log, now_ms), limit)
-            if rule is _over_age and not all(segment.is_age_known for segment in outlived):
+            if rule is _over_age and not all(segment.indexes.is_age_known for segment in outlived):
                 if not (yield from _verify_ages(log, outlived)):
                     return
                 outlived = _outlived(log, rule(log, now_ms), limit)[: len(outlived)]
@@ -86,17 +86,17 @@ def _verify_ages(log: Log, segments: list[LogSegment]) -> Generator[Callable[[],
     Returns False if the log has changed meanwhile.
     """
     for segment in segments:
-        if segment.is_age_known:
+        if segment.indexes.is_age_known:
             continue
         is_wrong: list[bool] = []
         check = partial(_note, is_wrong, log.with_descriptors(segment.plan_age_check))
         if not (yield from _unchanged_by(log, check)):
             return False
         if is_wrong[0]:
-            logger.warning("%s: rebuilding the incomplete index", segment.time_index.path)
+            logger.warning("%s: rebuilding the incomplete index", segment.indexes.time.path)
             with suppress(CorruptBatch):  # the file's modification time counts then
                 segment.rebuild_indexes()
-        segment.is_age_known = True
+        segment.indexes.is_age_known = True
     return True
 
 

@@ -92,8 +92,8 @@ def _find_in_segment(
     segment: LogSegment, timestamp: int, log: Log, from_offset: int
 ) -> TimestampOffset | None:
     # No record up to the entry's offset has a larger timestamp than the entry.
-    known_offset = segment.time_index.lookup(timestamp)[1]
-    position = segment.offset_index.lookup(max(known_offset, from_offset))[1]
+    known_offset = segment.indexes.time.lookup(timestamp)[1]
+    position = segment.indexes.offset.lookup(max(known_offset, from_offset))[1]
     for at, header in segment.headers(position):
         if header.max_timestamp < timestamp or header.last_offset < from_offset:
             continue
@@ -114,8 +114,8 @@ def _limits(log: Log) -> tuple[int, int]:
 def _find_max(log: Log) -> TimestampOffset | None:
     for segment in log.segments:
         segment.check_indexes()
-    newest = max(log.segments, key=lambda segment: segment.max_timestamp_and_offset()[0])
-    _, last_offset = newest.max_timestamp_and_offset()
+    newest = max(log.segments, key=lambda segment: segment.indexes.max_timestamp_and_offset()[0])
+    _, last_offset = newest.indexes.max_timestamp_and_offset()
     found = newest.locate(last_offset)
     if found is None:
         return None

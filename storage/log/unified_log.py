@@ -274,57 +274,55 @@ class Log:
             if producer_update.is_aborted:
                 self._index_abort_marker(producer_update, header, last_offset, now_ms)
         pack_batch_start(batch, 0, first_offset, header.length, leader_epoch)
-        is_written = False
         try:
-            # A batch without a producer id has not loaded this state yet. Load it before the write.
-            producers = self.producers
-            segment = self._write_with_retry(
-                batch, last_offset, header.max_timestamp, now_ms, may_roll
-            )
-            is_written = True
+            # Loading this state after the write would replay the batch.
+            producers = self.loaded_producers or self.producers
+            segment = self._write_one(batch, last_offset, header.max_timestamp, now_ms, may_roll)
+        except RollDue:
+            raise  # nothing was written
+        except DiskFull:  # nothing was written either
+            if producer_update is not None and producer_update.is_aborted:
+                self.unindex_aborted(first_offset)
+            raise
+        except Exception as error:
+            self._fail_append(error)
+            raise
+        try:
             if self.epochs.latest_epoch != leader_epoch:
                 self.epochs.assign(leader_epoch, first_offset, write=False)
             self.log_end_offset = last_offset + 1
             self.last_append_bytes = size
             if producer_update is None:
                 producers.map_end_offset = last_offset + 1
-            else:
-                completed = producers.commit(producer_update, last_offset)
-                if completed is not None:
-                    producers.complete_transaction(completed)
-        except DiskError as error:
-            # The log survives only a full disk that has taken nothing.
-            if is_written or not isinstance(error, DiskFull):
-                self.fail(error)
-            elif producer_update is not None and producer_update.is_aborted:
-                self.unindex_aborted(first_offset)
-            raise
-        except RollDue:
-            raise  # nothing was written
+            elif (completed := producers.commit(producer_update, last_offset)) is not None:
+                producers.complete_transaction(completed)
         except Exception as error:
-            # The write may be partly done, and the next batch must not reuse its offsets.
-            self.fail(DiskError(self.directory.log_dir, f"an append ended in {error!r}"))
+            self._fail_append(error)
             raise
+        has_rolled = segment is not active_before
         return AppendInfo(
-            first_offset,
-            last_offset,
-            validated.append_time_ms,
-            self.log_start_offset,
-            segment is not active_before,  # rolled
+            first_offset, last_offset, validated.append_time_ms, self.log_start_offset, has_rolled
         )
 
-    def _write_with_retry(
+    def _write_one(
         self, batch: memoryview, last_offset: int, max_timestamp: int, now_ms: int, may_roll: bool
     ) -> LogSegment:
         """Write one batch. If file descriptors have run out, close idle files and retry once."""
-        offset_of_max_timestamp = last_offset
-        arguments = batch, last_offset, max_timestamp, offset_of_max_timestamp, now_ms, may_roll
+        offset_of_timestamp = last_offset
         try:
-            return self.write(*arguments)
+            return self.write(
+                batch, last_offset, max_timestamp, offset_of_timestamp, now_ms, may_roll
+            )
         except OutOfDescriptors:
             if not self.owner.release_descriptors():
                 raise
-            return self.write(*arguments)
+        return self.write(batch, last_offset, max_timestamp, offset_of_timestamp, now_ms, may_roll)
+
+    def _fail_append(self, error: Exception) -> None:
+        """Go offline: the batch may be in the file, and the next one must not reuse its offsets."""
+        if not isinstance(error, DiskError):
+            error = DiskError(self.directory.log_dir, f"an append ended in {error!r}")
+        self.fail(error)
 
     def _index_abort_marker(
         self, producer: ProducerAppendInfo, marker: BatchHeader, last_offset: int, now_ms: int
@@ -357,7 +355,7 @@ class Log:
                 self.config, append_bytes, max_timestamp, last_offset, now_ms
             ):
                 self._roll_or_postpone(append_bytes, last_offset, now_ms, first_offset)
-            self.segments.active.txn_index.append(*aborted)
+            self.segments.active.indexes.txn.append(*aborted)
 
     def unindex_aborted(self, first_offset: int) -> None:
         """Undo `index_aborted` from `first_offset` on, after the markers failed to append.
@@ -365,7 +363,7 @@ class Log:
         Raises DiskError on failure.
         """
         with self.offline_after_error():
-            self.segments.active.txn_index.truncate_to(first_offset)
+            self.segments.active.indexes.txn.truncate_to(first_offset)
 
     def write(
         self,
@@ -457,7 +455,7 @@ class Log:
 
         The high watermark must never decrease.
         """
-        producers = self.producers  # may load now, including completed transactions
+        producers = self.loaded_producers or self.producers  # this may add completed transactions
         producers.on_high_watermark(high_watermark)
         offset = producers.first_unstable_offset
         return offset if offset is None else max(offset, self.log_start_offset)

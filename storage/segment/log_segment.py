@@ -1,4 +1,4 @@
-"""One segment of a log: the file of record batches and its three indexes.
+"""One segment of a log: the file of record batches. `segment_indexes.py` has its indexes.
 
 Kafka's LogSegment. The base offset is a lower bound of the offsets in it. A segment opens its file,
 and reads its size and its indexes, only when they are needed. So a broker with 10,000 partitions
@@ -26,9 +26,8 @@ from kbroker.storage.record.batch import (
 
 from . import batch_scan
 from .index_checks import has_later_timestamp, index_defect
-from .offset_index import MAX_RELATIVE_OFFSET, OffsetIndex
-from .time_index import TimeIndex
-from .transaction_index import TransactionIndex
+from .offset_index import MAX_RELATIVE_OFFSET
+from .segment_indexes import SegmentIndexes
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -55,29 +54,23 @@ class LogSegment:
 
     __slots__ = (
         "_bookmarks",
-        "_bytes_since_index_entry",
         "_config",
         "_file",
         "_first_timestamp",
         "_is_gap_noted",
         "_last_offset",
-        "_max_timestamp",
         "_offset_before_tail",
         "_size",
         "_tail_batch_bytes",
         "_tail_position",
-        "are_indexes_checked",
         "base_offset",
         "created_ms",
         "directory",
         "disk",
-        "is_age_known",
+        "indexes",
         "is_written",
-        "offset_index",
         "roll_jitter_ms",
         "suffix",
-        "time_index",
-        "txn_index",
     )
 
     def __init__(
@@ -95,14 +88,12 @@ class LogSegment:
         self._config = config
         self._file: File | None = None
         self._size = -1  # not known yet
-        self._bytes_since_index_entry = 0
         self._first_timestamp: int | None = None
-        self._max_timestamp: tuple[int, int] | None = None
         self._is_gap_noted = False
         # A shortcut to the last append, which most readers want: offsets above
         # `_offset_before_tail` are at or after `_tail_position`.
         self._tail_position = 0
-        # The size of the last append if it was one batch above walk.SCAN_BYTES, else 0.
+        # The size of the last append if it was one batch above batch_scan.SCAN_BYTES, else 0.
         self._tail_batch_bytes = 0
         self._offset_before_tail = self._last_offset = INT64_MAX
         # Offset -> position, where recent readers will probably go on. All batches before the
@@ -110,21 +101,12 @@ class LogSegment:
         self._bookmarks: dict[int, int] = {}
         self.disk = disk
         self.base_offset = base_offset
-        self.are_indexes_checked = False
         self.is_written = False  # since it was opened, so closing has work to do
-        self.is_age_known = False  # whether the time index is known to have the largest timestamp
         self.created_ms = created_ms
         self.directory = directory
         self.roll_jitter_ms = roll_jitter_ms
         self.suffix = suffix
-        index_bytes = config.segment_index_bytes
-        self.offset_index = OffsetIndex(
-            disk, self.path(file_names.OFFSET_INDEX), base_offset, index_bytes
-        )
-        self.time_index = TimeIndex(
-            disk, self.path(file_names.TIME_INDEX), base_offset, index_bytes
-        )
-        self.txn_index = TransactionIndex(disk, self.path(file_names.TXN_INDEX), base_offset)
+        self.indexes = SegmentIndexes(disk, self.path, base_offset, config)
 
     def path(self, suffix: str) -> str:
         """Return the path of the segment's file with this suffix."""
@@ -141,7 +123,7 @@ class LogSegment:
                 self.disk.unlink(self.path(suffix))
         self._file = self.disk.open(self.path(file_names.LOG), create=True)
         self._size = 0
-        self.are_indexes_checked = self.is_age_known = True
+        self.indexes.are_checked = self.indexes.is_age_known = True
         if self._config.preallocate:
             self._file.reserve(self._config.segment_bytes)
             self.is_written = True  # closing must trim the preallocated space
@@ -156,7 +138,7 @@ class LogSegment:
             if self._size < 0:
                 self._size = self._file.size
             self._file.size = self._size  # the rest is only preallocated
-            if not self.are_indexes_checked:
+            if not self.indexes.are_checked:
                 self._check_indexes()
                 return self.file  # a failed rebuild closes it
         return self._file
@@ -190,7 +172,7 @@ class LogSegment:
 
     def check_indexes(self) -> None:
         """Check the indexes as the first read does, for a caller that needs only them."""
-        if not self.are_indexes_checked:
+        if not self.indexes.are_checked:
             with self.briefly_open():
                 _ = self.file
 
@@ -202,8 +184,8 @@ class LogSegment:
         """
         self.check_indexes()
         with self.briefly_open():
-            timestamp, offset = self.max_timestamp_and_offset()
-            position = self.offset_index.lookup(offset)[1]
+            timestamp, offset = self.indexes.max_timestamp_and_offset()
+            position = self.indexes.offset.lookup(offset)[1]
             file = self.file
         return partial(has_later_timestamp, file, position, self.size, self.base_offset, timestamp)
 
@@ -220,17 +202,19 @@ class LogSegment:
         the first batch that has it. Raises DiskError if the write fails, and appends nothing then.
         """
         file = self._file or self.file
-        # Reserve the index entry first: nothing may fail after the batches are written.
-        is_index_entry_due = self._bytes_since_index_entry > self._config.index_interval_bytes
-        # `_reserve_entry` tests the same, but most small appends are spared the call.
-        gets_entry = is_index_entry_due and self._reserve_entry()
+        indexes = self.indexes
+        if indexes.is_entry_due:
+            indexes.reserve_entry()  # first, because nothing may fail after the write
         if not self._size:
             # Create the empty time index now, or the next start would have to rebuild it.
             self.disk.open(self.path(file_names.TIME_INDEX), create=True)
         position = file.append(batches)
         size = len(batches)
         self._size = position + size
-        # Remember where this write lies, so that a fetch of it needs no search.
+        self.is_written = True
+        if not position:
+            self._first_timestamp = max_timestamp
+        # Remember where this write lies, so that `find` needs no search for a fetch of it.
         self._tail_position = position
         is_one_long_batch = (
             size > batch_scan.SCAN_BYTES and _LENGTH.unpack_from(batches)[0] + LOG_OVERHEAD == size
@@ -238,43 +222,8 @@ class LogSegment:
         self._tail_batch_bytes = size if is_one_long_batch else 0
         self._offset_before_tail = self._last_offset
         self._last_offset = last_offset
-        self.is_written = True
-        if not position:
-            self._first_timestamp = max_timestamp
-        self._update_indexes(
-            position, size, last_offset, max_timestamp, offset_of_max_timestamp, gets_entry
-        )
+        indexes.add(position, size, last_offset, max_timestamp, offset_of_max_timestamp)
         return position
-
-    def _reserve_entry(self) -> bool:
-        """Reserve an entry in both indexes if one is due. Return True if it was reserved.
-
-        Raises DiskError on failure.
-        """
-        return (
-            self._bytes_since_index_entry > self._config.index_interval_bytes
-            and self.offset_index.reserve()
-            and self.time_index.reserve()
-        )
-
-    def _update_indexes(
-        self,
-        position: int,
-        size: int,
-        last_offset: int,
-        max_timestamp: int,
-        offset_of_max_timestamp: int,
-        gets_entry: bool,
-    ) -> None:
-        """Account for the batches at `position`, and index them if an entry was reserved."""
-        largest = self._max_timestamp or self.max_timestamp_and_offset()
-        if max_timestamp > largest[0]:
-            largest = self._max_timestamp = (max_timestamp, offset_of_max_timestamp)
-        if gets_entry:
-            self.offset_index.append(last_offset, position)
-            self.time_index.maybe_append(*largest)
-            self._bytes_since_index_entry = 0
-        self._bytes_since_index_entry += size
 
     def fits(self, last_offset: int) -> bool:
         """Return True if the offset, relative to the base offset, fits in 31 bits."""
@@ -301,8 +250,8 @@ class LogSegment:
             if waited_ms > config.segment_ms - self.roll_jitter_ms:
                 return True
         return (
-            self.offset_index.is_full
-            or self.time_index.is_full
+            self.indexes.offset.is_full
+            or self.indexes.time.is_full
             or not 0 <= last_offset - self.base_offset <= MAX_RELATIVE_OFFSET
         )
 
@@ -323,15 +272,9 @@ class LogSegment:
             self._first_timestamp = read_header(self.file.read_at(0, HEADER)).max_timestamp
         return self._first_timestamp
 
-    def max_timestamp_and_offset(self) -> tuple[int, int]:
-        """Return the largest timestamp and its batch's last offset, or (-1, base offset)."""
-        if self._max_timestamp is None:
-            self._max_timestamp = self.time_index.last_entry()
-        return self._max_timestamp
-
     def largest_timestamp(self) -> int:
         """Return the time that retention uses: the largest timestamp, else the mtime."""
-        timestamp = self.max_timestamp_and_offset()[0]
+        timestamp = self.indexes.max_timestamp_and_offset()[0]
         return timestamp if timestamp >= 0 else self.modified_ms()
 
     def modified_ms(self) -> int:
@@ -361,7 +304,7 @@ class LogSegment:
         elif offset in self._bookmarks:
             position = self._bookmarks[offset]
         else:
-            position, ahead, ahead_end = self.offset_index.positions_around(offset, end)
+            position, ahead, ahead_end = self.indexes.offset.positions_around(offset, end)
             if position + _LARGE_BATCH_BYTES <= ahead <= end - _SEARCHED_BYTES:
                 # Each large batch has an entry, so the next entry is probably the wanted batch.
                 # If it is not cached, this takes one disk read instead of three: the header
@@ -452,15 +395,13 @@ class LogSegment:
         file = self.file
         assert file.size >= self._size
         last = None
-        for _, header in self.headers(self.offset_index.last_entry()[1]):
+        for _, header in self.headers(self.indexes.offset.last_entry()[1]):
             last = header
         return last
 
     def deactivate(self) -> None:
         """Finish writing: index the largest timestamp for retention, and trim the files."""
-        self.time_index.finish(*self.max_timestamp_and_offset())
-        self.offset_index.trim()
-        self.txn_index.seal()
+        self.indexes.finish()
         self._tail_batch_bytes = 0  # a read checks the header, which may be old by then
         if self._config.preallocate and self.disk.size(self.path(file_names.LOG)) > self.size:
             self.file.truncate(self.size)  # only if needed: retention may use the mtime
@@ -471,9 +412,7 @@ class LogSegment:
         That is `offset`, or the base offset of a batch that contained it.
         """
         found = self.locate(offset)
-        self.offset_index.truncate_to(offset)
-        self.time_index.truncate_to(offset)
-        self.txn_index.truncate_to(offset)
+        self.indexes.truncate_to(offset)
         if found is not None:
             batch = memoryview(self.file.read_at(*found))
             offset = min(offset, first_offset(batch))
@@ -481,8 +420,7 @@ class LogSegment:
         if not self._size:
             self.created_ms = now_ms
             self._first_timestamp = None
-        self._bytes_since_index_entry = 0
-        self._max_timestamp = self._scanned_max_timestamp()
+        self.indexes.rescan(self.headers)
         return offset
 
     def cut(self, position: int) -> None:
@@ -495,25 +433,13 @@ class LogSegment:
 
     def release(self) -> None:
         """Close the files without writing, after a disk failure or before deletion."""
-        self.release_indexes()
+        self.indexes.release()
         self._file = None
 
     def release_descriptors(self) -> None:
         """Close the files until their next use. Raises DiskError on failure."""
         self._file = None  # first of all: trimming the indexes needs a descriptor
-        self.offset_index.close()
-        self.time_index.close()
-        self.txn_index.release()
-
-    def release_indexes(self) -> None:
-        """Unmap the indexes; they load again when they are used."""
-        self.offset_index.release()
-        self.time_index.release()
-        self.txn_index.release()
-
-    def index_paths(self) -> list[str]:
-        """Return the paths of the indexes, which a flush must sync if they exist."""
-        return [self.offset_index.path, self.time_index.path, self.txn_index.path]
+        self.indexes.close()
 
     def rename(self, suffix: str) -> list[str]:
         """Change the files' extra suffix, such as `.deleted`, and return the new paths."""
@@ -541,21 +467,11 @@ class LogSegment:
     def _moved(self) -> None:
         if self._file is not None:
             self._file.path = self.path(file_names.LOG)
-        self.offset_index.path = self.path(file_names.OFFSET_INDEX)
-        self.time_index.path = self.path(file_names.TIME_INDEX)
-        self.txn_index.path = self.path(file_names.TXN_INDEX)
-
-    def _scanned_max_timestamp(self) -> tuple[int, int]:
-        """Find the largest timestamp from the time index and the batches after its end."""
-        largest = self.time_index.last_entry()
-        for _, header in self.headers(self.offset_index.lookup(largest[1])[1]):
-            if header.max_timestamp > largest[0]:
-                largest = (header.max_timestamp, header.last_offset)
-        return largest
+        self.indexes.update_paths(self.path)
 
     def _check_indexes(self) -> None:
         try:
-            defect = index_defect(self.file, self.offset_index, self.time_index)
+            defect = index_defect(self.file, self.indexes.offset, self.indexes.time)
         except DiskError:
             self._file = None  # so that the next use checks again
             raise
@@ -565,7 +481,7 @@ class LogSegment:
                 self.rebuild_indexes()
             except CorruptBatch as error:
                 logger.warning("%s. The segment is read without indexes", error)
-        self.are_indexes_checked = True
+        self.indexes.are_checked = True
 
     def rebuild_indexes(self) -> None:
         """Rebuild the offset and time indexes from the batch headers, and sync them.
@@ -577,9 +493,9 @@ class LogSegment:
             with self.replacing_indexes():
                 self._index_headers()
         except CorruptBatch:
-            self.disk.unlink(self.offset_index.path)
-            self.disk.unlink(self.time_index.path)
-            self.are_indexes_checked = True  # or each use would try again
+            self.disk.unlink(self.indexes.offset.path)
+            self.disk.unlink(self.indexes.time.path)
+            self.indexes.are_checked = True  # or each use would try again
             raise
 
     @contextmanager
@@ -590,17 +506,18 @@ class LogSegment:
         """
         from .index_rebuild import IndexRebuild  # a usual start does without it
 
-        indexes = (self.txn_index, self.time_index, self.offset_index)
+        indexes = (self.indexes.txn, self.indexes.time, self.indexes.offset)
         rebuild = IndexRebuild(self.disk, indexes if with_txn_index else indexes[1:])
         was_written = self.is_written
-        self.release_indexes()
+        self.indexes.release()
         try:
             rebuild.begin()
             yield
-            self.release_indexes()
+            self.indexes.release()
             rebuild.install(self.file, self.directory)
         except BaseException:
-            self.distrust_indexes()
+            self.release()
+            self.indexes.distrust()
             self.is_written = was_written
             rebuild.discard()
             raise
@@ -616,42 +533,17 @@ class LogSegment:
                     f"{self.file.path}: invalid offset {header.last_offset} at position {position}"
                 )
             last_offset = header.last_offset
-            self.reindex(position, header)
+            self.indexes.add_stored(position, header)
         self.deactivate()
 
     def reset_indexes(self) -> None:
-        """Reset both indexes for `reindex`. Old entries stay on disk until `deactivate`.
+        """Reset the indexes for their `add_stored`. Old entries stay on disk until `deactivate`.
 
         Use it within `replacing_indexes`, unless the next start repeats an interrupted rebuild.
         """
-        self.are_indexes_checked = self.is_age_known = True
         self.is_written = True
-        self.offset_index.reset()
-        if self.size or self.disk.exists(self.time_index.path):
-            self.time_index.reset()
-        self._bytes_since_index_entry = 0
-        self._max_timestamp = None
-
-    def reindex(self, position: int, header: BatchHeader) -> None:
-        """Add the batch at `position` to the indexes being rebuilt."""
-        last_offset = header.last_offset
-        # The index may fill up: appends restart the interval at each open, so they added fewer
-        # entries.
-        gets_entry = self._reserve_entry()
-        self._update_indexes(
-            position,
-            header.size_bytes,
-            last_offset,
-            header.max_timestamp,
-            last_offset,
-            gets_entry,
-        )
-
-    def distrust_indexes(self) -> None:
-        """Close the files without writing, so that the next use checks the indexes again."""
-        self.release()
-        self.are_indexes_checked = self.is_age_known = False
-        self._max_timestamp = None
+        has_time_index = self.size > 0 or self.disk.exists(self.indexes.time.path)
+        self.indexes.reset(with_time_index=has_time_index)
 
 
 def new_segment(

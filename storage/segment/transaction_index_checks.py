@@ -42,7 +42,7 @@ class AbortMarkers:
     def mismatch(self, segments: Sequence[LogSegment]) -> str | None:
         """Return why the last segment's transaction index is wrong or incomplete, or None."""
         *earlier, segment = segments
-        listed = {aborted.last_offset for aborted in segment.txn_index.records()}
+        listed = {aborted.last_offset for aborted in segment.indexes.txn.records()}
         try:
             aborts = self._scan(segment).aborts
             if surplus := listed - aborts.keys():

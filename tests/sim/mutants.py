@@ -77,9 +77,9 @@ MUTANTS = [
     Mutant(
         "recovery does not index the aborted transactions of a compacted log",
         "storage/loader/recovery.py",
-        "            self.producers.complete_transaction(completed, segment.txn_index)\n",
-        "            self.producers.complete_transaction(completed, segment.txn_index)\n"
-        "            if segment._config.compacts:\n                segment.txn_index.reset()\n",
+        "            self.producers.complete_transaction(completed, segment.indexes.txn)\n",
+        "            self.producers.complete_transaction(completed, segment.indexes.txn)\n"
+        "            if segment._config.compacts:\n                segment.indexes.txn.reset()\n",
         nodes=4,
         storm="long",
     ),
@@ -516,6 +516,13 @@ OF_DIRECTED_TESTS = [
         "min(partition.last_stable_offset, limit)",
         "min(partition.high_watermark, limit)",
         scenario="tests/kbroker/broker/log_dirs/test_cleaner_transactions.py",
+    ),
+    Mutant(
+        "the cleaner acts on the unreplicated markers below a loaded snapshot",
+        "kbroker/broker/log_dirs/cleaner.py",
+        "partition.high_watermark < partition.log.producers.loaded_snapshot_offset",
+        "False",
+        scenario="tests/kbroker/broker/node/test_replica_comparison.py",
     ),
     Mutant(
         "a partition keeps its waiters when leadership returns after skipped epochs",

@@ -89,7 +89,7 @@ def begun(
 
 def committed(log: Log) -> dict[bytes, Value]:
     """Return the last offset and value of each key, as a read_committed consumer sees them."""
-    aborted = [each for segment in log.segments for each in segment.txn_index.records()]
+    aborted = [each for segment in log.segments for each in segment.indexes.txn.records()]
     found: dict[bytes, Value] = {}
     next_offset = 0
     for batch in log.batches(0):
@@ -326,7 +326,7 @@ def test_a_marker_is_removed_only_after_its_records_are_gone_and_delete_retentio
     log.roll(NOW_MS)
     assert clean(disk, log, NOW_MS)
     assert left(log) == [0, 1, 3, 4]
-    assert [each.producer_id for each in log.segments.first.txn_index.records()] == [8]
+    assert [each.producer_id for each in log.segments.first.indexes.txn.records()] == [8]
     write(log, (b"a", b"3"))
     log.roll(NOW_MS)
     # Batches of unexpired producers are kept for their headers, so expire the producers.
@@ -341,7 +341,7 @@ def test_a_marker_is_removed_only_after_its_records_are_gone_and_delete_retentio
         log.cleaned_to = None
         assert clean(disk, log, NOW_MS + age_ms)
         assert left(log) == expected
-        indexed.append(len(log.segments.first.txn_index.records()))
+        indexed.append(len(log.segments.first.indexes.txn.records()))
     assert indexed == [1, 0, 0, 0]
 
 

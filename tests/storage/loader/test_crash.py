@@ -308,9 +308,9 @@ class World:
     def _check_indexes(self) -> None:
         for segment in self.log.segments:
             last_offsets = {position: header.last_offset for position, header in segment.headers()}
-            index = segment.offset_index
+            index = segment.indexes.offset
             assert index.defect() is None
-            assert segment.time_index.defect() is None
+            assert segment.indexes.time.defect() is None
             for position, offset in last_offsets.items():
                 at, position_found = index.lookup(offset)
                 assert at <= offset

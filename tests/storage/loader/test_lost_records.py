@@ -207,7 +207,7 @@ def half_repaired(ending, gaps=b"[[1, 4, true]]"):
 
 
 def aborted_in(log):
-    return [each[:3] for segment in log.segments for each in segment.txn_index.records()]
+    return [each[:3] for segment in log.segments for each in segment.indexes.txn.records()]
 
 
 @pytest.mark.parametrize("ending", ["stop", "kill"])

@@ -218,7 +218,7 @@ def test_an_older_transaction_index_with_as_many_entries_is_rebuilt():
     close(log)
     disk.write_file_atomic(path(0, file_names.TXN_INDEX), older)
     log = open_at(disk, clean=True, recovery_point=3)
-    assert [each.first_offset for each in log.segments.first.txn_index.records()] == [1]
+    assert [each.first_offset for each in log.segments.first.indexes.txn.records()] == [1]
 
 
 def with_older_epochs():

@@ -88,10 +88,10 @@ def test_abort_markers_that_hit_a_full_disk_on_a_follower_can_be_appended_again(
         replicate(log, fetched)
     assert not log.is_offline
     assert log.log_end_offset == 2
-    assert log.segments.active.txn_index.records() == []
+    assert log.segments.active.indexes.txn.records() == []
     replicate(log, fetched)
     aborted = [AbortedTransaction(7, 0, 3, 2), AbortedTransaction(8, 2, 4, 5)]
-    assert log.segments.active.txn_index.records() == aborted
+    assert log.segments.active.indexes.txn.records() == aborted
     assert log.first_unstable_offset(5) is None
 
 
@@ -126,11 +126,11 @@ def test_a_follower_builds_the_same_transaction_index_as_recovery(
         if batches:
             replicate(log, memoryview(b"".join(batches[:count])))
             del batches[:count]
-    indexed = [each for segment in log.segments for each in segment.txn_index.records()]
+    indexed = [each for segment in log.segments for each in segment.indexes.txn.records()]
     disk.process_ended()
     recovered = open_at(disk, recovery_point=0)
     assert indexed == [
-        each for segment in recovered.segments for each in segment.txn_index.records()
+        each for segment in recovered.segments for each in segment.indexes.txn.records()
     ]
     assert len(indexed) <= sum(is_end for _, is_end in steps)
 

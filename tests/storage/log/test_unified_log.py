@@ -462,7 +462,7 @@ def test_an_abort_marker_that_fails_for_lack_of_descriptors_is_indexed_once_on_r
         append_batch(log, abort_of(7), leader_epoch=0, now_ms=NOW_MS, origin=Origin.COORDINATOR)
     disk.forget_failures()
     append_batch(log, abort_of(7), leader_epoch=0, now_ms=NOW_MS, origin=Origin.COORDINATOR)
-    assert log.segments.active.txn_index.records() == [AbortedTransaction(7, 0, 1, 2)]
+    assert log.segments.active.indexes.txn.records() == [AbortedTransaction(7, 0, 1, 2)]
 
 
 @pytest.mark.parametrize("file", [file_names.TXN_INDEX, file_names.LOG])
@@ -476,10 +476,10 @@ def test_an_abort_marker_that_hits_a_full_disk_changes_neither_log_nor_index(fil
         append_batch(log, abort_of(7), leader_epoch=0, now_ms=NOW_MS, origin=Origin.COORDINATOR)
     assert not log.is_offline
     assert log.log_end_offset == 2
-    assert log.segments.active.txn_index.records() == []
+    assert log.segments.active.indexes.txn.records() == []
     assert log.first_unstable_offset(2) == 0
     append_batch(log, abort_of(7), leader_epoch=0, now_ms=NOW_MS, origin=Origin.COORDINATOR)
-    assert log.segments.active.txn_index.records() == [AbortedTransaction(7, 0, 2, 3)]
+    assert log.segments.active.indexes.txn.records() == [AbortedTransaction(7, 0, 2, 3)]
     assert log.first_unstable_offset(3) is None
 
 
@@ -494,7 +494,7 @@ def test_an_abort_marker_that_rolls_the_segment_reports_the_roll() -> None:
     disk.fail_next("create", errno.EMFILE, file_names.LOG)
     info = append_batch(log, abort_of(7), leader_epoch=0, now_ms=NOW_MS, origin=Origin.COORDINATOR)
     assert info.rolled
-    assert log.segments.active.txn_index.records() == [AbortedTransaction(7, 0, 1, 2)]
+    assert log.segments.active.indexes.txn.records() == [AbortedTransaction(7, 0, 1, 2)]
 
 
 def test_a_read_lists_the_aborted_transactions_that_overlap_its_range() -> None:

@@ -181,7 +181,7 @@ def test_a_segment_that_turns_out_to_have_no_aborted_records_is_read_by_only_one
 @pytest.mark.parametrize("use", ["read", "append", "truncate"])
 def test_a_transaction_index_that_is_deleted_in_use_is_an_error_until_the_next_start(use):
     disk = closed()
-    index = start(disk, clean=True).segments.active.txn_index
+    index = start(disk, clean=True).segments.active.indexes.txn
     (aborted,) = index.records()
     disk.unlink(index.path)
     if use == "read":
@@ -203,7 +203,7 @@ def test_a_start_drops_an_aborted_transaction_whose_marker_a_killed_recovery_cut
     disk.unlink(path(4, file_names.OFFSET_INDEX))
     disk.open(path(4, file_names.LOG)).truncate(len(batch_of()) * batches_left)
     log = start(disk, clean=False)
-    assert [len(segment.txn_index.records()) for segment in log.segments] == [1, 0, 1]
+    assert [len(segment.indexes.txn.records()) for segment in log.segments] == [1, 0, 1]
 
 
 @pytest.mark.parametrize("is_commit", [False, True])
@@ -299,7 +299,7 @@ def test_a_rebuild_that_meets_a_damaged_batch_leaves_the_segment_to_the_next_sta
     close(log)
     log = start_and_read(disk, clean=True)
     assert base_offsets(log) == [0, 4, 8]
-    assert log.segments.first.max_timestamp_and_offset() == (NOW_MS + 1, 1)
+    assert log.segments.first.indexes.max_timestamp_and_offset() == (NOW_MS + 1, 1)
 
 
 @pytest.mark.parametrize("offset", [-1, 0, 1 << 40])

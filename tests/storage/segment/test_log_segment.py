@@ -42,7 +42,7 @@ def reopened(disk: SimDisk) -> LogSegment:
 def test_batches_are_located_by_any_offset_they_hold() -> None:
     segment = new_segment(new_disk())
     places = [(offset, put(segment, offset, 5)) for offset in range(100, 200, 5)]
-    assert segment.offset_index.entries > 3
+    assert segment.indexes.offset.entries > 3
     for base_offset, position in places:
         for offset in range(base_offset, base_offset + 5):
             found = segment.locate(offset)
@@ -123,11 +123,11 @@ def test_lookups_match_a_scan_after_random_appends_and_truncations(seed: int) ->
 def test_index_entries_hold_the_position_and_last_offset_of_a_batch() -> None:
     segment = new_segment(new_disk())
     places = {put(segment, offset, 5): offset + 4 for offset in range(100, 200, 5)}
-    for slot in range(segment.offset_index.entries):
-        offset, position = segment.offset_index.lookup(100 + 5 * 20)
+    for slot in range(segment.indexes.offset.entries):
+        offset, position = segment.indexes.offset.lookup(100 + 5 * 20)
         assert places[position] == offset
-        segment.offset_index.truncate_to(offset)
-        assert segment.offset_index.entries < 20 - slot
+        segment.indexes.offset.truncate_to(offset)
+        assert segment.indexes.offset.entries < 20 - slot
 
 
 def test_batches_larger_than_the_read_buffer_are_returned_whole() -> None:
@@ -222,7 +222,7 @@ def test_the_largest_timestamp_survives_closing_and_reopening_a_segment() -> Non
     segment.deactivate()
     segment.release()
     again = reopened(disk)
-    assert again.max_timestamp_and_offset() == (NOW_MS + 50, 101)
+    assert again.indexes.max_timestamp_and_offset() == (NOW_MS + 50, 101)
     assert again.largest_timestamp() == NOW_MS + 50
     assert again.first_timestamp() == NOW_MS
     assert disk.size(again.path(file_names.TIME_INDEX)) == 12
@@ -234,7 +234,7 @@ def test_timestamp_0_is_a_valid_largest_timestamp() -> None:
     put(segment, 100, timestamp=0)
     segment.deactivate()
     segment.release()
-    assert reopened(disk).max_timestamp_and_offset() == (0, 100)
+    assert reopened(disk).indexes.max_timestamp_and_offset() == (0, 100)
     assert reopened(disk).largest_timestamp() == 0
 
 
@@ -273,7 +273,7 @@ def test_truncation_removes_the_whole_batch_that_contains_the_offset() -> None:
     assert segment.truncate_to(127, NOW_MS) == 125
     assert size - segment.size == 5 * len(batch_of(5))
     assert segment.next_offset() == 125
-    assert segment.max_timestamp_and_offset() == (NOW_MS + 120, 124)
+    assert segment.indexes.max_timestamp_and_offset() == (NOW_MS + 120, 124)
     put(segment, 125, 5)
     assert [header.base_offset for _, header in segment.headers()] == list(range(100, 130, 5))
 
@@ -285,7 +285,7 @@ def test_truncating_to_the_base_offset_resets_the_segment() -> None:
     assert segment.size == 0
     assert segment.first_timestamp() is None
     assert segment.created_ms == NOW_MS + 77
-    assert segment.max_timestamp_and_offset() == (-1, 100)
+    assert segment.indexes.max_timestamp_and_offset() == (-1, 100)
 
 
 @pytest.mark.parametrize("damage", [b"123", b"\xff" * 8, b"\0\0\0\1\x7f\0\0\0"])
@@ -310,14 +310,14 @@ def test_a_rebuild_that_fails_is_repeated_before_the_damaged_indexes_are_used() 
         put(segment, offset)
     segment.deactivate()
     segment.release()
-    good, found = disk.read_file(segment.offset_index.path), reopened(disk).locate(130)
-    disk.open(segment.offset_index.path).append(b"\xff" * 8)
+    good, found = disk.read_file(segment.indexes.offset.path), reopened(disk).locate(130)
+    disk.open(segment.indexes.offset.path).append(b"\xff" * 8)
     again = reopened(disk)
     disk.fail_next("read_at")
     with pytest.raises(DiskError):
         again.locate(130)
     assert again.locate(130) == found
-    assert disk.read_file(again.offset_index.path) == good
+    assert disk.read_file(again.indexes.offset.path) == good
 
 
 def test_a_check_of_the_indexes_that_lacks_a_descriptor_is_repeated() -> None:
@@ -328,7 +328,7 @@ def test_a_check_of_the_indexes_that_lacks_a_descriptor_is_repeated() -> None:
     segment.deactivate()
     segment.release()
     found = reopened(disk).locate(130)
-    disk.open(segment.offset_index.path).append(b"\xff" * 8)
+    disk.open(segment.indexes.offset.path).append(b"\xff" * 8)
     again = reopened(disk)
     disk.fail_next("open", errno.EMFILE, file_names.OFFSET_INDEX)
     with pytest.raises(DiskError):

@@ -84,7 +84,7 @@ def test_a_late_marker_does_not_end_the_records_of_the_next_transaction(is_commi
         aborted = [
             (each.first_offset, each.last_offset)
             for segment in partition.log.segments
-            for each in segment.txn_index.records()
+            for each in segment.indexes.txn.records()
         ]
         assert aborted == [(0, 1) if is_commit else (2, 3)]
         assert partition.last_stable_offset == 4

@@ -153,7 +153,7 @@ async def test_a_follower_append_without_a_free_descriptor_closes_other_files(
     fetched = batch_of(producer_id=7, sequence=0, is_transactional=True), abort_of(7, base_offset=1)
     append_fetched(follower, memoryview(b"".join(fetched)), 1, 0, NOW_MS)
     assert follower.log_end_offset == 2
-    assert len(follower.log.segments.active.txn_index.records()) == 1
+    assert len(follower.log.segments.active.indexes.txn.records()) == 1
     assert not other.log.segments.active.is_open
 
 

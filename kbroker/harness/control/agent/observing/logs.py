@@ -41,7 +41,7 @@ def look_up(services: Services, place: Place, start: int, end: int) -> Any:
 def _batches(log: Log, start: int, end: int) -> list[tuple[int, int, int, bool]]:
     aborted: dict[int, list[range]] = {}
     for segment in log.segments.from_offset(start):
-        found, is_complete = segment.txn_index.collect(start, end)
+        found, is_complete = segment.indexes.txn.collect(start, end)
         for each in found:
             aborted.setdefault(each.producer_id, []).append(
                 range(each.first_offset, each.last_offset)
