@@ -302,12 +302,19 @@ async def test_a_stopped_connection_does_not_serve_the_requests_that_it_has_buff
 
 @pytest.mark.parametrize("count", [1, 2])
 async def test_requests_that_arrive_while_a_connection_is_throttled_wait(
-    harness: Harness, autojump_clock: trio.testing.MockClock, count: int
+    nursery: trio.Nursery, autojump_clock: trio.testing.MockClock, count: int
 ) -> None:
+    """Another connection reads meanwhile, and must not overwrite them."""
+    buffers = BufferPool()
+    harness, other = Harness(buffers), Harness(buffers)
+    nursery.start_soon(harness.run)
+    nursery.start_soon(other.run)
     await trio.testing.wait_all_tasks_blocked()
     until_s = harness.connection.info.throttled_until_s = trio.current_time() + 5
     await harness.stream.send_all(b"".join(framed(produce(), 9, i) for i in range(count)))
     await trio.sleep(4)
+    await other.send(produce(), 9, 77)
+    assert await other.next_correlation_id() == 77
     assert harness.seen == []
     assert [await harness.next_correlation_id() for _ in range(count)] == list(range(count))
     assert trio.current_time() == until_s
