@@ -556,9 +556,9 @@ def test_changing_the_base_offset_keeps_the_crc_valid() -> None:
     assert log.log_end_offset == 12346
 
 
-@pytest.mark.parametrize("is_written", [False, True])
+@pytest.mark.parametrize("when", ["before the write", "in the write", "after the write"])
 def test_an_unexpected_exception_during_an_append_takes_the_log_offline(
-    monkeypatch: pytest.MonkeyPatch, is_written: bool
+    monkeypatch: pytest.MonkeyPatch, when: str
 ) -> None:
     """Otherwise the next batch could follow an untracked one with the same offset."""
     disk = new_disk()
@@ -566,19 +566,24 @@ def test_an_unexpected_exception_during_an_append_takes_the_log_offline(
     append(log)
     write = SimFile.append
 
+    def fail(*_: object) -> int:
+        raise MemoryError
+
     def write_and_fail(file: SimFile, chunk: bytes) -> int:
-        if is_written:
-            write(file, chunk)
+        write(file, chunk)
         raise MemoryError
 
     with monkeypatch.context() as patched:
-        patched.setattr(SimFile, "append", write_and_fail)
+        if when == "after the write":
+            patched.setattr(log.producers, "commit", fail)
+        else:
+            patched.setattr(SimFile, "append", write_and_fail if when == "in the write" else fail)
         with pytest.raises(MemoryError):
-            append(log)
+            append(log, producer_id=7, sequence=0)
     assert log.is_offline
     with pytest.raises(DiskError):
         append(log)
     again = open_at(disk)
     append(again)
-    expected = [0, 1, 2] if is_written else [0, 1]
+    expected = [0, 1] if when == "before the write" else [0, 1, 2]
     assert [BatchHeader(batch).base_offset for batch in again.batches(0)] == expected
