@@ -68,9 +68,10 @@ class ProducerState:
         """
         self.expiration_ms = expiration_ms
         self.map_end_offset = 0
-        # A snapshot does not say which of its completed transactions have unreplicated markers. So
-        # `first_unstable_offset` may be too high until the high watermark has reached this offset.
-        self.loaded_snapshot_offset = 0
+        # The offset of the loaded snapshot, or 0 if none of its producers has ended a transaction.
+        # It does not say which markers are unreplicated, so `first_unstable_offset` may be too high
+        # until the high watermark has reached this offset.
+        self.loaded_markers_end_offset = 0
         self.snapshots = SnapshotFiles(disk, directory, names)
         self._producers: dict[int, ProducerStateEntry] = {}
         # First offset -> producer id, ascending by offset, as transactions start at the log's end.
@@ -398,7 +399,8 @@ class ProducerState:
                 continue
             self._load(entries, now_ms)
             self.map_end_offset = self._last_snapshot_offset = offset
-            self.loaded_snapshot_offset = offset
+            if any(each.coordinator_epoch >= 0 for each in self._producers.values()):
+                self.loaded_markers_end_offset = offset
             return
         self.map_end_offset = self._last_snapshot_offset = base_offset
         if base_offset:
@@ -446,7 +448,7 @@ class ProducerState:
         self._changed.clear()
         self._ongoing.clear()
         self._unreplicated.clear()
-        self.loaded_snapshot_offset = 0
+        self.loaded_markers_end_offset = 0
         self._verifications.clear()
         self._oldest_timestamp = _NEVER
 

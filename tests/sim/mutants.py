@@ -520,7 +520,7 @@ OF_DIRECTED_TESTS = [
     Mutant(
         "the cleaner acts on the unreplicated markers below a loaded snapshot",
         "kbroker/broker/log_dirs/cleaner.py",
-        "partition.high_watermark < partition.log.producers.loaded_snapshot_offset",
+        "partition.high_watermark < partition.log.producers.loaded_markers_end_offset",
         "False",
         scenario="tests/kbroker/broker/node/test_replica_comparison.py",
     ),

@@ -316,6 +316,6 @@ def _stable_part(partition: Partition, now_ms: int, limit: int) -> DirtyPart | N
 
 def _stable_end(partition: Partition, limit: int) -> int:
     """Return an offset up to `limit`, below which every transaction has a committed marker."""
-    if partition.high_watermark < partition.log.producers.loaded_snapshot_offset:
+    if partition.high_watermark < partition.log.producers.loaded_markers_end_offset:
         return partition.log_start_offset  # Kafka does not wait here
     return min(partition.last_stable_offset, limit)

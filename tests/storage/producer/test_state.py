@@ -444,13 +444,29 @@ def test_truncation_drops_later_snapshots(disk: SimDisk, state: ProducerState) -
         state.take_snapshot()
     state.truncate_and_reload(2, 3, 0)
     assert state.snapshots.offsets == (2, 3)
-    assert state.map_end_offset == state.loaded_snapshot_offset == 3
+    assert state.map_end_offset == 3
     append(state, data_batch(3))
     state.truncate_fully_and_start_at(50)
     assert state.map_end_offset == 50
     assert not state.snapshots.offsets
     assert not state.producers
     assert disk.list_dir("/log") == []
+
+
+def test_markers_are_in_doubt_only_below_a_loaded_snapshot_that_follows_one(
+    state: ProducerState,
+) -> None:
+    append(state, data_batch(0))
+    state.take_snapshot()
+    append(state, data_batch(0, producer_id=8, transactional=True))
+    append(state, marker(producer_id=8))
+    state.take_snapshot()
+    append(state, data_batch(1))
+    assert state.loaded_markers_end_offset == 0
+    state.truncate_and_reload(0, 3, 0)
+    assert (state.map_end_offset, state.loaded_markers_end_offset) == (3, 3)
+    state.truncate_and_reload(0, 1, 0)
+    assert (state.map_end_offset, state.loaded_markers_end_offset) == (1, 0)
 
 
 def test_truncation_drops_transactions_after_the_truncation_point(state: ProducerState) -> None:
@@ -468,7 +484,6 @@ def test_truncation_drops_transactions_after_the_truncation_point(state: Produce
     append(state, marker(producer_id=8))
     state.truncate_and_reload(0, 2, 0)
     assert state.map_end_offset == 0
-    assert state.loaded_snapshot_offset == 0  # or compaction would wait for a snapshot that is gone
     assert (state.first_unstable_offset, first_open_offset(state)) == (None, None)
 
 
