@@ -275,8 +275,7 @@ class Log:
                 self._index_abort_marker(producer_update, header, last_offset, now_ms)
         pack_batch_start(batch, 0, first_offset, header.length, leader_epoch)
         try:
-            # Loading this state after the write would replay the batch.
-            producers = self.loaded_producers or self.producers
+            producers = self.producers  # if it were loaded after the write, it would have the batch
             segment = self._write_one(batch, last_offset, header.max_timestamp, now_ms, may_roll)
         except RollDue:
             raise  # nothing was written
@@ -455,7 +454,7 @@ class Log:
 
         The high watermark must never decrease.
         """
-        producers = self.loaded_producers or self.producers  # this may add completed transactions
+        producers = self.producers  # may load now, including completed transactions
         producers.on_high_watermark(high_watermark)
         offset = producers.first_unstable_offset
         return offset if offset is None else max(offset, self.log_start_offset)

@@ -214,7 +214,8 @@ class LogSegment:
         self.is_written = True
         if not position:
             self._first_timestamp = max_timestamp
-        # Remember where this write lies, so that `find` needs no search for a fetch of it.
+        indexes.add(position, size, last_offset, max_timestamp, offset_of_max_timestamp)
+        # The rest only spares `find` a search, since most fetches want the latest append.
         self._tail_position = position
         is_one_long_batch = (
             size > batch_scan.SCAN_BYTES and _LENGTH.unpack_from(batches)[0] + LOG_OVERHEAD == size
@@ -222,7 +223,6 @@ class LogSegment:
         self._tail_batch_bytes = size if is_one_long_batch else 0
         self._offset_before_tail = self._last_offset
         self._last_offset = last_offset
-        indexes.add(position, size, last_offset, max_timestamp, offset_of_max_timestamp)
         return position
 
     def fits(self, last_offset: int) -> bool:

@@ -57,7 +57,8 @@ class SegmentIndexes:
 
         A full index gets no entry. Only a rebuild can meet one, because an append rolls first.
         """
-        self.is_entry_due = self.offset.reserve() and self.time.reserve()
+        if not (self.offset.reserve() and self.time.reserve()):
+            self.is_entry_due = False
 
     def add(
         self,

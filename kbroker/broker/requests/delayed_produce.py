@@ -68,7 +68,10 @@ class DelayedProduce(DelayedOperation[ProduceResponse | None]):
         return False
 
     def try_end_wait(self, *, is_expired: bool) -> bool:
-        """Move on to the next future. Return True if none is left, or if the time is up."""
+        """Move on to the next future. Return True if none is left, or if the time is up.
+
+        The purgatory calls this at the deadline, or after a future's `wake` has set `is_due`.
+        """
         self.stop_watching()
         if not is_expired and self._watch_next_future():
             self.is_due = False

@@ -90,7 +90,8 @@ class Dispatcher:
         except ProtocolError as error:
             raise CloseConnection(f"malformed request header: {error}") from error
         key, version, correlation_id, client_id, body_position = header
-        routes = self._routes_with_quotas if self.services.image.kept.quotas else self._routes
+        cluster_quotas = self.services.image.kept.quotas
+        routes = self._routes_with_quotas if cluster_quotas else self._routes
         route = routes.get((key, version)) or self._add_route(routes, key, version)
         ctx = RequestContext(
             self.services,

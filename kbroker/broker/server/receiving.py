@@ -28,9 +28,12 @@ _unpack_size: Final = Struct(">i").unpack_from
 class ReceiveBuffer:
     """The bytes that one connection has received and not yet handled.
 
-    They are `size` bytes from `_start` on. Most requests arrive whole, and are handled in the
-    pool's spare buffer. So `receive` must be followed by `drop`, `keep` or `clear` before any
-    other connection reads.
+    They are `size` bytes from `_start` on, in one of three kinds of buffer:
+
+    - The pool's spare one, which all connections share. Most requests are handled there. So
+      `receive` must be followed by `drop`, `keep` or `clear` before another connection reads.
+    - One that the pool has lent, for bytes that must wait.
+    - One of its own, for a larger frame or while the pool's are scarce.
     """
 
     __slots__ = ("_buffer", "_memory", "_pool", "_reserved_bytes", "_start", "size")
@@ -95,7 +98,7 @@ class ReceiveBuffer:
             self.clear()
             return
         if self._buffer is self._pool.spare:
-            self._pool.take()
+            self._buffer = self._pool.take()  # the same buffer, but no longer shared
         if self._pool.is_scarce and self.size < len(self._buffer) == POOLED_BUFFER_BYTES:
             self._move_to(memoryview(bytearray(self.size)))
 
