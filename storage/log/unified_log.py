@@ -275,7 +275,9 @@ class Log:
                 self._index_abort_marker(producer_update, header, last_offset, now_ms)
         pack_batch_start(batch, 0, first_offset, header.length, leader_epoch)
         try:
-            producers = self.producers  # if it were loaded after the write, it would have the batch
+            # A batch without a producer id has not loaded this state yet. Loading replays the log,
+            # so it must come before the write.
+            producers = self.producers
             segment = self._write_one(batch, last_offset, header.max_timestamp, now_ms, may_roll)
         except RollDue:
             raise  # nothing was written

@@ -109,6 +109,7 @@ def validate(
     and passes a `view` of exactly one batch.
     """
     size = len(view)
+    # The next two tests never hold for a Produce. They guard against the broker's own writers.
     if size < HEADER:
         view = _only_batch(view)
     header = BatchHeader(view)

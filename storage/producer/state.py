@@ -132,6 +132,8 @@ class ProducerState:
         is_transactional = header.attributes & TRANSACTIONAL_MASK != 0
         if entry is not None and origin is not Origin.REPLICATION:
             current_epoch = entry.producer_epoch
+            if epoch < current_epoch:
+                raise old_epoch(header.producer_id, epoch, current_epoch)
             if origin is Origin.CLIENT:
                 if epoch == current_epoch:
                     for appended in entry.batches:
@@ -142,12 +144,8 @@ class ProducerState:
                             return Duplicate(
                                 appended.first_offset, appended.last_offset, appended.timestamp
                             )
-                elif epoch < current_epoch:
-                    raise old_epoch(header.producer_id, epoch, current_epoch)
-                if not is_transactional:
+                if not is_transactional:  # else it is checked below, after the verification
                     check_sequence(entry, header)
-            elif epoch < current_epoch:
-                raise old_epoch(header.producer_id, epoch, current_epoch)
             if entry.current_transaction_first_offset is not None and not is_transactional:
                 raise InvalidTransactionState(
                     f"expected a transactional write from producer {header.producer_id}"
@@ -179,7 +177,7 @@ class ProducerState:
         entry = prepared.entry
         if entry is None:
             entry = self._producers[producer_id] = ProducerStateEntry(producer_id)
-        if entry.encoded is not None:
+        if entry.encoded is not None:  # this is its first change since it was encoded
             self._note_changed(entry)
         batches = entry.batches
         if entry.producer_epoch != prepared.producer_epoch:
