@@ -7,7 +7,7 @@ from pathlib import Path
 
 from kbroker.broker.node import strictness
 from kbroker.broker.server import address_quotas, tls
-from kbroker.client.json_input import VALUE_CHARACTERS_MAX
+from kbroker.client.record_json.input import VALUE_CHARACTERS_MAX
 from kbroker.common.text import count_text
 from kbroker.common.text_files import FILE_BYTES_MAX
 from kbroker.controller.quota_entities import ACCOUNT_NAME_LENGTH_MAX, ACCOUNTS_MAX

@@ -61,7 +61,7 @@ SEAMS = {
     "kbroker/common/network/binding.py": {"socket"},  # for that transport
     "kbroker/common/network/reserved_port.py": {"socket"},  # likewise
     "kbroker/common/network/connection_info.py": {"socket"},  # only formats an address
-    "kbroker/client/json_records.py": {"datetime"},  # only parses a time
+    "kbroker/client/record_json/forms.py": {"datetime"},  # only parses a time
     "storage/checkpoint/leader_epoch_cache.py": {"threading"},
     "storage/log_dir/offset_checkpoints.py": {"threading"},
     # Locks, and a sleep that is replaced.

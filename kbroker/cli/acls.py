@@ -16,7 +16,7 @@ from kbroker.cli.shared.output import (
     print_table,
 )
 from kbroker.cli.shared.remote import add_bootstrap, with_cluster
-from kbroker.client.acls import acl_fields, code_text, create_acls, delete_acls, list_acls
+from kbroker.client.admin.acls import acl_fields, code_text, create_acls, delete_acls, list_acls
 from kbroker.common.inputs import UserError
 from kbroker.common.security.acl import (
     CLUSTER_NAME,

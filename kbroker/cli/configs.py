@@ -14,7 +14,7 @@ from kbroker.cli.shared.output import (
     print_table,
 )
 from kbroker.cli.shared.remote import add_bootstrap, with_cluster
-from kbroker.client.configs import (
+from kbroker.client.admin.configs import (
     Change,
     Resource,
     alter_configs,
@@ -31,8 +31,8 @@ if TYPE_CHECKING:
     import argparse
 
     from kbroker.cli.shared.output import Json
+    from kbroker.client.admin.configs import Config
     from kbroker.client.cluster import Cluster
-    from kbroker.client.configs import Config
 
 TYPES = {kind.name.lower().replace("_", "-"): kind for kind in ResourceType}
 _OPERATIONS = {

@@ -14,7 +14,7 @@ from kbroker.cli.shared.remote import add_bootstrap, with_cluster
 from kbroker.cli.shared.times import TIME_FORMS, parse_time_ms
 from kbroker.client.errors import BrokerError, ClientError, is_retriable
 from kbroker.client.group_member import PARTITIONS_EVERY_S, joined
-from kbroker.client.records import BEGINNING, END, Isolation, Reader, offsets_for
+from kbroker.client.records.reading import BEGINNING, END, Isolation, Reader, offsets_for
 from kbroker.common.inputs import UserError
 from kbroker.common.text import count_text
 from kbroker.wire.errors import ErrorCode
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
     from kbroker.client.cluster import Cluster, Topic, TopicPartition
-    from kbroker.client.records import ConsumedRecord
+    from kbroker.client.records.reading import ConsumedRecord
 
 WAIT_S = 0.5  # how long a fetch waits; also how late a rebalance or --timeout may be noticed
 LEADER_EVERY_S = 1.0  # how often to recheck a partition that started without a leader

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from kbroker.client.json_records import parse_json
+from kbroker.client.record_json.forms import parse_json
 from kbroker.harness.control.operations import OPERATIONS
 
 from .shared.arguments import add_action, add_actions

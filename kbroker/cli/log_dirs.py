@@ -19,9 +19,9 @@ from kbroker.cli.shared.output import (
     size_text,
 )
 from kbroker.cli.shared.remote import add_bootstrap, partitions_of, with_cluster
-from kbroker.client.cluster_state import check_serves, fenced_brokers
+from kbroker.client.admin.cluster_state import check_serves, fenced_brokers
+from kbroker.client.admin.log_dirs import describe_log_dirs, move_replicas
 from kbroker.client.errors import ClientError
-from kbroker.client.log_dirs import describe_log_dirs, move_replicas
 from kbroker.common.inputs import UserError
 from kbroker.wire.errors import ErrorCode
 
@@ -33,8 +33,8 @@ if TYPE_CHECKING:
 
     from kbroker.cli.shared.arguments import PartitionsArgument
     from kbroker.cli.shared.output import Json
+    from kbroker.client.admin.log_dirs import LogDir
     from kbroker.client.cluster import Cluster, TopicPartition
-    from kbroker.client.log_dirs import LogDir
 
 _EPILOG = """\
 Fenced brokers are left out, and named on standard error. The state of a directory is `online`,

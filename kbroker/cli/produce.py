@@ -19,9 +19,8 @@ from kbroker.cli.shared.remote import add_bootstrap, first_of, open_cluster, wit
 from kbroker.cli.shared.text_input import text_encoding
 from kbroker.cli.shared.times import TIME_FORMS, now_ms, parse_time_ms
 from kbroker.client.errors import ClientError
-from kbroker.client.exports import FORM_FIELDS
-from kbroker.client.json_input import JsonInput
-from kbroker.client.json_records import (
+from kbroker.client.record_json.exports import FORM_FIELDS
+from kbroker.client.record_json.forms import (
     SCHEMA_FIELDS,
     GivenRecord,
     is_exported,
@@ -29,8 +28,9 @@ from kbroker.client.json_records import (
     own_fields,
     parse_record,
 )
-from kbroker.client.notes import Notes
-from kbroker.client.producer import ALL_REPLICAS, Producer
+from kbroker.client.record_json.input import JsonInput
+from kbroker.client.record_json.notes import Notes
+from kbroker.client.records.producer import ALL_REPLICAS, Producer
 from kbroker.common.inputs import UserError
 from kbroker.storage.record.compression import Codec
 
@@ -337,7 +337,7 @@ async def start_producer(cluster: Cluster, producer: Producer) -> None:
     with trio.move_on_after(STALLED_S):
         await producer.start()
         return
-    from kbroker.client.liveness import check_quorum
+    from kbroker.client.admin.liveness import check_quorum
 
     await check_quorum(cluster)
     await producer.start()
@@ -355,7 +355,7 @@ async def warn_of_lost_quorum(
         await trio.sleep(STALLED_S)
         if not producer.buffered_bytes or producer.sent_count != sent_count:
             continue
-        from kbroker.client.liveness import check_quorum
+        from kbroker.client.admin.liveness import check_quorum
 
         with suppress(ClientError):  # if no broker responds, the producer's own error says so
             async with connect() as cluster:

@@ -15,7 +15,7 @@ from kbroker.cli.shared.output import (
     print_table,
 )
 from kbroker.cli.shared.remote import add_bootstrap, with_cluster
-from kbroker.client.quotas import Entity, alter_quotas, list_quotas
+from kbroker.client.admin.quotas import Entity, alter_quotas, list_quotas
 from kbroker.common.inputs import UserError
 from kbroker.controller.quota_entities import (
     CLIENT_ID,

@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING, Final
 from kbroker.cli.shared.output import count_text, is_terminal, json_line
 from kbroker.cli.shared.progress import meter
 from kbroker.cli.shared.remote import add_bootstrap, with_cluster
-from kbroker.client.spread import Progress, spread
-from kbroker.client.spread_plan import SpreadPlan, check_moved_group, has_offsets
-from kbroker.client.spread_target import create_target, go_back
+from kbroker.client.spread.copying import Progress, spread
+from kbroker.client.spread.plan import SpreadPlan, check_moved_group, has_offsets
+from kbroker.client.spread.target import create_target, go_back
 from kbroker.common.inputs import UserError, whole_number
 from kbroker.system import streams
 

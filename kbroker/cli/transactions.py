@@ -22,7 +22,7 @@ from kbroker.cli.shared.remote import (
     with_cluster,
 )
 from kbroker.cli.shared.times import now_ms, parse_duration_ms, time_text
-from kbroker.client.transactions import (
+from kbroker.client.admin.transactions import (
     ONGOING,
     abort_transaction,
     describe_transaction,
@@ -39,8 +39,8 @@ if TYPE_CHECKING:
     import argparse
 
     from kbroker.cli.shared.output import Json
+    from kbroker.client.admin.transactions import OpenTransaction, TransactionDescription
     from kbroker.client.cluster import Cluster, TopicPartition
-    from kbroker.client.transactions import OpenTransaction, TransactionDescription
 
 # The default transaction.max.timeout.ms: a transaction idle for longer has timed out.
 OLDER_THAN = "15m"

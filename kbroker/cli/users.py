@@ -9,7 +9,7 @@ import getpass
 import sys
 from typing import TYPE_CHECKING
 
-from kbroker.client.users import delete_credential, list_credentials, set_credential
+from kbroker.client.admin.users import delete_credential, list_credentials, set_credential
 from kbroker.common.inputs import UserError
 from kbroker.common.security.credentials import (
     ITERATIONS_MAX,

@@ -36,10 +36,10 @@ from kbroker.wire.records.consumer_protocol_assignment import (
 )
 from kbroker.wire.records.consumer_protocol_subscription import ConsumerProtocolSubscription
 
+from .admin.group_offsets import commit_offsets
+from .admin.groups import assigned_partitions, committed_offsets, subscribed_topics
 from .errors import BrokerError, ClientError, check, is_retriable
-from .group_offsets import commit_offsets
-from .groups import assigned_partitions, committed_offsets, subscribed_topics
-from .records import BEGINNING, offsets_for
+from .records.reading import BEGINNING, offsets_for
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Mapping, Sequence

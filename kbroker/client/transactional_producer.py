@@ -26,10 +26,10 @@ from kbroker.wire.messages.txn_offset_commit import (
     TxnOffsetCommitResponse,
 )
 
+from .admin.transactions import ONGOING, describe_transaction, list_transactions, open_transactions
 from .cluster import TRANSACTION_COORDINATOR
 from .errors import ClientError, check
-from .producer import BATCH_BYTES, SEQUENCE_END, Producer
-from .transactions import ONGOING, describe_transaction, list_transactions, open_transactions
+from .records.producer import BATCH_BYTES, SEQUENCE_END, Producer
 
 if TYPE_CHECKING:
     import random

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.client.acls import creation_request
+from kbroker.client.admin.acls import creation_request
 from kbroker.common.security.acl import (
     WILDCARD,
     Acl,

@@ -15,7 +15,7 @@ import pytest
 import trio
 
 from kbroker.broker.partitions.partition import Partition
-from kbroker.client.cluster_state import ElectionType, elect_leaders
+from kbroker.client.admin.cluster_state import ElectionType, elect_leaders
 from kbroker.client.errors import ClientError
 from kbroker.compat.kit import request_for
 from kbroker.wire.messages.alter_partition_reassignments import (

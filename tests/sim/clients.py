@@ -12,11 +12,11 @@ from typing import TYPE_CHECKING
 
 import trio
 
+from kbroker.client.admin.group_offsets import commit_offsets
+from kbroker.client.admin.groups import committed_offsets
 from kbroker.client.errors import ClientError
 from kbroker.client.group_member import joined
-from kbroker.client.group_offsets import commit_offsets
-from kbroker.client.groups import committed_offsets
-from kbroker.client.records import BEGINNING, Isolation, Reader
+from kbroker.client.records.reading import BEGINNING, Isolation, Reader
 from kbroker.common.releases.release import DEFAULT, RELEASES
 from kbroker.compat.kit import request_for
 from kbroker.controller.topic_names import CONSUMER_OFFSETS

@@ -15,8 +15,8 @@ from typing import TYPE_CHECKING, Any
 
 import trio
 
+from kbroker.client.admin.groups import committed_offsets
 from kbroker.client.errors import ClientError
-from kbroker.client.groups import committed_offsets
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.consumer_group_heartbeat import (
     ConsumerGroupHeartbeatRequest,

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from kbroker.client.records import Isolation
+from kbroker.client.records.reading import Isolation
 from kbroker.compat.kit import request_for
 from kbroker.storage.record import any_format
 from kbroker.storage.record.builder import NewRecord, build_batch

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from kbroker.client.configs import ResourceType
+from kbroker.client.admin.configs import ResourceType
 from kbroker.common.releases.release import DEFAULT
 from kbroker.compat.kit import request_for
 from kbroker.config.keys.quotas import FOLLOWER_RATE, LEADER_RATE

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Literal, NamedTuple
 import trio
 
 from kbroker.broker.metadata_log.format import InitialVoters
-from kbroker.client import cluster_state
+from kbroker.client.admin import cluster_state
 from kbroker.client.errors import ClientError, error_code
 from kbroker.common.releases.release import RELEASES
 from kbroker.controller.raft.voters import Endpoint, ReplicaKey, Voter, VoterSet

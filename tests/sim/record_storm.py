@@ -14,8 +14,8 @@ from typing import TYPE_CHECKING
 
 import trio
 
+from kbroker.client.admin.topics import create_topic
 from kbroker.client.errors import ClientError
-from kbroker.client.topics import create_topic
 from kbroker.common.releases.release import RELEASES
 
 from . import audit, table

@@ -9,10 +9,16 @@ import pytest
 import trio
 
 from kbroker.broker.node.errors import BrokerStopped
+from kbroker.client.admin.topics import create_topic
 from kbroker.client.errors import ClientError
-from kbroker.client.producer import Producer
-from kbroker.client.records import BEGINNING, MAX_TIMESTAMP, Reader, list_offsets, offsets_for
-from kbroker.client.topics import create_topic
+from kbroker.client.records.producer import Producer
+from kbroker.client.records.reading import (
+    BEGINNING,
+    MAX_TIMESTAMP,
+    Reader,
+    list_offsets,
+    offsets_for,
+)
 
 from .cluster import NODE_WAIT_S, PORT, simulate
 from .hosts import WINDOW_BYTES

@@ -7,8 +7,8 @@ from random import Random
 import pytest
 import trio
 
-from kbroker.client.producer import Producer
-from kbroker.client.topics import create_topic
+from kbroker.client.admin.topics import create_topic
+from kbroker.client.records.producer import Producer
 
 from .cluster import DATA, SimCluster, simulate
 from .damage import Damages

@@ -7,10 +7,10 @@ from typing import TYPE_CHECKING
 
 import trio
 
+from kbroker.client.admin.topics import TIMEOUT_MS, delete_topic
 from kbroker.client.errors import ClientError, check, error_code, is_retriable
-from kbroker.client.producer import Producer
-from kbroker.client.records import END, list_offsets
-from kbroker.client.topics import TIMEOUT_MS, delete_topic
+from kbroker.client.records.producer import Producer
+from kbroker.client.records.reading import END, list_offsets
 from kbroker.compat.kit import request_for
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.alter_partition_reassignments import (

@@ -13,9 +13,9 @@ from typing import TYPE_CHECKING, TypeVar
 
 import trio
 
+from kbroker.client.admin.groups import committed_offsets
 from kbroker.client.errors import ClientError
-from kbroker.client.groups import committed_offsets
-from kbroker.client.records import Reader
+from kbroker.client.records.reading import Reader
 from kbroker.compat.kit import request_for
 from kbroker.storage.record import any_format
 from kbroker.storage.record.builder import NewRecord, build_batch

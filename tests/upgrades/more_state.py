@@ -5,9 +5,9 @@ from base64 import b64encode
 from contextlib import asynccontextmanager
 from urllib.request import ProxyHandler, Request, build_opener
 
-from kbroker.client.acls import creation_request
+from kbroker.client.admin.acls import creation_request
+from kbroker.client.admin.quotas import alteration_request
 from kbroker.client.connection import Connection
-from kbroker.client.quotas import alteration_request
 from kbroker.client.security import secured
 from kbroker.common.network.transport import open_stream
 from kbroker.common.security.acl import Permission

@@ -9,10 +9,10 @@ from contextlib import contextmanager, suppress
 import pytest
 import trio
 
+from kbroker.client.admin.cluster_state import ElectionType, elect_leaders, unregister_broker
 from kbroker.client.cluster import connect
-from kbroker.client.cluster_state import ElectionType, elect_leaders, unregister_broker
 from kbroker.client.errors import BrokerError
-from kbroker.client.records import Isolation
+from kbroker.client.records.reading import Isolation
 from kbroker.compat.kit.ports import free_ports
 from kbroker.compat.kit.waiting import until_async
 from kbroker.storage.producer.snapshot import decode_snapshot

@@ -5,7 +5,7 @@ import subprocess
 from contextlib import contextmanager
 from pathlib import Path
 
-from kbroker.client import cluster_state
+from kbroker.client.admin import cluster_state
 from kbroker.client.cluster import connect
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.waiting import until_async

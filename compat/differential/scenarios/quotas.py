@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.client.quotas import Entity, alteration_request
+from kbroker.client.admin.quotas import Entity, alteration_request
 from kbroker.controller.quota_entities import (
     CLIENT_KEYS,
     CONNECTION_CREATION_RATE,

@@ -20,8 +20,8 @@ from kbroker.cli.shared.output import (
     print_table,
 )
 from kbroker.cli.shared.remote import add_bootstrap, partitions_of, with_cluster
-from kbroker.client import cluster_state
-from kbroker.client.cluster_state import ElectionType
+from kbroker.client.admin import cluster_state
+from kbroker.client.admin.cluster_state import ElectionType
 from kbroker.common.inputs import UserError
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.errors import ErrorCode

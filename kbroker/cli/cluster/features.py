@@ -8,7 +8,7 @@ from kbroker.cli.shared.arguments import add_action, add_actions
 from kbroker.cli.shared.levels import named_level, parse_levels
 from kbroker.cli.shared.output import FAINT, GOOD, Column, add_json, print_json, print_table
 from kbroker.cli.shared.remote import add_bootstrap, with_cluster
-from kbroker.client import cluster_state
+from kbroker.client.admin import cluster_state
 from kbroker.common.inputs import UserError
 from kbroker.common.releases.release import NEWEST, RELEASES
 from kbroker.controller.features import KRAFT_VERSION, METADATA_VERSION

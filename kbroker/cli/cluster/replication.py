@@ -11,14 +11,14 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.cli.shared.output import BAD, GOOD, WARNING, Column, size_text
 from kbroker.cli.shared.watching import Section
-from kbroker.client import replicas
+from kbroker.client.admin import replicas
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
     from kbroker.cli.shared.output import Json
+    from kbroker.client.admin.cluster_state import Reassignment
     from kbroker.client.cluster import Cluster, Partition, Topic
-    from kbroker.client.cluster_state import Reassignment
 
     Row = dict[str, Json]
 

@@ -18,9 +18,9 @@ from kbroker.cli.shared.watching import (
     print_sections,
     watch,
 )
-from kbroker.client import cluster_state
+from kbroker.client.admin import cluster_state
+from kbroker.client.admin.liveness import ask_controller, unreachable_brokers
 from kbroker.client.errors import ClientError
-from kbroker.client.liveness import ask_controller, unreachable_brokers
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.uuids import uuid_text
 
@@ -30,8 +30,8 @@ if TYPE_CHECKING:
     import argparse
 
     from kbroker.cli.shared.output import Json
+    from kbroker.client.admin.cluster_state import ClusterDescription, Reassignment
     from kbroker.client.cluster import Cluster
-    from kbroker.client.cluster_state import ClusterDescription, Reassignment
     from kbroker.wire.messages.describe_quorum import (
         DescribeQuorumResponsePartitionData,
         ReplicaState,

@@ -11,7 +11,7 @@ from base64 import b64encode
 from contextlib import suppress
 from typing import TYPE_CHECKING, cast
 
-from kbroker.client.groups import CONSUMER_PROTOCOL
+from kbroker.client.admin.groups import CONSUMER_PROTOCOL
 from kbroker.controller.records import decode_record
 from kbroker.controller.topic_names import (
     CLUSTER_METADATA,

@@ -11,10 +11,10 @@ from typing import TYPE_CHECKING
 from kbroker.cli.shared.arguments import add_action, add_actions, parse_partitions
 from kbroker.cli.shared.output import Column, add_json, print_json, print_table
 from kbroker.cli.shared.remote import add_bootstrap, say_what_is_missing, with_cluster
+from kbroker.client.admin.group_offsets import delete_group, delete_offsets
+from kbroker.client.admin.groups import SHARE_TYPE, committed_offsets, find_group, list_groups
+from kbroker.client.admin.share_offsets import delete_start_offsets, share_progress
 from kbroker.client.errors import ClientError
-from kbroker.client.group_offsets import delete_group, delete_offsets
-from kbroker.client.groups import SHARE_TYPE, committed_offsets, find_group, list_groups
-from kbroker.client.share_offsets import delete_start_offsets, share_progress
 from kbroker.common.inputs import UserError
 from kbroker.controller.topic_names import CONSUMER_OFFSETS
 

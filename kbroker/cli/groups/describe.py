@@ -16,7 +16,7 @@ from kbroker.cli.shared.watching import (
     print_sections,
     watch,
 )
-from kbroker.client.groups import (
+from kbroker.client.admin.groups import (
     DESCRIBED_TYPES,
     SHARE_TYPE,
     STREAMS_TYPE,
@@ -31,8 +31,8 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from kbroker.cli.shared.output import Json
+    from kbroker.client.admin.groups import GroupDescription, GroupMember
     from kbroker.client.cluster import Cluster, TopicPartition
-    from kbroker.client.groups import GroupDescription, GroupMember
 
 STATES = {"Stable": GOOD, "Empty": FAINT, "Dead": FAINT}
 

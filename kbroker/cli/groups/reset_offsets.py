@@ -16,9 +16,8 @@ from kbroker.cli.shared.arguments import (
 from kbroker.cli.shared.output import GOOD, WARNING, Column, print_json, print_table
 from kbroker.cli.shared.remote import partitions_of, say_what_is_missing, with_cluster
 from kbroker.cli.shared.times import TIME_FORMS, now_ms, parse_duration_ms, parse_time_ms
-from kbroker.client.errors import ClientError
-from kbroker.client.group_offsets import commit_offsets
-from kbroker.client.groups import (
+from kbroker.client.admin.group_offsets import commit_offsets
+from kbroker.client.admin.groups import (
     DESCRIBED_TYPES,
     SHARE_TYPE,
     WITHOUT_MEMBERS,
@@ -27,7 +26,7 @@ from kbroker.client.groups import (
     find_groups,
     list_groups,
 )
-from kbroker.client.offset_reset import (
+from kbroker.client.admin.offset_reset import (
     PlannedOffset,
     ShiftBy,
     ToCurrent,
@@ -36,8 +35,9 @@ from kbroker.client.offset_reset import (
     ToTime,
     plan_reset,
 )
-from kbroker.client.records import BEGINNING, END
-from kbroker.client.share_offsets import set_start_offsets, share_progress, start_offsets
+from kbroker.client.admin.share_offsets import set_start_offsets, share_progress, start_offsets
+from kbroker.client.errors import ClientError
+from kbroker.client.records.reading import BEGINNING, END
 from kbroker.common.inputs import UserError
 from kbroker.controller.topic_names import CONSUMER_OFFSETS
 
@@ -48,8 +48,8 @@ if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
     from kbroker.cli.shared.output import Json
+    from kbroker.client.admin.offset_reset import Way
     from kbroker.client.cluster import Cluster, TopicPartition
-    from kbroker.client.offset_reset import Way
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:

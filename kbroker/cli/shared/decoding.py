@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from kbroker.client.records import ConsumedRecord
+from kbroker.client.records.reading import ConsumedRecord
 from kbroker.common.inputs import UserError
 from kbroker.services.registry import REGISTRY_URL_VARIABLE, require_registry
 

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Final
 import trio
 
 from kbroker.client.errors import ClientError
-from kbroker.client.json_records import (
+from kbroker.client.record_json.forms import (
     DECIMAL_FORMS,
     PARTS,
     Form,
@@ -36,7 +36,7 @@ if TYPE_CHECKING:
     from typing import IO
 
     from kbroker.client.cluster import Cluster
-    from kbroker.client.notes import Notes
+    from kbroker.client.record_json.notes import Notes
     from kbroker.services.registry.choosing import Chooser
     from kbroker.services.registry.encoding import Find
 

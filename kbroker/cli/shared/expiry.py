@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
 
     from kbroker.client.cluster import Cluster
-    from kbroker.client.json_records import GivenRecord
+    from kbroker.client.record_json.forms import GivenRecord
 
 DESCRIBE_S: Final = 5.0
 DEFAULT_RETENTION_MS: Final = 7 * 86_400_000  # Kafka's, assumed if the topic's cannot be read
@@ -39,7 +39,7 @@ class ExpiryWarning:
         times = (each.timestamp_ms for each in records if each.timestamp_ms is not None)
         if (oldest_ms := min(times, default=now)) >= now:
             return
-        from kbroker.client.retention import expires_soon  # most inputs have no timestamps
+        from kbroker.client.admin.retention import expires_soon  # most inputs have no timestamps
 
         if self._retention_ms is None:
             await self._read_retention()
@@ -54,7 +54,7 @@ class ExpiryWarning:
             print(printable(warning), file=sys.stderr)
 
     async def _read_retention(self) -> None:
-        from kbroker.client.retention import retention_by_timestamp
+        from kbroker.client.admin.retention import retention_by_timestamp
 
         problem = "It takes too long."
         with trio.move_on_after(DESCRIBE_S):

@@ -1,6 +1,6 @@
 """A record as a line of JSON: `consume --json` writes it, and `produce --json` reads it back.
 
-`kbroker.client.json_records` describes the fields.
+`kbroker.client.record_json.forms` describes the fields.
 """
 
 from __future__ import annotations
@@ -8,8 +8,8 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Any
 
-from kbroker.client.json_records import bytes_json, record_fields
-from kbroker.client.records import ConsumedRecord
+from kbroker.client.record_json.forms import bytes_json, record_fields
+from kbroker.client.records.reading import ConsumedRecord
 
 from .output import json_line
 

@@ -21,8 +21,8 @@ if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Sequence
     from contextlib import AbstractAsyncContextManager
 
+    from kbroker.client.admin.groups import GroupListing
     from kbroker.client.cluster import Cluster, Topic, TopicPartition
-    from kbroker.client.groups import GroupListing
 
     from .arguments import PartitionsArgument
 
@@ -98,7 +98,7 @@ async def explaining_failure(cluster: Cluster, task: Callable[[Cluster], Awaitab
         return await task(cluster)
     except ClientError as error:
         if is_retriable(error):
-            from kbroker.client.liveness import check_quorum
+            from kbroker.client.admin.liveness import check_quorum
 
             try:
                 await check_quorum(cluster)
@@ -177,7 +177,10 @@ async def say_what_is_missing(cluster: Cluster, topic: str, what: str) -> None:
 
 async def chosen_groups(cluster: Cluster, arguments: argparse.Namespace) -> list[GroupListing]:
     """Return the groups of GROUP... or --all-groups. Raises ClientError if one is unknown."""
-    from kbroker.client.groups import find_groups, list_groups  # slow, and few commands need it
+    from kbroker.client.admin.groups import (  # slow, and few commands need it
+        find_groups,
+        list_groups,
+    )
 
     if arguments.all_groups:
         return await list_groups(cluster)

@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING
 from kbroker.cli.shared.arguments import add_action, add_actions, at_least, parse_settings
 from kbroker.cli.shared.output import add_json, count_text
 from kbroker.cli.shared.remote import add_bootstrap, with_cluster
+from kbroker.client.admin.topics import add_partitions, create_topic, delete_topic
 from kbroker.client.errors import BrokerError, ClientError
-from kbroker.client.topics import add_partitions, create_topic, delete_topic
 from kbroker.common.inputs import UserError, parse_topic
 from kbroker.wire.errors import ErrorCode
 

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 from kbroker.cli.shared.arguments import add_action, at_least, parse_partitions
 from kbroker.cli.shared.remote import existing_topics, partitions_of, with_cluster
 from kbroker.cli.shared.times import TIME_FORMS, parse_time_ms
-from kbroker.client.records import END, offsets_for
-from kbroker.client.topics import delete_records
+from kbroker.client.admin.topics import delete_records
+from kbroker.client.records.reading import END, offsets_for
 from kbroker.common.inputs import UserError
 from kbroker.common.text_files import read_text
 

@@ -16,9 +16,9 @@ from kbroker.cli.shared.output import (
     print_table,
 )
 from kbroker.cli.shared.remote import existing_topics
-from kbroker.client.configs import Resource, describe_configs
-from kbroker.client.records import BEGINNING, END, leaders_offsets
-from kbroker.client.replicas import ask_being_added, is_under_replicated, replica_count
+from kbroker.client.admin.configs import Resource, describe_configs
+from kbroker.client.admin.replicas import ask_being_added, is_under_replicated, replica_count
+from kbroker.client.records.reading import BEGINNING, END, leaders_offsets
 from kbroker.wire.codes import ConfigSource, ResourceType
 from kbroker.wire.uuids import uuid_text
 
@@ -28,9 +28,9 @@ if TYPE_CHECKING:
 
     from kbroker.cli.shared.arguments import Actions
     from kbroker.cli.shared.output import Json
+    from kbroker.client.admin.configs import Config
     from kbroker.client.cluster import Cluster, Partition, Topic, TopicPartition
-    from kbroker.client.configs import Config
-    from kbroker.client.records import FoundOffset
+    from kbroker.client.records.reading import FoundOffset
 
 MIN_ISR = "min.insync.replicas"
 

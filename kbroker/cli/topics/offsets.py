@@ -9,7 +9,7 @@ from kbroker.cli.shared.arguments import add_action, parse_partitions
 from kbroker.cli.shared.output import Column, print_json, print_table
 from kbroker.cli.shared.remote import existing_topics, partitions_of, with_cluster
 from kbroker.cli.shared.times import TIME_FORMS, parse_time_ms
-from kbroker.client.records import (
+from kbroker.client.records.reading import (
     BEGINNING,
     EARLIEST_LOCAL,
     END,

@@ -6,7 +6,7 @@ import sys
 from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.cli.acls import RESOURCE_OPTIONS, ROLES
-from kbroker.client.acls import create_acls, delete_acls, list_acls
+from kbroker.client.admin.acls import create_acls, delete_acls, list_acls
 from kbroker.common.inputs import UserError
 from kbroker.common.security.acl import (
     CLUSTER_NAME,

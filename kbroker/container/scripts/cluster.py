@@ -4,7 +4,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.client.cluster_state import describe_cluster, unregister_broker, unregister_controller
+from kbroker.client.admin.cluster_state import (
+    describe_cluster,
+    unregister_broker,
+    unregister_controller,
+)
 
 from .broker_api_versions import print_api_versions
 from .options import UNSUPPORTED, Syntax, integer, parse_action

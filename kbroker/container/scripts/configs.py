@@ -8,15 +8,15 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from kbroker.client.configs import (
+from kbroker.client.admin.configs import (
     Change,
     Resource,
     alter_configs,
     describe_configs,
     list_config_resources,
 )
+from kbroker.client.admin.groups import list_groups
 from kbroker.client.errors import BrokerError, Unsupported
-from kbroker.client.groups import list_groups
 from kbroker.common.inputs import UserError
 from kbroker.common.java_order import hash_map_order, string_hash
 from kbroker.config import ConfigError

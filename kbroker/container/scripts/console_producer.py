@@ -17,7 +17,7 @@ from kbroker.cli.shared.line_input import LineSplitter, Source
 from kbroker.cli.shared.remote import run_client
 from kbroker.cli.shared.times import now_ms
 from kbroker.client.errors import ClientError
-from kbroker.client.producer import Producer
+from kbroker.client.records.producer import Producer
 from kbroker.storage.record.compression import Codec
 
 from .line_reader import LineReader

@@ -9,8 +9,8 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from kbroker.cli.shared.arguments import parse_partitions
+from kbroker.client.admin.group_offsets import delete_group, delete_offsets
 from kbroker.client.errors import BrokerError
-from kbroker.client.group_offsets import delete_group, delete_offsets
 from kbroker.common.inputs import UserError
 from kbroker.common.java_order import hash_map_order, string_hash
 from kbroker.wire.errors import ErrorCode

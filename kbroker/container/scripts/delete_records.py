@@ -5,8 +5,8 @@ from __future__ import annotations
 import json
 from typing import TYPE_CHECKING
 
+from kbroker.client.admin.topics import delete_records
 from kbroker.client.errors import BrokerError
-from kbroker.client.topics import delete_records
 from kbroker.common.inputs import UserError
 from kbroker.wire.errors import ErrorCode
 

@@ -6,7 +6,7 @@ import re
 import sys
 from typing import TYPE_CHECKING, NamedTuple
 
-from kbroker.client import records
+from kbroker.client.records import reading as records
 from kbroker.common.inputs import UserError
 
 from .options import Syntax, integer, parse, topic_pattern

@@ -6,7 +6,7 @@ import sys
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
-from kbroker.client.groups import (
+from kbroker.client.admin.groups import (
     CONSUMER_TYPE,
     ask_consumer_group,
     describe_group,
@@ -20,8 +20,8 @@ from .group_selection import chosen_names, is_consumer_group
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping, Sequence
 
+    from kbroker.client.admin.groups import GroupDescription
     from kbroker.client.cluster import Cluster, TopicPartition
-    from kbroker.client.groups import GroupDescription
     from kbroker.wire.messages.consumer_group_describe import DescribedGroup, Member
 
     from .options import Options

@@ -12,10 +12,17 @@ from kbroker.cli.groups.offsets_file import read_offsets_file
 from kbroker.cli.shared.arguments import PartitionsArgument, parse_partitions
 from kbroker.cli.shared.remote import partitions_of
 from kbroker.cli.shared.times import now_ms, parse_duration_ms, parse_time_ms
-from kbroker.client.group_offsets import commit_offsets
-from kbroker.client.groups import WITHOUT_MEMBERS, committed_offsets, find_groups
-from kbroker.client.offset_reset import ShiftBy, ToCurrent, ToGiven, ToOffset, ToTime, plan_reset
-from kbroker.client.records import BEGINNING, END
+from kbroker.client.admin.group_offsets import commit_offsets
+from kbroker.client.admin.groups import WITHOUT_MEMBERS, committed_offsets, find_groups
+from kbroker.client.admin.offset_reset import (
+    ShiftBy,
+    ToCurrent,
+    ToGiven,
+    ToOffset,
+    ToTime,
+    plan_reset,
+)
+from kbroker.client.records.reading import BEGINNING, END
 from kbroker.common.inputs import UserError
 from kbroker.common.java_order import hash_map_order, string_hash, topic_partition_hash
 
@@ -24,8 +31,8 @@ from .group_selection import chosen_names, print_error
 from .options import integer
 
 if TYPE_CHECKING:
+    from kbroker.client.admin.offset_reset import Way
     from kbroker.client.cluster import Cluster, TopicPartition
-    from kbroker.client.offset_reset import Way
 
     from .options import Options
 

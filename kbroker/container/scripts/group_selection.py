@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.client.groups import CONSUMER_PROTOCOL, CONSUMER_TYPE, list_groups
+from kbroker.client.admin.groups import CONSUMER_PROTOCOL, CONSUMER_TYPE, list_groups
 from kbroker.common.java_order import hash_map_order, string_hash
 
 if TYPE_CHECKING:
+    from kbroker.client.admin.groups import GroupListing
     from kbroker.client.cluster import Cluster
-    from kbroker.client.groups import GroupListing
 
     from .options import Options
 

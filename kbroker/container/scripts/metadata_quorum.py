@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 import trio
 
 from kbroker.cli.shared.remote import run_client
-from kbroker.client.cluster_state import ask_quorum, describe_cluster
+from kbroker.client.admin.cluster_state import ask_quorum, describe_cluster
 from kbroker.client.errors import ClientError, Disconnected, check, is_retriable
 from kbroker.common.inputs import UserError, address_text
 from kbroker.wire.messages.describe_cluster import DescribeClusterRequest, DescribeClusterResponse

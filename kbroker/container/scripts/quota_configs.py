@@ -8,8 +8,8 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from kbroker.client.quotas import alter_quotas, list_quotas
-from kbroker.client.users import delete_credential, list_credentials, set_credential
+from kbroker.client.admin.quotas import alter_quotas, list_quotas
+from kbroker.client.admin.users import delete_credential, list_credentials, set_credential
 from kbroker.common.inputs import UserError
 from kbroker.common.java_order import hash_map_order, string_hash
 from kbroker.common.security.credentials import (
@@ -24,8 +24,8 @@ from kbroker.security.authentication.scram_users import upsertion
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
+    from kbroker.client.admin.quotas import Entity
     from kbroker.client.cluster import Cluster
-    from kbroker.client.quotas import Entity
     from kbroker.wire.messages.alter_user_scram_credentials import ScramCredentialUpsertion
 
 # The names in the protocol, in the order in which they are printed.

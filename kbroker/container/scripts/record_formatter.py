@@ -16,7 +16,7 @@ from .session import is_true, tell_of_unused
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
 
-    from kbroker.client.records import ConsumedRecord
+    from kbroker.client.records.reading import ConsumedRecord
 
 FIELDS = ("timestamp", "partition", "offset", "delivery", "epoch", "headers", "key", "value")
 TEXTS = {

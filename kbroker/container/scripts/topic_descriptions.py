@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.client.cluster_state import list_reassignments
-from kbroker.client.configs import Resource, describe_configs
-from kbroker.client.errors import BrokerError
-from kbroker.client.replicas import (
+from kbroker.client.admin.cluster_state import list_reassignments
+from kbroker.client.admin.configs import Resource, describe_configs
+from kbroker.client.admin.replicas import (
     MIN_ISR,
     being_added,
     describe_partitions,
     is_under_replicated,
     replica_count,
 )
+from kbroker.client.errors import BrokerError
 from kbroker.common.java_order import hash_map_order, string_hash
 from kbroker.wire.codes import ConfigSource, ResourceType
 from kbroker.wire.errors import ErrorCode
@@ -22,9 +22,9 @@ from kbroker.wire.uuids import uuid_text
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
+    from kbroker.client.admin.cluster_state import Reassignment
+    from kbroker.client.admin.configs import Config
     from kbroker.client.cluster import Cluster, Partition, Topic, TopicPartition
-    from kbroker.client.cluster_state import Reassignment
-    from kbroker.client.configs import Config
 
 
 async def print_topics(

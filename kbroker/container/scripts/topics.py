@@ -136,7 +136,7 @@ async def _describe(cluster: Cluster, options: Options) -> None:
 
 
 async def _create(cluster: Cluster, options: Options) -> None:
-    from kbroker.client.topics import create_topic
+    from kbroker.client.admin.topics import create_topic
 
     name, configs, assignment = options.required("topic"), _configs(options), _assignment(options)
     partitions, replicas = options.number("partitions"), options.number("replication-factor")
@@ -159,7 +159,7 @@ async def _create(cluster: Cluster, options: Options) -> None:
 
 
 async def _alter(cluster: Cluster, options: Options) -> None:
-    from kbroker.client.topics import add_partitions
+    from kbroker.client.admin.topics import add_partitions
 
     count = integer(options.required("partitions"), "option partitions")
     assignment = _assignment(options)
@@ -175,7 +175,7 @@ async def _alter(cluster: Cluster, options: Options) -> None:
 
 
 async def _delete(cluster: Cluster, options: Options) -> None:
-    from kbroker.client.topics import delete_topic
+    from kbroker.client.admin.topics import delete_topic
 
     refusals = []
     for topic in await _existing(cluster, options):

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
-from kbroker.client.groups import SHARE_TYPE
+from kbroker.client.admin.groups import SHARE_TYPE
 from kbroker.common.patterns import Pattern
 from kbroker.drills.troubles.events import (
     AllInstancesEnded,
@@ -29,8 +29,8 @@ from kbroker.harness.check.events import (
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping
 
+    from kbroker.client.admin.groups import GroupDescription, GroupMember
     from kbroker.client.cluster import TopicPartition
-    from kbroker.client.groups import GroupDescription, GroupMember
     from kbroker.drills.troubles.events import Event
     from kbroker.harness.control.chaos.facts import Facts
 

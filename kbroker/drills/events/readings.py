@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
+    from kbroker.client.admin.groups import GroupDescription, GroupMember
     from kbroker.client.cluster import TopicPartition
-    from kbroker.client.groups import GroupDescription, GroupMember
 
     from .reading import Reading
 

@@ -7,7 +7,7 @@ from dataclasses import replace
 from statistics import median_high
 from typing import TYPE_CHECKING, Final
 
-from kbroker.client.groups import CONSUMER_TYPE, STREAMS_TYPE
+from kbroker.client.admin.groups import CONSUMER_TYPE, STREAMS_TYPE
 from kbroker.drills.events.log import mark_of
 from kbroker.drills.judge.topology import Connections, Topology, Write
 from kbroker.drills.options.services import UNNAMED

@@ -15,8 +15,8 @@ from itertools import count
 from math import ceil
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from kbroker.client.json_records import GivenRecord
-from kbroker.client.partitioner import partition_for_key
+from kbroker.client.record_json.forms import GivenRecord
+from kbroker.client.records.partitioner import partition_for_key
 from kbroker.common.inputs import UserError
 from kbroker.harness.control.batches import Batch
 from kbroker.harness.control.entries import Transaction

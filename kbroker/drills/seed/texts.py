@@ -11,15 +11,15 @@ import re
 from decimal import Decimal
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from kbroker.client.json_records import PARTS
-from kbroker.client.json_text import json_bytes
+from kbroker.client.record_json.forms import PARTS
+from kbroker.client.record_json.text import json_bytes
 
 from .ids import DIGITS, is_binary
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from kbroker.client.json_records import GivenRecord
+    from kbroker.client.record_json.forms import GivenRecord
 
 OPENING: Final = "qz"
 CLOSING: Final = "zq"

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from contextlib import AbstractAsyncContextManager, AbstractContextManager
     from signal import Signals
 
-    from kbroker.client.json_records import GivenRecord
+    from kbroker.client.record_json.forms import GivenRecord
     from kbroker.harness.control.chaos.facts import Facts
     from kbroker.harness.control.entries import Entry
     from kbroker.harness.control.messages import Fields

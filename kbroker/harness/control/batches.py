@@ -28,7 +28,7 @@ from kbroker.storage.record.builder import append_record, encode_batch
 from kbroker.storage.record.compression import Codec, compress
 
 if TYPE_CHECKING:
-    from kbroker.client.json_records import GivenRecord
+    from kbroker.client.record_json.forms import GivenRecord
 
 RAW_SNAPPY: Final = "snappy-raw"  # one bare block, as librdkafka writes it
 CODECS: Final = {each.name.lower(): each for each in Codec} | {RAW_SNAPPY: Codec.SNAPPY}

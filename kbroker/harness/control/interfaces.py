@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
 
-    from kbroker.client.json_records import GivenRecord
+    from kbroker.client.record_json.forms import GivenRecord
     from kbroker.harness.check.checker import CheckOutcome
     from kbroker.harness.check.events import Event, Subjects
 

@@ -28,9 +28,8 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias, TypeGuard
 
-from kbroker.client.exports import FORM_FIELDS, named_form, tool_of
-from kbroker.client.json_input import JsonInput
-from kbroker.client.json_records import (
+from kbroker.client.record_json.exports import FORM_FIELDS, named_form, tool_of
+from kbroker.client.record_json.forms import (
     RECORD_FIELDS,
     GivenRecord,
     SchemaContext,
@@ -40,7 +39,8 @@ from kbroker.client.json_records import (
     parse_record,
     parse_timestamp,
 )
-from kbroker.client.notes import Notes
+from kbroker.client.record_json.input import JsonInput
+from kbroker.client.record_json.notes import Notes
 from kbroker.common.inputs import PARTITION_COUNT_MAX, TopicArgument, UserError, setting_text
 from kbroker.common.text_files import read_text
 from kbroker.storage.record.batch import MAGIC

@@ -59,7 +59,7 @@ async def compare_with_cluster(
 ) -> None:
     """Warn of each topic that differs as a client sees it. Raises ClientError."""
     # Not at the top: a single broker starts without the client.
-    from kbroker.client.configs import Resource, describe_configs
+    from kbroker.client.admin.configs import Resource, describe_configs
 
     specs = _first_by_name(wanted)
     await cluster.refresh(specs)

@@ -5,11 +5,11 @@ from __future__ import annotations
 from itertools import starmap
 from typing import TYPE_CHECKING
 
+from kbroker.client.admin.topics import create_topic
 from kbroker.client.cluster import connect
 from kbroker.client.command_config import connect_with
 from kbroker.client.connection import LAUNCHER_CLIENT_ID
 from kbroker.client.errors import BrokerError, ClientError
-from kbroker.client.topics import create_topic
 from kbroker.common.inputs import UserError
 from kbroker.config.topic_spec import TopicSpec
 from kbroker.wire.errors import ErrorCode

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
-from kbroker.client.json_records import Form, GivenRecord, JsonPart, SchemaName
-from kbroker.client.notes import Notes
+from kbroker.client.record_json.forms import Form, GivenRecord, JsonPart, SchemaName
+from kbroker.client.record_json.notes import Notes
 from kbroker.harness.control.errors import ControlError, InvalidArgument
 
 from . import encode_seed

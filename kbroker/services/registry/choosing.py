@@ -17,8 +17,8 @@ from functools import cache, lru_cache, partial
 from itertools import chain, islice
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from kbroker.client.json_records import Form, SchemaName, without_schema
-from kbroker.client.schema_ids import ID_BYTES, may_be_number, schema_header_name
+from kbroker.client.record_json.forms import Form, SchemaName, without_schema
+from kbroker.client.records.schema_ids import ID_BYTES, may_be_number, schema_header_name
 from kbroker.harness.control.errors import InvalidArgument
 
 from .encoding import (
@@ -38,8 +38,8 @@ from .schema import JSON, load_exactly
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 
-    from kbroker.client.json_records import GivenRecord, JsonPart
-    from kbroker.client.notes import Notes
+    from kbroker.client.record_json.forms import GivenRecord, JsonPart
+    from kbroker.client.record_json.notes import Notes
 
     from .encoding import Find
     from .formats import Source

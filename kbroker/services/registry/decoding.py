@@ -21,8 +21,8 @@ from uuid import UUID
 
 import trio
 
-from kbroker.client.notes import Notes
-from kbroker.client.schema_ids import GUID_BYTES, ID_BYTES, schema_id_in
+from kbroker.client.record_json.notes import Notes
+from kbroker.client.records.schema_ids import GUID_BYTES, ID_BYTES, schema_id_in
 from kbroker.common.inputs import UserError
 
 from .budget import TooCostly
@@ -38,7 +38,7 @@ from .subjects import context_of
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
 
-    from kbroker.client.json_records import GivenRecord, SchemaName
+    from kbroker.client.record_json.forms import GivenRecord, SchemaName
 
     from .encoding import Find, Found
     from .formats import Source

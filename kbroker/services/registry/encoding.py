@@ -13,7 +13,7 @@ from functools import lru_cache
 from typing import TYPE_CHECKING, Final, TypeAlias
 from uuid import UUID
 
-from kbroker.client.schema_ids import schema_header_name
+from kbroker.client.records.schema_ids import schema_header_name
 from kbroker.common.text import suggestion
 from kbroker.harness.control.errors import InvalidArgument
 
@@ -28,7 +28,7 @@ from .schema import AVRO, LATEST, PROTOBUF, compact_json, load_exactly
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection
 
-    from kbroker.client.json_records import GivenRecord, JsonPart, SchemaName
+    from kbroker.client.record_json.forms import GivenRecord, JsonPart, SchemaName
 
     from .formats import Source
     from .formats.misfit import Path

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 import trio
 from starlette.datastructures import QueryParams
 
-from kbroker.client.json_records import SchemaName
+from kbroker.client.record_json.forms import SchemaName
 from kbroker.common.inputs import UserError
 from kbroker.harness.control.errors import ControlError
 from kbroker.harness.control.operations.writing import write_records
@@ -36,7 +36,7 @@ if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
     from kbroker.client.cluster import Cluster
-    from kbroker.client.json_records import GivenRecord
+    from kbroker.client.record_json.forms import GivenRecord
     from kbroker.harness.control.entries import Entry
     from kbroker.harness.control.seed import Seed
     from kbroker.harness.control.seed_schemas import SchemaLine

@@ -16,10 +16,10 @@ from typing import TYPE_CHECKING, Final, TypeVar
 
 import trio
 
+from kbroker.client.admin.topics import create_topic
 from kbroker.client.errors import BrokerError, ClientError, check
-from kbroker.client.json_records import GivenRecord
-from kbroker.client.records import BEGINNING, END, Reader, offsets_for
-from kbroker.client.topics import create_topic
+from kbroker.client.record_json.forms import GivenRecord
+from kbroker.client.records.reading import BEGINNING, END, Reader, offsets_for
 from kbroker.harness.control.errors import ControlError
 from kbroker.harness.control.operations.writing import write_records
 from kbroker.wire.errors import ErrorCode
@@ -39,7 +39,7 @@ if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 
     from kbroker.client.cluster import Cluster
-    from kbroker.client.records import ConsumedRecord
+    from kbroker.client.records.reading import ConsumedRecord
     from kbroker.harness.control.hub import Hub
 
 T = TypeVar("T")

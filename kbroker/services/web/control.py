@@ -21,7 +21,7 @@ from starlette.exceptions import HTTPException
 from starlette.responses import JSONResponse, Response
 from starlette.routing import Route
 
-from kbroker.client.json_records import bytes_json
+from kbroker.client.record_json.forms import bytes_json
 from kbroker.harness.control.errors import ControlError, InvalidArgument, WaitTimeout, unknown
 from kbroker.harness.control.operations import OPERATIONS, perform
 from kbroker.harness.control.schema import http_path

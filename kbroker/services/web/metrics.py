@@ -14,8 +14,8 @@ from starlette.routing import Route
 
 from kbroker.broker.metrics import families
 from kbroker.broker.metrics.pages import page_of, pages_of
+from kbroker.client.admin.groups import DESCRIBED_TYPES, describe_group, list_groups
 from kbroker.client.errors import ClientError
-from kbroker.client.groups import DESCRIBED_TYPES, describe_group, list_groups
 from kbroker.harness.control.calls import Calls
 from kbroker.harness.control.errors import ControlError
 
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
     from kbroker.broker.metrics.families import Family
     from kbroker.broker.metrics.pages import Bundles
-    from kbroker.client.groups import GroupDescription
+    from kbroker.client.admin.groups import GroupDescription
     from kbroker.harness.control.hub import Hub
     from kbroker.harness.control.node import Node
 

@@ -8,7 +8,7 @@ import threading
 import traceback
 from typing import TYPE_CHECKING, BinaryIO, Final
 
-from kbroker.client.json_records import bytes_json
+from kbroker.client.record_json.forms import bytes_json
 from kbroker.harness.control.errors import ControlError, InvalidArgument, unknown
 from kbroker.testing import BrokerFailed, CheckFailed
 

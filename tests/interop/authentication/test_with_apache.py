@@ -7,7 +7,7 @@ from base64 import b64encode
 import pytest
 import trio
 
-from kbroker.client import topics, users
+from kbroker.client.admin import topics, users
 from kbroker.client.cluster import connect
 from kbroker.client.command_config import connect_with
 from kbroker.common.security.credentials import SCRAM_BY_NAME

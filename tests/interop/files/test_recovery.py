@@ -7,7 +7,7 @@ import pytest
 import trio
 
 from kbroker.client.cluster import connect
-from kbroker.client.records import Isolation
+from kbroker.client.records.reading import Isolation
 from kbroker.compat.behaviour.topic_requests import await_leaders, describe, make_topic
 from kbroker.compat.behaviour.transactions import ends
 from kbroker.compat.brokers import ApacheKafka, Kbroker

@@ -12,8 +12,8 @@ from dataclasses import dataclass
 from functools import partial
 
 from kbroker.broker.coordinators.runtime.finder import partition_for
-from kbroker.client import groups, topics
-from kbroker.client.records import END, Isolation, Reader, offsets_for
+from kbroker.client.admin import groups, topics
+from kbroker.client.records.reading import END, Isolation, Reader, offsets_for
 from kbroker.compat.behaviour.topic_requests import await_leaders, produce
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch

@@ -26,7 +26,7 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from kbroker.client import cluster_state
+from kbroker.client.admin import cluster_state
 from kbroker.client.cluster import connect
 from kbroker.client.connection import Connection
 from kbroker.client.errors import ClientError

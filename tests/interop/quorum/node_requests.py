@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from kbroker.client import cluster_state, topics
+from kbroker.client.admin import cluster_state, topics
 from kbroker.client.cluster import connect
 from kbroker.compat.kit.waiting import TIMEOUT_S
 from kbroker.compat.raw import RawClient

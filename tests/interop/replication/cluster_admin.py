@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING, Final, TypeVar
 
 import trio
 
-from kbroker.client import cluster_state, topics
+from kbroker.client.admin import cluster_state, topics
+from kbroker.client.admin.cluster_state import ElectionType
 from kbroker.client.cluster import connect
-from kbroker.client.cluster_state import ElectionType
 from kbroker.client.errors import ClientError, check
 from kbroker.compat.brokers import START_TIMEOUT_S
 from kbroker.compat.kit import request_for

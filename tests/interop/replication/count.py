@@ -13,7 +13,7 @@ from confluent_kafka import Consumer, TopicPartition
 
 from kbroker.broker.coordinators.group.encoding import UnknownRecord, decode
 from kbroker.broker.coordinators.group.records import OffsetStored
-from kbroker.client import groups
+from kbroker.client.admin import groups
 from kbroker.storage.record.any_format import batches, records
 from tests.interop.replication import cluster_admin
 from tests.interop.replication.cluster_admin import COPIES, ask, bootstrap

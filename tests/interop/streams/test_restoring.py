@@ -6,7 +6,7 @@ from contextlib import closing
 import pytest
 from confluent_kafka import Producer
 
-from kbroker.client.records import END, Isolation, offsets_for
+from kbroker.client.records.reading import END, Isolation, offsets_for
 from kbroker.compat.clients.committed import read_committed
 from kbroker.compat.kit.waiting import TIMEOUT_S, until
 from tests.interop.replication import cluster_admin

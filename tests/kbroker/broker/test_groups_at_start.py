@@ -10,10 +10,10 @@ import trio
 
 from kbroker.broker.node.broker import LOADED_AT_START_BYTES
 from kbroker.broker.partitions.turns import TIMED_TURN_S
+from kbroker.client.admin.group_offsets import commit_offsets, delete_group
+from kbroker.client.admin.groups import GroupListing, committed_offsets, describe_group
+from kbroker.client.admin.groups import list_groups as list_listings
 from kbroker.client.cluster import Cluster, connect
-from kbroker.client.group_offsets import commit_offsets, delete_group
-from kbroker.client.groups import GroupListing, committed_offsets, describe_group
-from kbroker.client.groups import list_groups as list_listings
 from kbroker.compat.kit import request_for
 from kbroker.config.topic_spec import TopicSpec
 from kbroker.storage.record.builder import NewRecord, build_batch

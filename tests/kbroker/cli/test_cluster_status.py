@@ -12,9 +12,9 @@ import trio
 from kbroker.cli import groups, log_dirs, transactions
 from kbroker.cli import topics as topics_command
 from kbroker.cli.cluster.replication import SHOWN_MAX
-from kbroker.client import topics
+from kbroker.client.admin import topics
+from kbroker.client.admin.cluster_state import update_features
 from kbroker.client.cluster import TRANSACTION_COORDINATOR
-from kbroker.client.cluster_state import update_features
 from kbroker.common.inputs import UserError
 from kbroker.compat.kit import request_for
 from kbroker.wire.codes import UpgradeType

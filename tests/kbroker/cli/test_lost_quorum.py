@@ -9,7 +9,7 @@ from kbroker.cli.cluster.status import look
 from kbroker.cli.produce import start_producer, warn_of_lost_quorum
 from kbroker.cli.shared.remote import explaining_failure
 from kbroker.client.errors import BrokerError, ClientError
-from kbroker.client.producer import Producer
+from kbroker.client.records.producer import Producer
 from kbroker.wire.errors import ErrorCode
 from tests.kbroker.broker.node.replicated import TOPIC, create
 from tests.kbroker.broker.node.several import NODES, settings

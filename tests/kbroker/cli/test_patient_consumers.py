@@ -9,9 +9,9 @@ import pytest
 import trio
 
 from kbroker.cli import consume
-from kbroker.client.group_offsets import commit_offsets
-from kbroker.client.groups import committed_offsets
-from kbroker.client.topics import add_partitions
+from kbroker.client.admin.group_offsets import commit_offsets
+from kbroker.client.admin.groups import committed_offsets
+from kbroker.client.admin.topics import add_partitions
 from tests.kbroker.broker.node.replicated import TOPIC, create_on, led, produce
 from tests.kbroker.broker.node.several import NODES, settings
 from tests.sim.cluster import simulate

@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING
 import pytest
 import trio
 
+from kbroker.client.admin.topics import delete_topic
 from kbroker.client.cluster import ATTEMPTS_MAX, Cluster
 from kbroker.client.errors import BrokerError, ClientError, Disconnected
-from kbroker.client.topics import delete_topic
 from kbroker.compat.kit.frames import sized
 from kbroker.wire import codec, frame
 from kbroker.wire.api_keys import ApiKey

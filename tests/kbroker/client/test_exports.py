@@ -7,8 +7,8 @@ import pytest
 
 from kbroker.cli import main
 from kbroker.cli.shared.times import now_ms, time_text
-from kbroker.client.json_records import SchemaContext, parse_record
-from kbroker.client.notes import NOTES_MAX, Notes
+from kbroker.client.record_json.forms import SchemaContext, parse_record
+from kbroker.client.record_json.notes import NOTES_MAX, Notes
 from kbroker.common.inputs import UserError
 from kbroker.harness.control.errors import InvalidArgument
 from kbroker.harness.control.seed import parse_given, read_seed
@@ -489,7 +489,7 @@ def test_bare_json_in_place_of_a_record_is_not_taken_for_a_value(bare):
 
 
 def test_python_values_that_json_cannot_express_are_refused(monkeypatch):
-    monkeypatch.setattr("kbroker.client.json_text.CHARACTERS_MAX", 100_000)
+    monkeypatch.setattr("kbroker.client.record_json.text.CHARACTERS_MAX", 100_000)
     endless = []
     endless.append(endless)
     for value, problem in [

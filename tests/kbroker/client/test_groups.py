@@ -10,17 +10,12 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kbroker.client import group_member
+from kbroker.client.admin.groups import assigned_partitions, describe_group, find_group, list_groups
 from kbroker.client.cluster import Cluster
 from kbroker.client.errors import ClientError
 from kbroker.client.group_member import GroupConsumer, joined, range_shares
-from kbroker.client.groups import (
-    assigned_partitions,
-    describe_group,
-    find_group,
-    list_groups,
-)
-from kbroker.client.producer import Producer
-from kbroker.client.records import BEGINNING, END, Reader
+from kbroker.client.records.producer import Producer
+from kbroker.client.records.reading import BEGINNING, END, Reader
 from kbroker.compat.kit.waiting import TIMEOUT_S
 from kbroker.config.topic_spec import TopicSpec
 

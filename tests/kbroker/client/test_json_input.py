@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kbroker.client.json_input import JsonInput
+from kbroker.client.record_json.input import JsonInput
 from kbroker.common.inputs import UserError
 
 TEXTS = st.text('{}[]",\\ \né')
@@ -90,7 +90,7 @@ def test_a_truncated_line_in_a_stream_is_reported_with_the_next_line():
 
 
 def test_the_limit_applies_to_each_object_and_not_to_the_array(monkeypatch):
-    monkeypatch.setattr("kbroker.client.json_input.VALUE_CHARACTERS_MAX", 30)
+    monkeypatch.setattr("kbroker.client.record_json.input.VALUE_CHARACTERS_MAX", 30)
     assert len(read(json.dumps([{"a": 1}] * 100, indent=1))) == 100
     with pytest.raises(UserError, match="Line 1 begins a value of more than 30 characters"):
         read("{" + "\n" * 31)

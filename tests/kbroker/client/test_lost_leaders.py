@@ -8,15 +8,19 @@ from typing import TYPE_CHECKING
 import pytest
 import trio
 
+from kbroker.client.admin.group_offsets import commit_offsets
+from kbroker.client.admin.groups import describe_group, find_group, list_groups
+from kbroker.client.admin.topics import delete_records
+from kbroker.client.admin.transactions import (
+    hanging_transactions,
+    list_transactions,
+    open_transactions,
+)
 from kbroker.client.cluster import TRANSACTION_COORDINATOR
 from kbroker.client.errors import BrokerError
-from kbroker.client.group_offsets import commit_offsets
-from kbroker.client.groups import describe_group, find_group, list_groups
-from kbroker.client.producer import Producer
-from kbroker.client.records import END, Reader, leaders_offsets
-from kbroker.client.topics import delete_records
+from kbroker.client.records.producer import Producer
+from kbroker.client.records.reading import END, Reader, leaders_offsets
 from kbroker.client.transactional_producer import TransactionalProducer
-from kbroker.client.transactions import hanging_transactions, list_transactions, open_transactions
 from kbroker.storage.record.compression import Codec
 from tests.kbroker.broker.node.replicated import (
     CONTROLLER,

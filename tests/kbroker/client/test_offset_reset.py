@@ -8,8 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kbroker.client.errors import ClientError
-from kbroker.client.offset_reset import (
+from kbroker.client.admin.offset_reset import (
     PlannedOffset,
     ShiftBy,
     ToCurrent,
@@ -20,8 +19,9 @@ from kbroker.client.offset_reset import (
     decide,
     plan_reset,
 )
-from kbroker.client.producer import Producer
-from kbroker.client.records import BEGINNING, END
+from kbroker.client.errors import ClientError
+from kbroker.client.records.producer import Producer
+from kbroker.client.records.reading import BEGINNING, END
 from kbroker.config.topic_spec import TopicSpec
 
 from .simulated_cluster import cluster_of

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kbroker.client.partitioner import murmur2, partition_for_key
+from kbroker.client.records.partitioner import murmur2, partition_for_key
 
 
 @pytest.mark.parametrize(

@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING
 import pytest
 
 from kbroker.client.errors import BrokerError, ClientError
-from kbroker.client.partitioner import partition_for_key
-from kbroker.client.producer import Producer
-from kbroker.client.records import BEGINNING, END, ConsumedRecord, Reader, offsets_for
+from kbroker.client.records.partitioner import partition_for_key
+from kbroker.client.records.producer import Producer
+from kbroker.client.records.reading import BEGINNING, END, ConsumedRecord, Reader, offsets_for
 from kbroker.config.topic_spec import TopicSpec
 from kbroker.storage.record.compression import Codec
 

@@ -10,19 +10,27 @@ from typing import TYPE_CHECKING
 import pytest
 import trio
 
-from kbroker.client import records, spread
+from kbroker.client.admin.configs import Change, Resource, alter_configs
+from kbroker.client.admin.group_offsets import commit_offsets
+from kbroker.client.admin.groups import committed_offsets
+from kbroker.client.admin.topics import create_topic, delete_topic
 from kbroker.client.cluster import Cluster, connect
-from kbroker.client.configs import Change, Resource, alter_configs
 from kbroker.client.errors import ClientError
 from kbroker.client.group_member import joined
-from kbroker.client.group_offsets import commit_offsets
-from kbroker.client.groups import committed_offsets
-from kbroker.client.partitioner import partition_for_key
-from kbroker.client.producer import Producer
-from kbroker.client.records import BEGINNING, END, ConsumedRecord, Isolation, Reader, offsets_for
-from kbroker.client.spread_plan import SpreadPlan
-from kbroker.client.spread_target import create_target, go_back
-from kbroker.client.topics import create_topic, delete_topic
+from kbroker.client.records import reading as records
+from kbroker.client.records.partitioner import partition_for_key
+from kbroker.client.records.producer import Producer
+from kbroker.client.records.reading import (
+    BEGINNING,
+    END,
+    ConsumedRecord,
+    Isolation,
+    Reader,
+    offsets_for,
+)
+from kbroker.client.spread import copying
+from kbroker.client.spread.plan import SpreadPlan
+from kbroker.client.spread.target import create_target, go_back
 from kbroker.client.transactional_producer import TransactionalProducer
 from kbroker.config.topic_spec import TopicSpec
 from kbroker.storage.record.builder import NewRecord, build_batch
@@ -87,11 +95,11 @@ def start_of(topic, partitions=30):
 
 async def run(
     cluster: Cluster, plan: SpreadPlan, *, partitions: int = 30, warn=pytest.fail
-) -> spread.Progress:
+) -> copying.Progress:
     await cluster.refresh([plan.target])
     if plan.target not in cluster.topics:
         await create_target(cluster, plan.source, plan.target, partitions)
-    return await spread.spread(cluster, plan, random.Random(1), warn=warn, report=lambda _: None)
+    return await copying.spread(cluster, plan, random.Random(1), warn=warn, report=lambda _: None)
 
 
 @pytest.mark.slow
@@ -119,7 +127,7 @@ async def test_spread_distributes_records_evenly_over_the_target_partitions(
         await run(cluster, SpreadPlan("orders", "wide"))
         counts = Counter(record.partition for record in await read_all(cluster, "wide"))
         assert len(counts) == 30
-        assert max(counts.values()) - min(counts.values()) <= 200 // spread.UNEVENNESS
+        assert max(counts.values()) - min(counts.values()) <= 200 // copying.UNEVENNESS
 
 
 async def test_spread_by_key_uses_the_default_partitioner_and_keeps_each_keys_order() -> None:
@@ -353,7 +361,7 @@ async def test_spread_resumes_from_positions_that_were_stored_without_options():
         await fill(cluster, range(20))
         plan = SpreadPlan("orders", "wide", by_key=True)
         await run(cluster, plan, partitions=2)
-        group = await spread.positions_group(cluster, plan)
+        group = await copying.positions_group(cluster, plan)
         await commit_offsets(cluster, group, await committed_offsets(cluster, group))
         await fill(cluster, range(5))
         assert (await run(cluster, plan)).records == 5
@@ -411,7 +419,7 @@ async def process(machine: Machine, messages: int = 1 << 60) -> AsyncIterator[Cl
 async def test_spread_resumes_without_loss_or_duplicates_after_being_killed_at_any_request(
     by_key: bool, monkeypatch: pytest.MonkeyPatch, autojump_clock: object
 ) -> None:
-    monkeypatch.setattr(spread, "TRANSACTION_S", 0.0)  # one for each fetch
+    monkeypatch.setattr(copying, "TRANSACTION_S", 0.0)  # one for each fetch
     monkeypatch.setattr(records, "FETCH_BYTES_MAX", 3000)
     machine = Machine()
     rng = random.Random(by_key)

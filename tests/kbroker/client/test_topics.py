@@ -6,10 +6,10 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from kbroker.client.configs import Resource, describe_configs
+from kbroker.client.admin.configs import Resource, describe_configs
+from kbroker.client.admin.log_dirs import move_replicas
+from kbroker.client.admin.topics import CreatedTopic, create_topic, delete_records, delete_topic
 from kbroker.client.errors import BrokerError, ClientError
-from kbroker.client.log_dirs import move_replicas
-from kbroker.client.topics import CreatedTopic, create_topic, delete_records, delete_topic
 from kbroker.config.topic_spec import TopicSpec
 from kbroker.wire.codes import ConfigSource, ResourceType
 from tests.sim.broker import DATA

@@ -1,6 +1,6 @@
 """Scripted groups and fetches of a service."""
 
-from kbroker.client.groups import GroupDescription, GroupMember, PartitionLag
+from kbroker.client.admin.groups import GroupDescription, GroupMember, PartitionLag
 from kbroker.drills.events.log import EventLog
 from kbroker.harness.check.events import Origin, Place, Served
 

@@ -6,7 +6,7 @@ from dataclasses import replace
 from functools import cache
 from itertools import product
 
-from kbroker.client.json_records import GivenRecord
+from kbroker.client.record_json.forms import GivenRecord
 from kbroker.drills.events.log import Steps
 from kbroker.drills.events.observations import Observations, ServiceRound, Transcript
 from kbroker.drills.events.summary import RoundSummary

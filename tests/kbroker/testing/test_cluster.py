@@ -11,7 +11,7 @@ import pytest
 import trio
 from confluent_kafka import Producer
 
-from kbroker.client import cluster_state
+from kbroker.client.admin import cluster_state
 from kbroker.client.cluster import connect
 from kbroker.compat.kit.waiting import TIMEOUT_S
 from kbroker.testing import BrokerFailed, KafkaCluster, broker, cluster, process

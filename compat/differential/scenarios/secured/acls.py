@@ -6,7 +6,7 @@ from contextlib import closing
 from itertools import product
 from typing import TYPE_CHECKING, Any
 
-from kbroker.client.acls import creation_request
+from kbroker.client.admin.acls import creation_request
 from kbroker.common.security.acl import (
     Acl,
     AclOperation,

@@ -5,7 +5,7 @@ from __future__ import annotations
 from contextlib import closing
 from typing import TYPE_CHECKING, Any
 
-from kbroker.client.quotas import Entity, alteration_request
+from kbroker.client.admin.quotas import Entity, alteration_request
 from kbroker.common.security.acl import (
     AclOperation,
 )

@@ -24,7 +24,7 @@ from kbroker.harness.control.errors import InvalidArgument
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from kbroker.client.json_records import GivenRecord
+    from kbroker.client.record_json.forms import GivenRecord
     from kbroker.drills.events.observations import Observations
     from kbroker.drills.plan.waiting import State
     from kbroker.drills.run.system.live_system import LiveSystem

@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
+from kbroker.client.admin.group_offsets import commit_offsets
+from kbroker.client.admin.groups import committed_offsets
 from kbroker.client.connection import CLIENT_ID
-from kbroker.client.group_offsets import commit_offsets
-from kbroker.client.groups import committed_offsets
-from kbroker.client.records import END, offsets_for
+from kbroker.client.records.reading import END, offsets_for
 from kbroker.client.transactional_producer import fence_producer
 from kbroker.drills.clock import unix_time_s
 from kbroker.drills.judge.compare.outputs import is_of_lines

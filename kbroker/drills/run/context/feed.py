@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Sequence
 
     from kbroker.client.cluster import TopicPartition
-    from kbroker.client.json_records import GivenRecord
+    from kbroker.client.record_json.forms import GivenRecord
     from kbroker.drills.judge.compare.ledger import Page
     from kbroker.drills.run.system.live_system import LiveSystem
     from kbroker.drills.seed.inputs import Portions

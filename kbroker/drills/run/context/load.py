@@ -16,7 +16,7 @@ from kbroker.harness.control.seed import records_of, with_records
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from kbroker.client.json_records import GivenRecord
+    from kbroker.client.record_json.forms import GivenRecord
     from kbroker.drills.judge.compare.ledger import Page
     from kbroker.drills.run.system.backlog import Change
     from kbroker.drills.run.system.live_system import LiveSystem

@@ -5,7 +5,7 @@ from __future__ import annotations
 from itertools import accumulate, groupby
 from typing import TYPE_CHECKING, Final
 
-from kbroker.client.json_records import GivenRecord
+from kbroker.client.record_json.forms import GivenRecord
 from kbroker.drills.seed.inputs import NO_POSITION, Input, visible
 from kbroker.drills.troubles.context import Extra, Run, Unreached
 

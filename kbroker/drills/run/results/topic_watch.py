@@ -10,10 +10,10 @@ from typing import TYPE_CHECKING, Final, TypeAlias
 
 import trio
 
+from kbroker.client.admin.groups import DESCRIBED_TYPES, SHARE_TYPE, describe_group, list_groups
 from kbroker.client.errors import ClientError
-from kbroker.client.groups import DESCRIBED_TYPES, SHARE_TYPE, describe_group, list_groups
-from kbroker.client.json_records import PARTS
-from kbroker.client.records import BEGINNING, Reader
+from kbroker.client.record_json.forms import PARTS
+from kbroker.client.records.reading import BEGINNING, Reader
 from kbroker.drills.events.trace import Location
 from kbroker.drills.judge.compare.outputs import ARCHIVED, REJECTED, Output
 from kbroker.drills.run.services import share_groups
@@ -25,10 +25,10 @@ from kbroker.harness.control.errors import ControlError
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 
+    from kbroker.client.admin.groups import GroupDescription
     from kbroker.client.cluster import Cluster, TopicPartition
-    from kbroker.client.groups import GroupDescription
-    from kbroker.client.json_records import GivenRecord
-    from kbroker.client.records import ConsumedRecord
+    from kbroker.client.record_json.forms import GivenRecord
+    from kbroker.client.records.reading import ConsumedRecord
     from kbroker.drills.events.readings import Readings
     from kbroker.drills.judge.compare.ledger import Ledger
     from kbroker.drills.troubles.events import Event

@@ -9,12 +9,12 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
+from kbroker.client.admin.groups import DESCRIBED_TYPES, GroupMember, describe_group, list_groups
+from kbroker.client.admin.topics import delete_topic
+from kbroker.client.admin.transactions import ONGOING, describe_transaction, list_transactions
 from kbroker.client.errors import ClientError
-from kbroker.client.groups import DESCRIBED_TYPES, GroupMember, describe_group, list_groups
-from kbroker.client.records import END, offsets_for
-from kbroker.client.topics import delete_topic
+from kbroker.client.records.reading import END, offsets_for
 from kbroker.client.transactional_producer import fence_producer
-from kbroker.client.transactions import ONGOING, describe_transaction, list_transactions
 from kbroker.harness.control.calls import Calls
 from kbroker.harness.control.errors import ControlError
 from kbroker.harness.control.node import ask_all

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from kbroker.client.configs import Resource, describe_configs
-from kbroker.client.records import BEGINNING, Isolation, Reader
+from kbroker.client.admin.configs import Resource, describe_configs
+from kbroker.client.records.reading import BEGINNING, Isolation, Reader
 from kbroker.harness.control.operations import perform
 from kbroker.wire.codes import ConfigSource, ResourceType
 
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
 
     from kbroker.client.cluster import Cluster, TopicPartition
-    from kbroker.client.records import ConsumedRecord
+    from kbroker.client.records.reading import ConsumedRecord
     from kbroker.harness.control.hub import Hub
 
 OFFSET_RESET: Final = "share.auto.offset.reset"

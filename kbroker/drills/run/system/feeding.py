@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final, Protocol
 
 import trio
 
-from kbroker.client.producer import BATCH_BYTES
+from kbroker.client.records.producer import BATCH_BYTES
 from kbroker.drills.processes import run_shell
 from kbroker.drills.seed.inputs import NO_POSITION, visible
 from kbroker.drills.troubles.events import Acknowledged, Fed
@@ -19,7 +19,7 @@ from kbroker.harness.control.operations.writing import write_entries
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
 
-    from kbroker.client.json_records import GivenRecord
+    from kbroker.client.record_json.forms import GivenRecord
     from kbroker.drills.events.log import EventLog
     from kbroker.drills.judge.compare.ledger import Page
     from kbroker.drills.run.results.topic_watch import OnLocation, Watch

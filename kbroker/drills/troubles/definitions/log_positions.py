@@ -20,7 +20,7 @@ from .inputs import FROM_A_TOPIC
 from .logs import REMOVED
 
 if TYPE_CHECKING:
-    from kbroker.client.json_records import GivenRecord
+    from kbroker.client.record_json.forms import GivenRecord
     from kbroker.drills.troubles.context import Context
 
 # They end within a batch's offset, its length, its header, and its first record.

@@ -22,7 +22,7 @@ from .logs import at_fetches, pieces, shaped
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from kbroker.client.json_records import GivenRecord
+    from kbroker.client.record_json.forms import GivenRecord
     from kbroker.drills.troubles.context import Context, Run
     from kbroker.harness.control.entries import Entry
 

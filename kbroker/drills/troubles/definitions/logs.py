@@ -39,7 +39,7 @@ from .inputs import BAD_RECORDS_MAX, FROM_A_TOPIC, FROM_ANY_PRODUCER, OF_BAD_REC
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
 
-    from kbroker.client.json_records import GivenRecord
+    from kbroker.client.record_json.forms import GivenRecord
     from kbroker.drills.troubles.context import Context, Run
     from kbroker.drills.troubles.moments import CallMoment
     from kbroker.drills.troubles.trouble import CellView

@@ -7,7 +7,7 @@ from collections import deque
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from kbroker.client.partitioner import murmur2
+from kbroker.client.records.partitioner import murmur2
 from kbroker.harness.check.clients import advice, client_text
 from kbroker.harness.check.libraries import FRAMEWORKS, LIBRARIES
 from kbroker.harness.check.rule import GRACE_S, CheckRule, Table

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 from uuid import uuid4
 
-from kbroker.client.topics import TIMEOUT_MS
+from kbroker.client.admin.topics import TIMEOUT_MS
 from kbroker.common.security.principal import ANONYMOUS
 from kbroker.controller.channel import Caller
 from kbroker.harness.control.errors import ControlError

@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 from typing import Annotated, Final, TypeAlias
 
-from kbroker.client.acls import acl_fields, code_text, create_acls, delete_acls, list_acls
+from kbroker.client.admin.acls import acl_fields, code_text, create_acls, delete_acls, list_acls
 from kbroker.common.security.acl import (
     CLUSTER_NAME,
     WILDCARD,

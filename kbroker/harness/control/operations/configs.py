@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import Annotated, TypeAlias
 
-from kbroker.client.configs import Change, Resource, alter_configs, describe_configs
+from kbroker.client.admin.configs import Change, Resource, alter_configs, describe_configs
 from kbroker.harness.control.errors import InvalidArgument, unknown
 from kbroker.harness.control.hub import Hub
 from kbroker.harness.control.messages import Fields

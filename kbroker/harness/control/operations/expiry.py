@@ -3,10 +3,10 @@
 from dataclasses import replace
 from typing import Annotated, Final
 
-from kbroker.client.configs import Resource, describe_configs
-from kbroker.client.groups import DESCRIBED_TYPES, committed_offsets, find_group, list_groups
-from kbroker.client.records import BEGINNING, offsets_for
-from kbroker.client.transactions import ONGOING, describe_transaction, list_transactions
+from kbroker.client.admin.configs import Resource, describe_configs
+from kbroker.client.admin.groups import DESCRIBED_TYPES, committed_offsets, find_group, list_groups
+from kbroker.client.admin.transactions import ONGOING, describe_transaction, list_transactions
+from kbroker.client.records.reading import BEGINNING, offsets_for
 from kbroker.harness.control.calls import Calls
 from kbroker.harness.control.errors import InvalidArgument
 from kbroker.harness.control.hub import Hub

@@ -4,8 +4,7 @@ import math
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Annotated
 
-from kbroker.client.cluster import Cluster, Topic, TopicPartition
-from kbroker.client.groups import (
+from kbroker.client.admin.groups import (
     DESCRIBED_TYPES,
     SHARE_TYPE,
     GroupDescription,
@@ -15,7 +14,8 @@ from kbroker.client.groups import (
     find_groups,
     list_groups,
 )
-from kbroker.client.records import BEGINNING, END, Isolation, Reader, offsets_for
+from kbroker.client.cluster import Cluster, Topic, TopicPartition
+from kbroker.client.records.reading import BEGINNING, END, Isolation, Reader, offsets_for
 from kbroker.common.patterns import Pattern
 from kbroker.common.text import count_text
 from kbroker.harness.control.agent.readers import Reading

@@ -5,10 +5,8 @@ from contextlib import asynccontextmanager
 from dataclasses import asdict
 from typing import Annotated, Final
 
-from kbroker.client.cluster import Cluster
-from kbroker.client.errors import check
-from kbroker.client.group_offsets import delete_group
-from kbroker.client.groups import (
+from kbroker.client.admin.group_offsets import delete_group
+from kbroker.client.admin.groups import (
     DESCRIBED_TYPES,
     SHARE_TYPE,
     STREAMS_TYPE,
@@ -18,6 +16,8 @@ from kbroker.client.groups import (
     find_group,
     list_groups,
 )
+from kbroker.client.cluster import Cluster
+from kbroker.client.errors import check
 from kbroker.harness.control.errors import InvalidArgument, unknown
 from kbroker.harness.control.hub import Hub
 from kbroker.harness.control.messages import Fields

@@ -2,8 +2,8 @@
 
 from typing import Annotated, TypeAlias
 
+from kbroker.client.admin.cluster_state import ElectionType, elect_leaders, list_reassignments
 from kbroker.client.cluster import GROUP_COORDINATOR, TRANSACTION_COORDINATOR, Cluster
-from kbroker.client.cluster_state import ElectionType, elect_leaders, list_reassignments
 from kbroker.client.errors import check
 from kbroker.controller.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
 from kbroker.harness.control.calls import Calls

@@ -10,15 +10,15 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Final
 
-from kbroker.client.acls import create_acls, list_acls
+from kbroker.client.admin.acls import create_acls, list_acls
+from kbroker.client.admin.configs import Change, Resource, alter_configs
+from kbroker.client.admin.group_offsets import commit_offsets
+from kbroker.client.admin.groups import SHARE_TYPE, committed_offsets, list_groups
+from kbroker.client.admin.topics import create_topic
 from kbroker.client.cluster import TRANSACTION_COORDINATOR, TopicPartition
-from kbroker.client.configs import Change, Resource, alter_configs
 from kbroker.client.errors import BrokerError
-from kbroker.client.group_offsets import commit_offsets
-from kbroker.client.groups import SHARE_TYPE, committed_offsets, list_groups
-from kbroker.client.json_records import GivenRecord
-from kbroker.client.records import ConsumedRecord
-from kbroker.client.topics import create_topic
+from kbroker.client.record_json.forms import GivenRecord
+from kbroker.client.records.reading import ConsumedRecord
 from kbroker.common.security.acl import Acl
 from kbroker.controller.topic_names import TRANSACTION_STATE
 from kbroker.harness.control.calls import Calls, Files

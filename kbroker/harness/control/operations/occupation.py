@@ -3,6 +3,13 @@
 from typing import Annotated, Final
 from uuid import uuid4
 
+from kbroker.client.admin.groups import (
+    CONSUMER_TYPE,
+    SHARE_TYPE,
+    STREAMS_TYPE,
+    describe_group,
+    find_group,
+)
 from kbroker.client.cluster import Cluster
 from kbroker.client.errors import check
 from kbroker.client.group_member import (
@@ -12,13 +19,6 @@ from kbroker.client.group_member import (
     REBALANCE_TIMEOUT_MS,
     SESSION_TIMEOUT_MS,
     subscription_to,
-)
-from kbroker.client.groups import (
-    CONSUMER_TYPE,
-    SHARE_TYPE,
-    STREAMS_TYPE,
-    describe_group,
-    find_group,
 )
 from kbroker.harness.control.errors import InvalidArgument
 from kbroker.harness.control.hub import Hub

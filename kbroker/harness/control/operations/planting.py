@@ -3,11 +3,11 @@
 import logging
 from typing import Final
 
+from kbroker.client.admin.configs import Change, Resource, alter_configs, describe_configs
+from kbroker.client.admin.retention import expires_soon, retention_by_timestamp
+from kbroker.client.admin.topics import add_partitions
 from kbroker.client.cluster import Cluster
-from kbroker.client.configs import Change, Resource, alter_configs, describe_configs
-from kbroker.client.records import BEGINNING, END, offsets_for
-from kbroker.client.retention import expires_soon, retention_by_timestamp
-from kbroker.client.topics import add_partitions
+from kbroker.client.records.reading import BEGINNING, END, offsets_for
 from kbroker.common.clock import SystemClock
 from kbroker.harness.control.hub import Hub
 from kbroker.harness.control.seed import Extent

@@ -3,7 +3,7 @@
 from math import ceil
 from typing import Annotated, Final, TypeAlias
 
-from kbroker.client.quotas import Entity, alter_quotas, list_quotas
+from kbroker.client.admin.quotas import Entity, alter_quotas, list_quotas
 from kbroker.controller.quota_entities import (
     CLIENT_ID,
     CLIENT_KEYS,

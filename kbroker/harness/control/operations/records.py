@@ -8,13 +8,20 @@ from typing import Annotated, Final
 
 import trio
 
+from kbroker.client.admin.topics import create_topic
+from kbroker.client.admin.transactions import list_transactions
 from kbroker.client.cluster import Cluster, TopicPartition
 from kbroker.client.errors import BrokerError
-from kbroker.client.json_records import PARTS, SchemaContext, record_fields
-from kbroker.client.notes import Notes
-from kbroker.client.records import BEGINNING, END, ConsumedRecord, Isolation, Reader, offsets_for
-from kbroker.client.topics import create_topic
-from kbroker.client.transactions import list_transactions
+from kbroker.client.record_json.forms import PARTS, SchemaContext, record_fields
+from kbroker.client.record_json.notes import Notes
+from kbroker.client.records.reading import (
+    BEGINNING,
+    END,
+    ConsumedRecord,
+    Isolation,
+    Reader,
+    offsets_for,
+)
 from kbroker.harness.control.entries import Entry
 from kbroker.harness.control.errors import ControlError, InvalidArgument, WaitTimeout
 from kbroker.harness.control.hub import Hub

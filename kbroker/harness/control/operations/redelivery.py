@@ -3,11 +3,11 @@
 from collections import deque
 from typing import Annotated
 
+from kbroker.client.admin.group_offsets import commit_offsets
+from kbroker.client.admin.groups import SHARE_TYPE, GroupListing, find_group, finished_offsets
+from kbroker.client.admin.share_offsets import set_start_offsets
 from kbroker.client.cluster import Cluster, TopicPartition
-from kbroker.client.group_offsets import commit_offsets
-from kbroker.client.groups import SHARE_TYPE, GroupListing, find_group, finished_offsets
-from kbroker.client.records import BEGINNING, Isolation, Reader, offsets_for
-from kbroker.client.share_offsets import set_start_offsets
+from kbroker.client.records.reading import BEGINNING, Isolation, Reader, offsets_for
 from kbroker.harness.control.errors import ControlError
 from kbroker.harness.control.hub import Hub
 from kbroker.harness.control.schema import About

@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from typing import Annotated, Final, TypeAlias
 
-from kbroker.client.cluster_state import ElectionType, elect_leaders
+from kbroker.client.admin.cluster_state import ElectionType, elect_leaders
 from kbroker.harness.control.calls import Calls
 from kbroker.harness.control.errors import ControlError, unknown
 from kbroker.harness.control.hub import Hub, Snapshot

@@ -2,11 +2,11 @@
 
 from typing import Annotated
 
-from kbroker.client import topics
+from kbroker.client.admin import topics
+from kbroker.client.admin.configs import Change, Resource, alter_configs, describe_configs
 from kbroker.client.cluster import Cluster
-from kbroker.client.configs import Change, Resource, alter_configs, describe_configs
 from kbroker.client.errors import BrokerError
-from kbroker.client.records import END, offsets_for
+from kbroker.client.records.reading import END, offsets_for
 from kbroker.harness.control.errors import InvalidArgument
 from kbroker.harness.control.hub import Hub
 from kbroker.harness.control.schema import About

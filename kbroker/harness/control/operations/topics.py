@@ -4,9 +4,9 @@ import re
 from collections.abc import Collection, Iterable, Sequence
 from typing import Annotated, Final
 
+from kbroker.client.admin.topics import create_topic
 from kbroker.client.cluster import Cluster
 from kbroker.client.errors import BrokerError
-from kbroker.client.topics import create_topic
 from kbroker.common.inputs import TopicArgument, UserError, parse_topic
 from kbroker.common.text import count_text, suggestion
 from kbroker.harness.control.errors import InvalidArgument

@@ -2,7 +2,7 @@
 
 from typing import Annotated
 
-from kbroker.client import cluster_state
+from kbroker.client.admin import cluster_state
 from kbroker.client.cluster import Cluster
 from kbroker.client.errors import BrokerError
 from kbroker.common.releases.release import CHOICES, UnknownRelease, find_release

@@ -3,7 +3,7 @@
 from functools import partial
 from typing import Annotated, TypeAlias
 
-from kbroker.client.users import delete_credential, list_credentials, set_credential
+from kbroker.client.admin.users import delete_credential, list_credentials, set_credential
 from kbroker.common.security.credentials import ITERATIONS_MIN, SCRAM_BY_NAME
 from kbroker.harness.control.errors import InvalidArgument, unknown
 from kbroker.harness.control.hub import Hub

@@ -4,14 +4,10 @@ from collections.abc import Awaitable, Callable
 from contextlib import AbstractAsyncContextManager
 from typing import Annotated, Final, Protocol
 
+from kbroker.client.admin.groups import committed_offsets, find_groups, finished_offsets
 from kbroker.client.cluster import Cluster, Partition
 from kbroker.client.errors import ClientError, Disconnected
-from kbroker.client.groups import (
-    committed_offsets,
-    find_groups,
-    finished_offsets,
-)
-from kbroker.client.records import END, offsets_for
+from kbroker.client.records.reading import END, offsets_for
 from kbroker.common.text import count_text
 from kbroker.harness.control.errors import InvalidArgument, WaitTimeout
 from kbroker.harness.control.hub import Hub

@@ -5,14 +5,14 @@ import random
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import groupby
 
+from kbroker.client.admin.transactions import list_transactions
 from kbroker.client.cluster import Cluster
 from kbroker.client.errors import ClientError
-from kbroker.client.json_records import GivenRecord
-from kbroker.client.partitioner import partition_for_key
-from kbroker.client.producer import BATCH_BYTES, Producer
-from kbroker.client.records import END, offsets_for
+from kbroker.client.record_json.forms import GivenRecord
+from kbroker.client.records.partitioner import partition_for_key
+from kbroker.client.records.producer import BATCH_BYTES, Producer
+from kbroker.client.records.reading import END, offsets_for
 from kbroker.client.transactional_producer import TransactionalProducer
-from kbroker.client.transactions import list_transactions
 from kbroker.common.clock import SystemClock
 from kbroker.harness.control.batches import Batch, encode
 from kbroker.harness.control.calls import Calls

@@ -15,7 +15,7 @@ from starlette.responses import Response
 from starlette.routing import Route, Router
 
 from kbroker.client.errors import ClientError
-from kbroker.client.json_records import bytes_json
+from kbroker.client.record_json.forms import bytes_json
 from kbroker.common.inputs import UserError
 from kbroker.harness.control.errors import ControlError, InvalidArgument, unknown
 from kbroker.harness.control.operations import perform

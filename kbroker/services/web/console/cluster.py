@@ -5,9 +5,14 @@ from collections.abc import Iterable
 from dataclasses import asdict
 from typing import Final
 
+from kbroker.client.admin.cluster_state import (
+    api_versions,
+    describe_cluster,
+    describe_quorum,
+    features,
+)
+from kbroker.client.admin.transactions import ONGOING, describe_transaction, list_transactions
 from kbroker.client.cluster import Topic
-from kbroker.client.cluster_state import api_versions, describe_cluster, describe_quorum, features
-from kbroker.client.transactions import ONGOING, describe_transaction, list_transactions
 from kbroker.common.inputs import address_text
 from kbroker.common.releases.release import NEWEST
 from kbroker.controller.features import METADATA_VERSION

@@ -9,7 +9,7 @@ import trio
 
 from kbroker.client.cluster import Cluster
 from kbroker.client.errors import ClientError
-from kbroker.client.json_records import GivenRecord
+from kbroker.client.record_json.forms import GivenRecord
 from kbroker.harness.control.messages import Fields
 from kbroker.harness.control.schema import About
 

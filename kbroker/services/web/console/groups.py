@@ -3,8 +3,8 @@
 from dataclasses import asdict
 from typing import Annotated, Literal
 
-from kbroker.client.group_offsets import commit_offsets
-from kbroker.client.groups import (
+from kbroker.client.admin.group_offsets import commit_offsets
+from kbroker.client.admin.groups import (
     DESCRIBED_TYPES,
     SHARE_TYPE,
     WITHOUT_MEMBERS,
@@ -14,9 +14,9 @@ from kbroker.client.groups import (
     find_group,
     list_groups,
 )
-from kbroker.client.offset_reset import ToOffset, ToTime, Way, plan_reset
-from kbroker.client.records import BEGINNING, END
-from kbroker.client.share_offsets import set_start_offsets
+from kbroker.client.admin.offset_reset import ToOffset, ToTime, Way, plan_reset
+from kbroker.client.admin.share_offsets import set_start_offsets
+from kbroker.client.records.reading import BEGINNING, END
 from kbroker.harness.control.errors import ControlError, InvalidArgument
 from kbroker.harness.control.messages import Fields
 from kbroker.harness.control.operations.parameters import Group, OnlyPartition, OnlyTopic, Topic

@@ -8,8 +8,7 @@ records, as in Kafka's tools. A share group's lag is what the broker reports.
 from dataclasses import asdict, dataclass
 from typing import Final
 
-from kbroker.client.cluster import Cluster
-from kbroker.client.groups import (
+from kbroker.client.admin.groups import (
     DESCRIBED_TYPES,
     SHARE_TYPE,
     GroupDescription,
@@ -18,7 +17,8 @@ from kbroker.client.groups import (
     describe_group,
     list_groups,
 )
-from kbroker.client.records import BEGINNING, END, leaders_offsets
+from kbroker.client.cluster import Cluster
+from kbroker.client.records.reading import BEGINNING, END, leaders_offsets
 
 from .context import Context
 

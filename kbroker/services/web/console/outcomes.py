@@ -4,7 +4,7 @@ from collections import deque
 from collections.abc import Iterable
 
 from kbroker.client.cluster import Cluster, TopicPartition
-from kbroker.client.records import END, Isolation, Reader, offsets_for, told_of
+from kbroker.client.records.reading import END, Isolation, Reader, offsets_for, told_of
 from kbroker.harness.control.messages import Fields
 from kbroker.storage.record.batch import BatchHeader
 

@@ -2,9 +2,9 @@
 
 from typing import Annotated, Any, Final, Literal
 
-from kbroker.client.json_records import SchemaContext
-from kbroker.client.notes import Notes
-from kbroker.client.records import BEGINNING, END, Isolation, offsets_for
+from kbroker.client.record_json.forms import SchemaContext
+from kbroker.client.record_json.notes import Notes
+from kbroker.client.records.reading import BEGINNING, END, Isolation, offsets_for
 from kbroker.harness.control.errors import ControlError, InvalidArgument
 from kbroker.harness.control.messages import Fields
 from kbroker.harness.control.operations.parameters import OnlyPartition, Topic

@@ -13,7 +13,7 @@ import trio
 from .context import matches
 
 if TYPE_CHECKING:
-    from kbroker.client.records import ConsumedRecord
+    from kbroker.client.records.reading import ConsumedRecord
     from kbroker.harness.control.messages import Fields
 
     from .context import Decode

@@ -11,13 +11,13 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 import trio
 
-from kbroker.client.records import Reader
+from kbroker.client.records.reading import Reader
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Sequence
 
     from kbroker.client.cluster import Cluster
-    from kbroker.client.records import ConsumedRecord, Isolation
+    from kbroker.client.records.reading import ConsumedRecord, Isolation
     from kbroker.harness.control.messages import Fields
 
 SCAN_S: Final = 0.4  # after that, the page has the records found so far

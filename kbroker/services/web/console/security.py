@@ -3,8 +3,8 @@
 from enum import IntEnum
 from typing import Annotated, Final
 
-from kbroker.client.acls import acl_fields, code_text, create_acls, delete_acls, list_acls
-from kbroker.client.users import delete_credential, list_credentials, set_credential
+from kbroker.client.admin.acls import acl_fields, code_text, create_acls, delete_acls, list_acls
+from kbroker.client.admin.users import delete_credential, list_credentials, set_credential
 from kbroker.common.security.acl import Acl, AclOperation, AclResource, PatternType, Permission
 from kbroker.common.security.credentials import ITERATIONS_MIN, SCRAM_BY_CODE, SCRAM_BY_NAME
 from kbroker.harness.control.errors import ControlError, InvalidArgument, unknown

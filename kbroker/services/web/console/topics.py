@@ -8,11 +8,11 @@ from collections.abc import Sequence
 from dataclasses import asdict
 from typing import Annotated
 
+from kbroker.client.admin.configs import Change, Resource, alter_configs, describe_configs
+from kbroker.client.admin.log_dirs import describe_log_dirs
+from kbroker.client.admin.topics import create_topic, delete_topic
 from kbroker.client.cluster import Partition, TopicPartition
-from kbroker.client.configs import Change, Resource, alter_configs, describe_configs
-from kbroker.client.log_dirs import describe_log_dirs
-from kbroker.client.records import BEGINNING, END, leaders_offsets
-from kbroker.client.topics import create_topic, delete_topic
+from kbroker.client.records.reading import BEGINNING, END, leaders_offsets
 from kbroker.common.inputs import PARTITION_COUNT_MAX
 from kbroker.harness.control.errors import InvalidArgument
 from kbroker.harness.control.messages import Fields

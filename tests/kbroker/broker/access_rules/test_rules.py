@@ -9,7 +9,7 @@ from kbroker.broker.access_rules.call import guarded
 from kbroker.broker.apis import APIS
 from kbroker.broker.controller_apis import CONTROLLER_APIS
 from kbroker.broker.requests.api import IN_HANDLER, OPEN
-from kbroker.client.acls import creation_request
+from kbroker.client.admin.acls import creation_request
 from kbroker.common.security.acl import (
     AclResource,
     PatternType,

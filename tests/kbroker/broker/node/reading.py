@@ -1,6 +1,6 @@
 """Reads a whole partition as a consumer does."""
 
-from kbroker.client.records import BEGINNING, Isolation, Reader, offsets_for
+from kbroker.client.records.reading import BEGINNING, Isolation, Reader, offsets_for
 
 
 async def read_to_end(client, topic, isolation=Isolation.READ_COMMITTED, index=0):

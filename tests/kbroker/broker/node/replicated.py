@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Final, TypeVar
 
 import trio
 
-from kbroker.client import topics
-from kbroker.client.cluster_state import elect_leaders
+from kbroker.client.admin import topics
+from kbroker.client.admin.cluster_state import elect_leaders
 from kbroker.client.connection import COMMAND_VERSIONS, Connection
 from kbroker.client.errors import ClientError, error_code
 from kbroker.compat.kit import request_for
@@ -45,8 +45,8 @@ from .several import NODES, brokers_of
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
 
+    from kbroker.client.admin.cluster_state import ElectionType
     from kbroker.client.cluster import Partition
-    from kbroker.client.cluster_state import ElectionType
     from tests.sim.cluster import Node, SimCluster
 
 ResponseT = TypeVar("ResponseT", bound=Message)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.client import cluster_state
+from kbroker.client.admin import cluster_state
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 import trio
 
-from kbroker.client.cluster_state import ElectionType, elect_leaders
+from kbroker.client.admin.cluster_state import ElectionType, elect_leaders
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.producers import ProducerState, TransactionalState

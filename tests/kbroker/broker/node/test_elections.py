@@ -7,8 +7,9 @@ from typing import TYPE_CHECKING
 import pytest
 import trio
 
-from kbroker.client import configs, records
-from kbroker.client.cluster_state import ElectionType
+from kbroker.client.admin import configs
+from kbroker.client.admin.cluster_state import ElectionType
+from kbroker.client.records import reading as records
 from kbroker.wire.codes import ConfigOperation, ResourceType
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.describe_topic_partitions import (

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import pytest
 import trio
 
-from kbroker.client.cluster_state import ElectionType
+from kbroker.client.admin.cluster_state import ElectionType
 from kbroker.wire.errors import ErrorCode
 from tests.sim.clients import Context, read
 from tests.sim.cluster import simulate

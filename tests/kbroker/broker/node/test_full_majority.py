@@ -6,7 +6,7 @@ import pytest
 import trio
 
 from kbroker.broker.node.settings import BrokerSettings
-from kbroker.client import topics
+from kbroker.client.admin import topics
 from kbroker.storage.disk.reserved_space import RESERVE_FILE
 from kbroker.wire.errors import ErrorCode
 from tests.sim.cluster import DATA, simulate

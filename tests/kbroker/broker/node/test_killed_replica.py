@@ -2,7 +2,7 @@
 
 from collections import Counter
 
-from kbroker.client.acls import creation_request
+from kbroker.client.admin.acls import creation_request
 from kbroker.common.security.acl import AclResource
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.waiting import until_async

@@ -8,8 +8,8 @@ import trio
 from kbroker.broker.coordinators.transaction import marker_sender
 from kbroker.broker.handlers import end_txn
 from kbroker.broker.partitions.turns import Turns
-from kbroker.client.cluster_state import ElectionType, elect_leaders
-from kbroker.client.records import Reader
+from kbroker.client.admin.cluster_state import ElectionType, elect_leaders
+from kbroker.client.records.reading import Reader
 from kbroker.compat.kit import request_for
 from kbroker.controller.topic_names import TRANSACTION_STATE
 from kbroker.wire.errors import ErrorCode

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import pytest
 import trio
 
-from kbroker.client import cluster_state, log_dirs, topics
+from kbroker.client.admin import cluster_state, log_dirs, topics
 from kbroker.client.errors import BrokerError
 from kbroker.wire.errors import ErrorCode
 from tests.sim.cluster import DATA, simulate
@@ -31,8 +31,8 @@ from .replicated import (
 from .several import brokers_of
 
 if TYPE_CHECKING:
+    from kbroker.client.admin.cluster_state import Reassignment
     from kbroker.client.cluster import Cluster
-    from kbroker.client.cluster_state import Reassignment
     from tests.sim.cluster import Node, SimCluster
 
 NODES = 5

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Final
 import pytest
 import trio
 
-from kbroker.client import topics
-from kbroker.client.cluster_state import ElectionType, elect_leaders
+from kbroker.client.admin import topics
+from kbroker.client.admin.cluster_state import ElectionType, elect_leaders
 from kbroker.client.errors import ClientError
 from kbroker.compat.kit import request_for
 from kbroker.controller.topic_names import CONSUMER_OFFSETS

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 import trio
 
-from kbroker.client.cluster_state import update_features
+from kbroker.client.admin.cluster_state import update_features
+from kbroker.client.admin.topics import create_topic
 from kbroker.client.connection import NODE_CLIENT_ID
-from kbroker.client.topics import create_topic
 from kbroker.common.releases.release import NEWEST
 from kbroker.compat.kit.waiting import until_async
 from kbroker.controller.features import levels_of

@@ -9,7 +9,7 @@ import pytest
 import trio
 
 from kbroker.broker.replication.fetcher import VERSIONS
-from kbroker.client.topics import delete_records
+from kbroker.client.admin.topics import delete_records
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.fetch import (
     FetchPartition,

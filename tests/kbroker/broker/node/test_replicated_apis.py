@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING
 import pytest
 import trio
 
-from kbroker.client import configs
-from kbroker.client.cluster_state import ElectionType
+from kbroker.client.admin import configs
+from kbroker.client.admin.cluster_state import ElectionType
 from kbroker.compat.kit import request_for
 from kbroker.config.keys.quotas import LEADER_RATE
 from kbroker.wire.api_keys import ApiKey

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import pytest
 import trio
 
-from kbroker.client import configs, topics
+from kbroker.client.admin import configs, topics
 from kbroker.client.errors import BrokerError
 from kbroker.wire.codes import ConfigOperation, ResourceType
 from kbroker.wire.errors import ErrorCode

@@ -10,7 +10,7 @@ import trio
 
 from kbroker.broker.metadata_log.format import InitialVoters
 from kbroker.broker.node.quorum import standalone
-from kbroker.client import cluster_state, configs, topics
+from kbroker.client.admin import cluster_state, configs, topics
 from kbroker.client.connection import Connection
 from kbroker.client.errors import BrokerError, ClientError
 from kbroker.compat.kit import request_for

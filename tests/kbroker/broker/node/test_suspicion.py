@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 import pytest
 import trio
 
-from kbroker.client import cluster_state
+from kbroker.client.admin import cluster_state
 from tests.kbroker.broker.node.several import NODES, brokers_of, leader, settings
 from tests.sim.cluster import simulate
 

@@ -5,7 +5,7 @@ import avro.io
 import avro.schema
 import pytest
 
-from kbroker.client.partitioner import partition_for_key
+from kbroker.client.records.partitioner import partition_for_key
 from kbroker.common.inputs import UserError
 from kbroker.drills.seed.inputs import Input, Template, ordered_keys, portions_of
 from kbroker.drills.seed.loading import drill_seed

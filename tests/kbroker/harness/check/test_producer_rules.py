@@ -4,7 +4,7 @@ import zlib
 
 import pytest
 
-from kbroker.client.partitioner import partition_for_key
+from kbroker.client.records.partitioner import partition_for_key
 from kbroker.harness.check import recent
 from kbroker.harness.check.events import LOST, Described, Place
 from kbroker.harness.check.logs import LogBatch

@@ -6,7 +6,7 @@ import json
 import pytest
 from confluent_kafka import TIMESTAMP_LOG_APPEND_TIME, Consumer, KafkaError, TopicPartition
 
-from kbroker.client.json_records import GivenRecord
+from kbroker.client.record_json.forms import GivenRecord
 from kbroker.common.inputs import UserError
 from kbroker.harness.control.batches import CODECS, Batch, encode
 from kbroker.harness.control.seed import read_seed

@@ -4,7 +4,7 @@ import socket
 
 import pytest
 
-from kbroker.client import topics
+from kbroker.client.admin import topics
 from kbroker.compat.kit.waiting import until
 from kbroker.testing import InvalidArgument, broker
 from kbroker.wire.messages.metadata import MetadataRequest

@@ -7,7 +7,7 @@ from base64 import b64encode
 import pytest
 import trio
 
-from kbroker.client import topics
+from kbroker.client.admin import topics
 from kbroker.client.cluster import connect
 from kbroker.client.connection import Connection
 from kbroker.client.security import secured

@@ -2,8 +2,8 @@
 
 from contextlib import asynccontextmanager
 
-from kbroker.client.acls import creation_request
-from kbroker.client.quotas import alteration_request
+from kbroker.client.admin.acls import creation_request
+from kbroker.client.admin.quotas import alteration_request
 from kbroker.common.security.acl import (
     Acl,
     AclOperation,

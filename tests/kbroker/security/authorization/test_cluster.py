@@ -3,7 +3,7 @@
 from contextlib import suppress
 
 from kbroker.broker.controller_apis import controller_apis_of
-from kbroker.client.acls import creation_request
+from kbroker.client.admin.acls import creation_request
 from kbroker.common.releases.release import NEWEST
 from kbroker.common.security.principal import ANONYMOUS
 from kbroker.common.security.serialization import encode_principal

@@ -2,7 +2,7 @@
 
 import pytest
 
-from kbroker.client.acls import creation_request
+from kbroker.client.admin.acls import creation_request
 from kbroker.common.security.acl import AclOperation, AclResource, PatternType, Permission
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.codes import ResourceType

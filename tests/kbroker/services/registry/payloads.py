@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from kbroker.client.json_records import SchemaContext, parse_record
+from kbroker.client.record_json.forms import SchemaContext, parse_record
 from kbroker.harness.control.errors import InvalidArgument
 from kbroker.services.registry.decoding import Decoder
 from kbroker.services.registry.encoding import encode_record

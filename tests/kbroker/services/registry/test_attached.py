@@ -6,7 +6,7 @@ from contextlib import nullcontext
 import pytest
 import trio
 
-from kbroker.client.json_records import SchemaContext, parse_record
+from kbroker.client.record_json.forms import SchemaContext, parse_record
 from kbroker.compat.kit.waiting import TIMEOUT_S
 from kbroker.harness.control.errors import ControlError, InvalidArgument
 from kbroker.harness.control.hub import Hub

@@ -5,7 +5,7 @@ import re
 
 import pytest
 
-from kbroker.client.json_records import bytes_json
+from kbroker.client.record_json.forms import bytes_json
 from kbroker.common.inputs import UserError
 from kbroker.harness.control.seed import read_seed
 from kbroker.services.registry import encode_seed

@@ -10,7 +10,7 @@ import pytest
 
 from kbroker import testing
 from kbroker.cli import main
-from kbroker.client.json_records import bytes_json
+from kbroker.client.record_json.forms import bytes_json
 from kbroker.harness.control.errors import InvalidArgument
 from kbroker.services.registry import REGISTRY_URL_VARIABLE
 from kbroker.services.registry.decoding import Decoder

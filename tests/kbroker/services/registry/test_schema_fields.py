@@ -2,7 +2,7 @@
 
 import pytest
 
-from kbroker.client.json_records import SchemaContext, SchemaName, parse_record
+from kbroker.client.record_json.forms import SchemaContext, SchemaName, parse_record
 from kbroker.common.inputs import UserError
 
 PLAIN, REGISTRY = SchemaContext("t", False), SchemaContext("t", True)

@@ -7,9 +7,9 @@ import pytest
 from confluent_kafka import Consumer, TopicPartition
 
 from kbroker import testing
+from kbroker.client.admin.groups import GroupDescription, PartitionLag
 from kbroker.client.cluster import connect
 from kbroker.client.errors import ClientError
-from kbroker.client.groups import GroupDescription, PartitionLag
 from kbroker.common.security.credentials import SCRAM_BY_NAME
 from kbroker.harness.control.errors import ControlError, InvalidArgument
 from kbroker.services.web.console import lag, scan, security

@@ -5,7 +5,7 @@ import tracemalloc
 import pytest
 from trio.testing import assert_checkpoints
 
-from kbroker.client.records import ConsumedRecord
+from kbroker.client.records.reading import ConsumedRecord
 from kbroker.services.web.console.rows import PREVIEW, Selector
 from kbroker.storage.record.batch import TimestampType
 

@@ -12,7 +12,7 @@ from kbroker.broker.coordinators.group.classic.group import GroupState
 from kbroker.broker.coordinators.group.consumer.embedded import decode_embedded
 from kbroker.broker.coordinators.group.consumer.group import ConsumerGroup
 from kbroker.broker.coordinators.group.modern.group import JOIN_EPOCH, LEAVE_EPOCH
-from kbroker.client.groups import assigned_partitions, subscribed_topics
+from kbroker.client.admin.groups import assigned_partitions, subscribed_topics
 from kbroker.harness.check.events import (
     NO_OFFSET,
     Assigned,

@@ -3,7 +3,7 @@
 import pytest
 import trio
 
-from kbroker.client.json_records import GivenRecord
+from kbroker.client.record_json.forms import GivenRecord
 from kbroker.drills.run.results.topic_watch import is_internal
 from kbroker.drills.troubles.events import Truncated
 from kbroker.harness.control.operations import perform

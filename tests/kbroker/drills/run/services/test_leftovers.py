@@ -7,11 +7,11 @@ from functools import partial
 import pytest
 import trio
 
+from kbroker.client.admin.transactions import ONGOING, list_transactions
 from kbroker.client.cluster import connect
 from kbroker.client.errors import BrokerError, check
 from kbroker.client.group_member import subscription_to
 from kbroker.client.transactional_producer import TransactionalProducer
-from kbroker.client.transactions import ONGOING, list_transactions
 from kbroker.drills.run.services import leftovers
 from kbroker.harness.control.operations import perform
 from kbroker.harness.control.polling import wait_until

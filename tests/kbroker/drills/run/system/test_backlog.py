@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 import trio
 
-from kbroker.client.producer import BATCH_BYTES
+from kbroker.client.records.producer import BATCH_BYTES
 from kbroker.drills.judge.compare.ledger import Ledger
 from kbroker.drills.plan.waiting import Limits
 from kbroker.drills.run.system import backlog, counting

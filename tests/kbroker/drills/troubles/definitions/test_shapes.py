@@ -5,7 +5,7 @@ from itertools import groupby, pairwise
 import pytest
 import trio
 
-from kbroker.client.json_records import GivenRecord
+from kbroker.client.record_json.forms import GivenRecord
 from kbroker.drills.run.context.feed import RoundFeed
 from kbroker.drills.run.context.round_context import RoundContext
 from kbroker.drills.seed.ids import ID_MARK

@@ -5,6 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final
 
+from kbroker.client.cluster import TRANSACTION_COORDINATOR, lost_partition
+from kbroker.client.errors import BrokerError, ClientError, check
 from kbroker.controller.topic_names import TRANSACTION_STATE
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.describe_producers import (
@@ -27,14 +29,12 @@ from kbroker.wire.messages.write_txn_markers import (
     WriteTxnMarkersResponse,
 )
 
-from .cluster import TRANSACTION_COORDINATOR, lost_partition
-from .errors import BrokerError, ClientError, check
 from .outcomes import Outcomes
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from .cluster import Cluster, TopicPartition
+    from kbroker.client.cluster import Cluster, TopicPartition
 
 ONGOING: Final = "Ongoing"
 

@@ -8,13 +8,13 @@ from contextlib import suppress
 from enum import StrEnum
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeAlias
 
-from kbroker.client.schema_ids import ID_BYTES
+from kbroker.client.records.schema_ids import ID_BYTES
 from kbroker.common.inputs import UserError
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
 
-    from kbroker.client.notes import Notes
+    from kbroker.client.record_json.notes import Notes
 
 Fields: TypeAlias = dict[str, Any]
 

@@ -25,21 +25,21 @@ from enum import Enum, auto
 from functools import lru_cache
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from kbroker.client.records.schema_ids import may_be_number, schema_header_name, schema_id_in
 from kbroker.common.inputs import PARTITION_COUNT_MAX, UserError
 from kbroker.common.text import cut, suggestion
 from kbroker.storage.record.batch import TimestampType
 
 from .exports import FORM_FIELDS, convert
-from .exports.source import PARTS as PARTS
-from .exports.source import TOOL_FIELD, Tool
-from .json_text import json_bytes
-from .schema_ids import may_be_number, schema_header_name, schema_id_in
+from .exports.source import PARTS, TOOL_FIELD, Tool
+from .text import json_bytes
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
+    from kbroker.client.records.reading import ConsumedRecord
+
     from .notes import Notes
-    from .records import ConsumedRecord
 
     Headers = list[tuple[str, bytes | None]]
 

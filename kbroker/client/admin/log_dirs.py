@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
+from kbroker.client.errors import check, error_code
 from kbroker.wire.messages.alter_replica_log_dirs import (
     AlterReplicaLogDir,
     AlterReplicaLogDirsRequest,
@@ -17,15 +18,13 @@ from kbroker.wire.messages.describe_log_dirs import (
     DescribeLogDirsResponse,
 )
 
-from .errors import check, error_code
 from .outcomes import Outcomes
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
+    from kbroker.client.cluster import Cluster, TopicPartition
     from kbroker.wire.errors import ErrorCode
-
-    from .cluster import Cluster, TopicPartition
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

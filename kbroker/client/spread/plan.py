@@ -9,13 +9,17 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
+from kbroker.client.admin.groups import (
+    WITHOUT_MEMBERS,
+    committed_offsets,
+    fetch_commits,
+    find_groups,
+)
+from kbroker.client.errors import ClientError
 from kbroker.wire.uuids import uuid_text
 
-from .errors import ClientError
-from .groups import WITHOUT_MEMBERS, committed_offsets, fetch_commits, find_groups
-
 if TYPE_CHECKING:
-    from .cluster import Cluster
+    from kbroker.client.cluster import Cluster
 
 
 class SpreadPlan(NamedTuple):

@@ -4,17 +4,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from kbroker.client.errors import BrokerError, ClientError, Disconnected, error_code
 from kbroker.wire.errors import ErrorCode
-
-from .errors import BrokerError, ClientError, Disconnected, error_code
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Iterable
 
+    from kbroker.client.cluster import Cluster, TopicPartition
+    from kbroker.client.connection import ResponseT
     from kbroker.wire.message import Message
-
-    from .cluster import Cluster, TopicPartition
-    from .connection import ResponseT
 
 
 class Outcomes:

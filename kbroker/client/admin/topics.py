@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
+from kbroker.client.errors import ClientError, check
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.create_partitions import (
     CreatePartitionsAssignment,
@@ -26,13 +27,12 @@ from kbroker.wire.messages.delete_records import (
 )
 from kbroker.wire.messages.delete_topics import DeleteTopicsRequest, DeleteTopicsResponse
 
-from .errors import ClientError, check
 from .outcomes import Outcomes
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from .cluster import Cluster, TopicPartition
+    from kbroker.client.cluster import Cluster, TopicPartition
 
 TIMEOUT_MS = 30_000
 DELETE_TIMEOUT_MS = 20_000  # so that the leader responds within the request timeout

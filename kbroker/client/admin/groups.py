@@ -5,6 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
+from kbroker.client.errors import ClientError, check
+from kbroker.client.records.reading import END, leaders_offsets
 from kbroker.wire import codec
 from kbroker.wire.errors import ProtocolError
 from kbroker.wire.message import Message
@@ -31,16 +33,13 @@ from kbroker.wire.messages.streams_group_describe import (
 from kbroker.wire.records.consumer_protocol_assignment import ConsumerProtocolAssignment
 from kbroker.wire.records.consumer_protocol_subscription import ConsumerProtocolSubscription
 
-from .errors import ClientError, check
-from .records import END, leaders_offsets
 from .share_offsets import share_progress, start_offsets
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
+    from kbroker.client.cluster import Cluster, TopicPartition
     from kbroker.wire.messages.consumer_group_describe import DescribedGroup
-
-    from .cluster import Cluster, TopicPartition
 
 MessageT = TypeVar("MessageT", bound=Message)
 

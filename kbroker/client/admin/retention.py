@@ -9,7 +9,8 @@ from kbroker.wire.codes import ResourceType
 from .configs import Resource, describe_configs
 
 if TYPE_CHECKING:
-    from .cluster import Cluster
+    from kbroker.client.cluster import Cluster
+
     from .configs import Config
 
 SOON_MS: Final = 86_400_000  # or half of a short retention

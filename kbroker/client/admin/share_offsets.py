@@ -4,16 +4,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
+from kbroker.client.errors import check
 from kbroker.wire.messages import alter_share_group_offsets as alteration
 from kbroker.wire.messages import delete_share_group_offsets as deletion
 from kbroker.wire.messages import describe_share_group_offsets as description
 
-from .errors import check
-
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
 
-    from .cluster import Cluster, TopicPartition
+    from kbroker.client.cluster import Cluster, TopicPartition
 
 
 class ShareProgress(NamedTuple):

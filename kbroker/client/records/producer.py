@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections import deque
 from typing import TYPE_CHECKING
 
+from kbroker.client.errors import BrokerError, ClientError, check, error_code, is_retriable
 from kbroker.storage.record.batch import (
     NO_LEADER_EPOCH,
     BatchHeader,
@@ -27,14 +28,13 @@ from kbroker.wire.messages.produce import (
     TopicProduceData,
 )
 
-from .errors import BrokerError, ClientError, check, error_code, is_retriable
 from .partitioner import partition_for_key
 
 if TYPE_CHECKING:
     import random
     from collections.abc import Sequence
 
-    from .cluster import Cluster, Topic
+    from kbroker.client.cluster import Cluster, Topic
 
 BATCH_BYTES = 64 * 1024
 REQUEST_BYTES_MAX = 512 * 1024

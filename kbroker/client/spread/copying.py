@@ -13,29 +13,30 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 import trio
 
+from kbroker.client.admin.group_offsets import commit_offsets
+from kbroker.client.admin.groups import committed_offsets
+from kbroker.client.errors import BrokerError, ClientError
+from kbroker.client.records.partitioner import partition_for_key
+from kbroker.client.records.producer import BATCH_BYTES, CopiedBatch
+from kbroker.client.records.reading import BEGINNING, END, Isolation, Reader, offsets_for, told_of
+from kbroker.client.transactional_producer import TransactionalProducer
 from kbroker.storage.record.batch import MAGIC, TimestampType, payload, time_base
 from kbroker.storage.record.compression import Codec
 from kbroker.storage.record.record import RECORD_BYTES_MAX
 from kbroker.storage.record.scanning import MALFORMED, invalid_record, scanner
 from kbroker.wire.errors import ErrorCode
 
-from .errors import BrokerError, ClientError
-from .group_offsets import commit_offsets
-from .groups import committed_offsets
-from .partitioner import partition_for_key
-from .producer import BATCH_BYTES, CopiedBatch
-from .records import BEGINNING, END, Isolation, Reader, offsets_for, told_of
-from .spread_plan import agreed_options, check_moved_group, check_without_members, positions_group
-from .spread_target import adjust_target, commit_start_offsets
-from .transactional_producer import TransactionalProducer
+from .plan import agreed_options, check_moved_group, check_without_members, positions_group
+from .target import adjust_target, commit_start_offsets
 
 if TYPE_CHECKING:
     import random
     from collections.abc import Callable, Mapping, Sequence
 
-    from .cluster import Cluster, TopicPartition
-    from .records import FetchedBatch
-    from .spread_plan import SpreadPlan
+    from kbroker.client.cluster import Cluster, TopicPartition
+    from kbroker.client.records.reading import FetchedBatch
+
+    from .plan import SpreadPlan
 
 TRANSACTION_S: Final = 1.0
 READ_WAIT_S: Final = 0.5

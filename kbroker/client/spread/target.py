@@ -6,23 +6,24 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 import trio
 
+from kbroker.client.admin.configs import Change, Resource, alter_configs, describe_configs
+from kbroker.client.admin.group_offsets import commit_offsets, delete_group
+from kbroker.client.admin.groups import committed_offsets, describe_group, find_group
+from kbroker.client.admin.topics import create_topic, delete_topic
+from kbroker.client.errors import ClientError
+from kbroker.client.records.reading import BEGINNING, END, Isolation, Reader, offsets_for
 from kbroker.storage.record.record import RECORD_BYTES_MAX
 from kbroker.wire.codes import ConfigOperation, ConfigSource, ResourceType
 
-from .configs import Change, Resource, alter_configs, describe_configs
-from .errors import ClientError
-from .group_offsets import commit_offsets, delete_group
-from .groups import committed_offsets, describe_group, find_group
-from .records import BEGINNING, END, Isolation, Reader, offsets_for
-from .spread_plan import check_without_members, has_members, positions_group, stored_options
-from .topics import create_topic, delete_topic
+from .plan import check_without_members, has_members, positions_group, stored_options
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
-    from .cluster import Cluster, TopicPartition
-    from .configs import Config
-    from .spread_plan import SpreadPlan
+    from kbroker.client.admin.configs import Config
+    from kbroker.client.cluster import Cluster, TopicPartition
+
+    from .plan import SpreadPlan
 
 MAX_MESSAGE_BYTES: Final = "max.message.bytes"
 MIN_ISR: Final = "min.insync.replicas"

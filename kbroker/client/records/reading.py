@@ -9,6 +9,8 @@ from typing import TYPE_CHECKING, NamedTuple
 
 import trio
 
+from kbroker.client.cluster import by_leader
+from kbroker.client.errors import BrokerError, ClientError, check, error_code, is_retriable
 from kbroker.storage.errors import StorageError
 from kbroker.storage.record import any_format
 from kbroker.wire.errors import ErrorCode
@@ -20,17 +22,14 @@ from kbroker.wire.messages.list_offsets import (
     ListOffsetsTopic,
 )
 
-from .cluster import by_leader
-from .errors import BrokerError, ClientError, check, error_code, is_retriable
 from .schema_ids import schema_header_name
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping
 
+    from kbroker.client.cluster import Cluster, TopicPartition
     from kbroker.storage.record.batch import BatchHeader, TimestampType
     from kbroker.storage.record.record import Record
-
-    from .cluster import Cluster, TopicPartition
 
 BEGINNING = -2  # special ListOffsets timestamps
 END = -1

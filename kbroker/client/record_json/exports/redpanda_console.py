@@ -20,7 +20,7 @@ from contextlib import suppress
 from decimal import Decimal
 from typing import TYPE_CHECKING, Final, TypeGuard
 
-from kbroker.client.json_text import json_bytes
+from kbroker.client.record_json.text import json_bytes
 
 from .commands import renamed
 from .source import EXACT_TOOLS, PARTS, TOOL_FIELD, Tool, is_base64

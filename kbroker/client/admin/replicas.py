@@ -12,6 +12,8 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
+from kbroker.client.errors import ClientError, Unsupported
+from kbroker.client.records.reading import END
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.describe_configs import (
@@ -34,19 +36,17 @@ from kbroker.wire.messages.list_offsets import (
 )
 
 from .cluster_state import list_reassignments
-from .errors import ClientError, Unsupported
 from .log_dirs import describe_log_dirs
-from .records import END
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
     from typing import TypeAlias
 
+    from kbroker.client.cluster import Cluster, Partition, Topic, TopicPartition
+    from kbroker.client.connection import ResponseT
     from kbroker.wire.message import Message
 
-    from .cluster import Cluster, Partition, Topic, TopicPartition
     from .cluster_state import Reassignment
-    from .connection import ResponseT
 
     # The ids of brokers that have a replica of each partition.
     Holders: TypeAlias = Mapping[TopicPartition, Iterable[int]]

@@ -1,4 +1,4 @@
-"""Converts the records that other tools export to the form that `json_records.py` describes.
+"""Converts the records that other tools export to the form that `forms.py` describes.
 
 A tool is recognised by what only it prints, unless the user names it. A record whose bytes an
 export has lost is refused, as is one that could mean two things. If an export does not tell whether
@@ -17,7 +17,7 @@ from .source import ENCODINGS, PARTS, TOOL_FIELD, Fields, Source, Tool
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
-    from kbroker.client.notes import Notes
+    from kbroker.client.record_json.notes import Notes
 
 _READERS: Final[dict[Tool, Callable[[Fields, Source], Fields]]] = {
     Tool.KBROKER: lambda fields, source: source.with_bytes(fields),

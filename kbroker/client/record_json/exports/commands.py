@@ -22,7 +22,7 @@ from __future__ import annotations
 from base64 import b64decode
 from typing import TYPE_CHECKING, Final
 
-from kbroker.client.json_text import json_bytes
+from kbroker.client.record_json.text import json_bytes
 
 from .source import (
     NOT_UTF_8,

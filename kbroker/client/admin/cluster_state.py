@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from enum import IntEnum
 from typing import TYPE_CHECKING, NamedTuple
 
+from kbroker.client.errors import ClientError, Unsupported, check, error_code
 from kbroker.controller.topic_names import CLUSTER_METADATA
 from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from kbroker.wire.messages.describe_cluster import (
@@ -43,16 +44,13 @@ from kbroker.wire.messages.update_features import (
     UpdateFeaturesResponse,
 )
 
-from .errors import ClientError, Unsupported, check, error_code
-
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
+    from kbroker.client.cluster import Cluster, TopicPartition
     from kbroker.wire.codes import UpgradeType
     from kbroker.wire.errors import ErrorCode
     from kbroker.wire.messages.describe_quorum import DescribeQuorumResponsePartitionData
-
-    from .cluster import Cluster, TopicPartition
 
 TIMEOUT_MS = 20_000
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, NamedTuple
 
+from kbroker.client.errors import check
 from kbroker.wire.messages.alter_user_scram_credentials import (
     AlterUserScramCredentialsRequest,
     AlterUserScramCredentialsResponse,
@@ -15,10 +16,8 @@ from kbroker.wire.messages.describe_user_scram_credentials import (
     DescribeUserScramCredentialsResponse,
 )
 
-from .errors import check
-
 if TYPE_CHECKING:
-    from .cluster import Cluster
+    from kbroker.client.cluster import Cluster
 
 
 class Credential(NamedTuple):

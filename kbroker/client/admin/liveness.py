@@ -10,15 +10,15 @@ from typing import TYPE_CHECKING, Final, TypeVar
 
 import trio
 
+from kbroker.client.errors import ClientError, is_retriable
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
 
 from .cluster_state import describe_quorum
-from .errors import ClientError, is_retriable
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
-    from .cluster import Cluster
+    from kbroker.client.cluster import Cluster
 
 T = TypeVar("T")
 

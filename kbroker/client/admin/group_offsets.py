@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from kbroker.client.errors import check
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest, DeleteGroupsResponse
 from kbroker.wire.messages.offset_commit import (
     OffsetCommitRequest,
@@ -22,12 +23,10 @@ from kbroker.wire.messages.offset_delete import (
     OffsetDeleteResponse,
 )
 
-from .errors import check
-
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
 
-    from .cluster import Cluster, TopicPartition
+    from kbroker.client.cluster import Cluster, TopicPartition
 
 NO_MEMBER = ""
 NO_GENERATION = -1  # for a non-member's commit, which an active group refuses

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, NamedTuple
 
+from kbroker.client.errors import ClientError, Unsupported, check
 from kbroker.wire.codes import ConfigOperation, ConfigSource, ResourceType
 from kbroker.wire.messages.describe_configs import (
     DescribeConfigsRequest,
@@ -23,16 +24,14 @@ from kbroker.wire.messages.list_config_resources import (
 )
 
 from .cluster_state import check_serves
-from .errors import ClientError, Unsupported, check
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
+    from kbroker.client.cluster import Cluster
+    from kbroker.client.connection import ResponseT
     from kbroker.wire.message import Message
     from kbroker.wire.messages.describe_configs import DescribeConfigsResourceResult
-
-    from .cluster import Cluster
-    from .connection import ResponseT
 
 
 class Resource(NamedTuple):

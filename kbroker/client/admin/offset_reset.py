@@ -9,13 +9,13 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, NamedTuple
 
-from .errors import ClientError
-from .records import BEGINNING, END, list_offsets, offsets_for
+from kbroker.client.errors import ClientError
+from kbroker.client.records.reading import BEGINNING, END, list_offsets, offsets_for
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from .cluster import Cluster, TopicPartition
+    from kbroker.client.cluster import Cluster, TopicPartition
 
 
 @dataclass(frozen=True, slots=True)

@@ -21,7 +21,7 @@ from kbroker.common.inputs import UserError
 from .exports.commands import is_from_kcat
 from .exports.kafka_ui import is_progress
 from .exports.source import NOT_UTF_8
-from .json_records import is_json
+from .forms import is_json
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
