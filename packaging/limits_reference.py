@@ -35,7 +35,7 @@ from kbroker.security.authentication.tls import contexts, trust
 from kbroker.security.authorization import authorizer
 from kbroker.services.registry import formats, schema
 from kbroker.services.registry.api import app, call
-from kbroker.services.registry.formats import protobuf_parser
+from kbroker.services.registry.formats.protobuf import parser as protobuf_parser
 from kbroker.services.web import guards
 from kbroker.services.web.console import lag, rows, scan
 from kbroker.services.web.console.app import CALL_TIMEOUT_S

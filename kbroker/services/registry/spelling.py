@@ -15,7 +15,7 @@ from .schema import AVRO, PROTOBUF
 
 if TYPE_CHECKING:
     from .formats import Resolve
-    from .formats.protobuf import ProtobufSchema
+    from .formats.protobuf.schema import ProtobufSchema
     from .schema import Fields, Schema
 
 _Structure: TypeAlias = tuple[str, dict[str, str]]  # digests of the root and of each named type

@@ -143,13 +143,13 @@ _cache: Final = SizedCache(_outcome, CACHED_BYTES_MAX)
 
 def _parse(kind: str, text: str, imports: Imports, mode: Mode) -> Parsed:
     if kind == AVRO:
-        from .avro import AvroSchema
+        from .avro.schema import AvroSchema
 
         return AvroSchema(text, imports, mode)
     if kind == JSON:
-        from .json_schema import JsonSchema
+        from .json.schema import JsonSchema
 
         return JsonSchema(text, imports, mode)
-    from .protobuf import ProtobufSchema
+    from .protobuf.schema import ProtobufSchema
 
     return ProtobufSchema(text, imports, mode)

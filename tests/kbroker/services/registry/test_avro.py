@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from kbroker.services.registry.formats.avro import AvroSchema
+from kbroker.services.registry.formats.avro.schema import AvroSchema
 from kbroker.services.registry.formats.parsed import Mode
 from tests.kbroker.services.registry.clients import record
 

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from kbroker.services.registry.formats.json_schema import JsonSchema
+from kbroker.services.registry.formats.json.schema import JsonSchema
 from kbroker.services.registry.formats.parsed import Mode
 from tests.kbroker.services.registry.clients import reference
 from tests.kbroker.services.registry.costly import branches

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from kbroker.services.registry.api.tolerance import Tolerance
 from kbroker.services.registry.formats.parsed import Mode
-from kbroker.services.registry.formats.protobuf import ProtobufSchema
+from kbroker.services.registry.formats.protobuf.schema import ProtobufSchema
 from tests.kbroker.services.registry.clients import reference
 
 P3 = 'syntax = "proto3";'
@@ -224,7 +224,7 @@ def test_an_invalid_schema_is_refused_with_the_reason(text, reason):
 
 
 def test_a_schema_whose_indented_text_is_too_long_is_refused(monkeypatch):
-    monkeypatch.setattr("kbroker.services.registry.formats.protobuf_text.PRINTED_LENGTH_MAX", 500)
+    monkeypatch.setattr("kbroker.services.registry.formats.protobuf.text.PRINTED_LENGTH_MAX", 500)
     with pytest.raises(ValueError, match="canonical text exceeds"):
         new("message M {" * 20 + "}" * 20)
 

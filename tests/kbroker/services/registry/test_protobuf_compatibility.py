@@ -5,7 +5,7 @@ import re
 import pytest
 
 from kbroker.services.registry.formats.parsed import Mode
-from kbroker.services.registry.formats.protobuf import ProtobufSchema
+from kbroker.services.registry.formats.protobuf.schema import ProtobufSchema
 
 A, B = "int32 a = 1;", "int32 b = 2;"
 ENTRY = "message X { option map_entry = true; optional int32 key = 1; optional int32 value = 2; }"

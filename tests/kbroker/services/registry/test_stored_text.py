@@ -5,8 +5,8 @@ from random import Random
 
 import pytest
 
-from kbroker.services.registry.formats.avro import AvroSchema
-from kbroker.services.registry.formats.json_schema import JsonSchema
+from kbroker.services.registry.formats.avro.schema import AvroSchema
+from kbroker.services.registry.formats.json.schema import JsonSchema
 from kbroker.services.registry.formats.parsed import Mode
 
 VALUES = (None, True, 1, 2**70, 1.5, 1e-9, "A", "1e3", "\x1f\\u00e9é/*", [], [1], {"b": 1, "a": {}})

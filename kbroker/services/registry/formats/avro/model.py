@@ -11,9 +11,8 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from kbroker.services.registry.budget import spend
+from kbroker.services.registry.formats.parsed import Mode
 from kbroker.services.registry.schema import Fields, load_json
-
-from .parsed import Mode
 
 PRIMITIVES: Final = ("null", "boolean", "int", "long", "float", "double", "bytes", "string")
 NAMED: Final = ("record", "error", "enum", "fixed")

@@ -17,7 +17,7 @@ from kbroker.services.registry.budget import spend
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
-    from .json_references import Places
+    from .references import Places
 
 
 class Doubt(ValidationError):  # type: ignore[misc]  # mypy skips jsonschema's types

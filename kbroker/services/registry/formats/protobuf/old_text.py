@@ -5,12 +5,12 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING
 
-from .protobuf_parser import parse_file
-from .protobuf_text import file_text
-from .protobuf_tree import Option
+from .parser import parse_file
+from .text import file_text
+from .tree import Option
 
 if TYPE_CHECKING:
-    from .protobuf_tree import Block
+    from .tree import Block
 
 
 def are_same_for_earlier_releases(given: str, stored: str) -> bool:

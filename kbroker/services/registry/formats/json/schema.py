@@ -7,21 +7,21 @@ from decimal import Decimal
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, Self
 
+from kbroker.services.registry.formats.json_text import print_json
+from kbroker.services.registry.formats.misfit import Misfit, shown
+from kbroker.services.registry.formats.parsed import Mode, Payload
 from kbroker.services.registry.schema import load_exactly, load_json
 
-from .json_compatibility import Comparison
-from .json_model import Loader
-from .json_references import root_scope
-from .json_text import print_json
-from .json_validation import Validator
-from .misfit import Misfit, shown
-from .parsed import Mode, Payload
+from .compatibility import Comparison
+from .model import Loader
+from .references import root_scope
+from .validation import Validator
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from .misfit import Path
-    from .parsed import Imports, Variant
+    from kbroker.services.registry.formats.misfit import Path
+    from kbroker.services.registry.formats.parsed import Imports, Variant
 
 
 class JsonSchema:

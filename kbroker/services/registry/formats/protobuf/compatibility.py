@@ -6,12 +6,12 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.services.registry.budget import spend
 
-from .protobuf_tree import SCALAR_KINDS, Field, qualified
+from .tree import SCALAR_KINDS, Field, qualified
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from .protobuf_tree import Block, Definition, Names
+    from .tree import Block, Definition, Names
 
 _DESCRIPTIONS: Final = {
     "PACKAGE_CHANGED": "The packages differ",

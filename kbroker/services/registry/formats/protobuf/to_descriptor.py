@@ -10,11 +10,11 @@ from google.protobuf import text_encoding, text_format
 
 from kbroker.services.registry.budget import spend
 
-from .protobuf_text import value_text
-from .protobuf_tree import SCALAR_KINDS, Block, Field, Option, Word, qualified
+from .text import value_text
+from .tree import SCALAR_KINDS, Block, Field, Option, Word, qualified
 
 if TYPE_CHECKING:
-    from .protobuf_tree import Names, Span
+    from .tree import Names, Span
 
 _INT32_MAX: Final = 2**31 - 1
 

@@ -7,12 +7,12 @@ from typing import TYPE_CHECKING, Final
 from kbroker.services.registry.budget import spend
 from kbroker.services.registry.schema import SCHEMA_BYTES_MAX
 
-from .protobuf_tree import NUMBER_MAX, Word
+from .tree import NUMBER_MAX, Word
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from .protobuf_tree import Block, Field, Method, Option, Span, Value
+    from .tree import Block, Field, Method, Option, Span, Value
 
 # Indentation and full names make a text grow.
 PRINTED_LENGTH_MAX: Final = 4 * SCHEMA_BYTES_MAX

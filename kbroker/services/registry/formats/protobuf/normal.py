@@ -15,10 +15,10 @@ from typing import TYPE_CHECKING
 
 from kbroker.services.registry.budget import spend
 
-from .protobuf_tree import SCALAR_KINDS, Block, Option, Word, check_map_key, qualified
+from .tree import SCALAR_KINDS, Block, Option, Word, check_map_key, qualified
 
 if TYPE_CHECKING:
-    from .protobuf_tree import Field, Names, Span, Value
+    from .tree import Field, Names, Span, Value
 
 
 def normal_form(file: Block, names: Names) -> Block:

@@ -11,24 +11,25 @@ from typing import TYPE_CHECKING, Final, Self
 from google.protobuf.message import DecodeError
 
 from kbroker.services.registry.budget import Budget, within
+from kbroker.services.registry.formats.parsed import Mode
 
-from .parsed import Mode
-from .protobuf_built_in import built_in_files, descriptor_class
-from .protobuf_codec import Codec
-from .protobuf_compatibility import Comparison
-from .protobuf_earlier import are_same_for_earlier_releases
-from .protobuf_from_descriptor import file_tree
-from .protobuf_normal import normal_form
-from .protobuf_parser import parse_file
-from .protobuf_text import file_text
-from .protobuf_to_descriptor import Builder
-from .protobuf_tree import Names
+from .built_in import built_in_files, descriptor_class
+from .codec import Codec
+from .compatibility import Comparison
+from .from_descriptor import file_tree
+from .normal import normal_form
+from .old_text import are_same_for_earlier_releases
+from .parser import parse_file
+from .text import file_text
+from .to_descriptor import Builder
+from .tree import Names
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from .parsed import Imports, Payload, Variant
-    from .protobuf_tree import Block
+    from kbroker.services.registry.formats.parsed import Imports, Payload, Variant
+
+    from .tree import Block
 
 FILE_NAME: Final = "default"  # what Confluent's clients call the schema's own file
 _OWN_PATH: Final = "<schema>"  # the same among its references, one of which may be named `default`

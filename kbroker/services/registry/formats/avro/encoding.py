@@ -23,26 +23,34 @@ from typing import TYPE_CHECKING, Final
 from avro.io import BinaryEncoder
 
 from kbroker.services.registry.budget import spend
+from kbroker.services.registry.formats.misfit import (
+    Misfit,
+    UnknownField,
+    must_be,
+    pointer,
+    shown,
+    steps,
+)
+from kbroker.services.registry.formats.number_text import NOT_FINITE
 
-from .avro_logical import (
+from .logical import (
     TEMPORAL,
     decimal_bytes,
     named_decimal_form,
     raw_decimal_problem,
     temporal_number,
 )
-from .avro_model import NO_DEFAULT
-from .avro_unions import branch_name
-from .misfit import Misfit, UnknownField, must_be, pointer, shown, steps
-from .number_text import NOT_FINITE
+from .model import NO_DEFAULT
+from .unions import branch_name
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from .avro_model import Type
-    from .avro_unions import Unions
-    from .misfit import Path
-    from .parsed import Variant
+    from kbroker.services.registry.formats.misfit import Path
+    from kbroker.services.registry.formats.parsed import Variant
+
+    from .model import Type
+    from .unions import Unions
 
 LISTED_MAX: Final = 10  # symbols or branches in an error
 _UUID: Final = re.compile(r"[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}")

@@ -16,7 +16,7 @@ import re2
 
 from kbroker.services.registry.budget import spend
 
-from .json_model import COMBINED, Node, value_key
+from .model import COMBINED, Node, value_key
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

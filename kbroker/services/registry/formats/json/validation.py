@@ -19,18 +19,19 @@ from referencing.exceptions import Unresolvable
 
 from kbroker.common.text import cut
 from kbroker.services.registry.budget import spend
+from kbroker.services.registry.formats.misfit import Misfit, UnknownField, shown
 
-from . import json_doubts
-from .json_doubts import Doubt, certain, perhaps, unchecked
-from .json_model import value_key
-from .json_references import Places
-from .misfit import Misfit, UnknownField, shown
+from . import doubts
+from .doubts import Doubt, certain, perhaps, unchecked
+from .model import value_key
+from .references import Places
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from .json_references import Scope
-    from .misfit import Path
+    from kbroker.services.registry.formats.misfit import Path
+
+    from .references import Scope
 
 PATTERNS_MAX: Final = 100  # that stay compiled
 _PATTERN_BYTES_MAX: Final = 1 << 20  # of a compiled pattern
@@ -56,13 +57,13 @@ class Validator:
             "required": _check_required,
             "uniqueItems": _check_unique,
         }
-        unevaluated = partial(json_doubts.check_unevaluated, self._places)
+        unevaluated = partial(doubts.check_unevaluated, self._places)
         doubting = {
-            "anyOf": json_doubts.check_any_of,
-            "contains": json_doubts.check_contains,
-            "if": json_doubts.check_if,
-            "not": json_doubts.check_not,
-            "oneOf": json_doubts.check_one_of,
+            "anyOf": doubts.check_any_of,
+            "contains": doubts.check_contains,
+            "if": doubts.check_if,
+            "not": doubts.check_not,
+            "oneOf": doubts.check_one_of,
             "unevaluatedItems": partial(unevaluated, list),
             "unevaluatedProperties": unchecked if has_name_patterns else partial(unevaluated, dict),
         }

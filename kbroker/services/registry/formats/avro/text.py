@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.services.registry.budget import spend
+from kbroker.services.registry.formats.json_text import print_json, sorted_keys
 
-from .avro_model import ELEMENT_KEYS, NAMED, NO_DEFAULT, PRIMITIVES, Field, Type
-from .json_text import print_json, sorted_keys
+from .model import ELEMENT_KEYS, NAMED, NO_DEFAULT, PRIMITIVES, Field, Type
 
 if TYPE_CHECKING:
     from collections.abc import Iterable

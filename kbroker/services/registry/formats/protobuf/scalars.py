@@ -14,12 +14,11 @@ from decimal import Decimal
 from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.services.registry.budget import spend
-
-from .misfit import Misfit, must_be
-from .number_text import NOT_FINITE, exact_number
+from kbroker.services.registry.formats.misfit import Misfit, must_be
+from kbroker.services.registry.formats.number_text import NOT_FINITE, exact_number
 
 if TYPE_CHECKING:
-    from .misfit import Path
+    from kbroker.services.registry.formats.misfit import Path
 
 _BASE64: Final = re.compile(r"[-_+/A-Za-z0-9]*+={0,2}")
 _SURROGATE: Final = re.compile("[\ud800-\udfff]")

@@ -13,13 +13,13 @@ from google.protobuf.message_factory import GetMessageClass
 
 from kbroker.services.registry.budget import within
 
-from .protobuf_from_descriptor import file_tree
-from .protobuf_parser import parse_file
-from .protobuf_to_descriptor import Builder
-from .protobuf_tree import Names
+from .from_descriptor import file_tree
+from .parser import parse_file
+from .to_descriptor import Builder
+from .tree import Names
 
 if TYPE_CHECKING:
-    from .protobuf_tree import Block
+    from .tree import Block
 
 _GOOGLE: Final = {
     "protobuf": "any api descriptor duration empty field_mask source_context struct timestamp "

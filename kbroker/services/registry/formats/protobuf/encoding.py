@@ -19,14 +19,14 @@ from google.protobuf.message_factory import GetMessageClass
 
 from kbroker.common.text import cut
 from kbroker.services.registry.budget import TooCostly, spend
+from kbroker.services.registry.formats.misfit import Misfit, UnknownField, must_be
 
-from .misfit import Misfit, UnknownField, must_be
-from .protobuf_scalars import map_key, scalar, special
+from .scalars import map_key, scalar, special
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from .misfit import Path
+    from kbroker.services.registry.formats.misfit import Path
 
 # The pool has each enum in a message of its own, and so under its name with this ending.
 ENUM_SUFFIX: Final = "__scope.__enum"

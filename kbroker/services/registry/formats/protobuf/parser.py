@@ -11,12 +11,12 @@ from typing import TYPE_CHECKING, Final, NoReturn
 
 from kbroker.services.registry.budget import spend
 
-from .protobuf_tree import NUMBER_MAX, Block, Field, Method, Option, Word, check_map_key, qualified
+from .tree import NUMBER_MAX, Block, Field, Method, Option, Word, check_map_key, qualified
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from .protobuf_tree import Span, Value
+    from .tree import Span, Value
 
 DEPTH_MAX: Final = 100
 NAME_LENGTH_MAX: Final = 1000  # of a package, and of a type's name within it

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.services.registry.budget import spend
 
-from .avro_model import ELEMENT_KEYS, NO_DEFAULT, Type
+from .model import ELEMENT_KEYS, NO_DEFAULT, Type
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -12,10 +12,10 @@ from google.protobuf.descriptor_pb2 import FieldDescriptorProto
 
 from kbroker.services.registry.budget import spend
 
-from .protobuf_tree import Block, Field, Method, Option, Word
+from .tree import Block, Field, Method, Option, Word
 
 if TYPE_CHECKING:
-    from .protobuf_tree import Span, Value
+    from .tree import Span, Value
 
 # Confluent prints these options first. The others follow by number, which has the same result.
 _FIRST: Final = {

@@ -14,23 +14,23 @@ from avro.io import BinaryDecoder, BinaryEncoder, DatumReader
 from avro.schema import EnumSchema, RecordSchema, Schema, UnionSchema, make_avsc_object
 
 from kbroker.services.registry.budget import Budget, spend, within
+from kbroker.services.registry.formats.misfit import pointer
+from kbroker.services.registry.formats.parsed import Mode, Payload, Variant
 from kbroker.services.registry.schema import compact_json, load_json
 
-from .avro_compatibility import Comparison
-from .avro_encoding import Writer
-from .avro_logical import TEMPORAL, temporal_json
-from .avro_model import ELEMENT_KEYS, Parser, Type
-from .avro_text import Printer
-from .avro_unions import Unions, branch_name
-from .misfit import pointer
-from .parsed import Mode, Payload, Variant
+from .compatibility import Comparison
+from .encoding import Writer
+from .logical import TEMPORAL, temporal_json
+from .model import ELEMENT_KEYS, Parser, Type
+from .text import Printer
+from .unions import Unions, branch_name
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
     from decimal import Decimal
 
-    from .misfit import Path
-    from .parsed import Imports
+    from kbroker.services.registry.formats.misfit import Path
+    from kbroker.services.registry.formats.parsed import Imports
 
 # The library lets Python's own errors through when its input has an unexpected shape.
 _ERRORS: Final = (AvroException, TypeError, AttributeError, LookupError, ArithmeticError)

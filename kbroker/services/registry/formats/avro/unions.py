@@ -8,12 +8,12 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.services.registry.budget import spend
 
-from .avro_logical import TEMPORAL
+from .logical import TEMPORAL
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from .avro_model import Type
+    from .model import Type
 
 _FRACTIONAL: Final = (("double",), ("float",), ("decimal",))
 _WHOLE: Final = (("int", "long"), ("temporal",))

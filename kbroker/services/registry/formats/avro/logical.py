@@ -9,13 +9,13 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.common.text import cut
 from kbroker.services.registry.budget import spend
-
-from .misfit import SHOWN_MAX, Misfit, must_be, shown
-from .number_text import exact_number
+from kbroker.services.registry.formats.misfit import SHOWN_MAX, Misfit, must_be, shown
+from kbroker.services.registry.formats.number_text import exact_number
 
 if TYPE_CHECKING:
-    from .avro_model import Type
-    from .misfit import Path
+    from kbroker.services.registry.formats.misfit import Path
+
+    from .model import Type
 
 # The underlying type of each, and its digits after the second.
 TEMPORAL: Final = {

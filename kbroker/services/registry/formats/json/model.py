@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
     from kbroker.services.registry.schema import Fields
 
-    from .json_references import Scope
+    from .references import Scope
 
 COMBINED: Final = ("allOf", "anyOf", "oneOf")
 MODERN: Final = 2019  # the first draft that is named after its year

@@ -15,16 +15,17 @@ from google.protobuf.descriptor_pool import DescriptorPool
 from google.protobuf.message import DecodeError
 
 from kbroker.services.registry.budget import spend
+from kbroker.services.registry.formats.parsed import Payload
 
-from .parsed import Payload
-from .protobuf_cost import MessageParser
-from .protobuf_encoding import ENUM_SUFFIX, MessageWriter
-from .protobuf_to_descriptor import Builder
-from .protobuf_tree import qualified
+from .cost import MessageParser
+from .encoding import ENUM_SUFFIX, MessageWriter
+from .to_descriptor import Builder
+from .tree import qualified
 
 if TYPE_CHECKING:
-    from .parsed import Variant
-    from .protobuf_tree import Block, Names
+    from kbroker.services.registry.formats.parsed import Variant
+
+    from .tree import Block, Names
 
 _LIBRARY_SCOPE: Final = "google.protobuf."  # the library knows NullValue by its full name
 

@@ -1,0 +1,1 @@
+"""Owns Protobuf: its schemas, their compatibility, and its values. `schema.py` is the entry."""
