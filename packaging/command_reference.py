@@ -15,7 +15,7 @@ import textwrap
 from typing import TYPE_CHECKING, Final
 
 from kbroker.cli import COMMANDS, parser_of
-from kbroker.cli.shared.output import JSON_HELP
+from kbroker.cli.shared.streams.output import JSON_HELP
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

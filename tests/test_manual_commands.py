@@ -5,7 +5,7 @@ import subprocess
 from functools import cache
 from itertools import pairwise
 
-from kbroker.cli.shared.kafka_options import as_positionals
+from kbroker.cli.shared.options.kafka_options import as_positionals
 from kbroker.common.inputs import UserError, parse_topic
 from kbroker.drills import runner
 from kbroker.drills.plan import planning

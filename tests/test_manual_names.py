@@ -8,7 +8,7 @@ from functools import cache
 import pytest
 
 from kbroker.broker.metrics.families import FAMILIES
-from kbroker.cli.shared.http_options import DEFAULT_PORTS
+from kbroker.cli.shared.options.http_options import DEFAULT_PORTS
 from kbroker.common.releases.release import RELEASES
 from kbroker.config.names import is_known, is_of_plugin
 from kbroker.config.topic import GROUP_KEYS, TOPIC_KEYS

@@ -15,9 +15,9 @@ import sys
 from importlib import import_module
 from typing import TYPE_CHECKING, Protocol, cast
 
-from kbroker.cli.shared.arguments import Parser, suggestion
-from kbroker.cli.shared.kafka_options import as_positionals
-from kbroker.cli.shared.standard_streams import OutputError, take_over
+from kbroker.cli.shared.options.arguments import Parser, suggestion
+from kbroker.cli.shared.options.kafka_options import as_positionals
+from kbroker.cli.shared.streams.standard_streams import OutputError, take_over
 from kbroker.common.inputs import UserError
 
 if TYPE_CHECKING:
@@ -99,7 +99,7 @@ def parser_of(name: str) -> Parser:
 def _status(words: list[str]) -> int:
     try:
         if "_ARGCOMPLETE" in os.environ:  # a shell asks for completions
-            from kbroker.cli.shared.completion import complete
+            from kbroker.cli.shared.options.completion import complete
 
             complete(COMMANDS, lambda name, parser: _import_command(name).add_arguments(parser))
         known = bool(words) and words[0] in COMMANDS
@@ -162,7 +162,7 @@ def _without_command(words: list[str]) -> int:
         print("kbroker --completion bash|zsh|fish prints the code for shell completion.")
         return 0
     if words and words[0] == "--completion":
-        from kbroker.cli.shared.completion import print_script
+        from kbroker.cli.shared.options.completion import print_script
 
         print_script(words[1:])
         return 0

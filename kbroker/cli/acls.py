@@ -5,8 +5,9 @@ from __future__ import annotations
 import argparse
 from typing import TYPE_CHECKING, Any, Final
 
-from kbroker.cli.shared.arguments import add_action, add_actions
-from kbroker.cli.shared.output import (
+from kbroker.cli.shared.options.arguments import add_action, add_actions
+from kbroker.cli.shared.remote import add_bootstrap, with_cluster
+from kbroker.cli.shared.streams.output import (
     BAD,
     Column,
     Json,
@@ -15,7 +16,6 @@ from kbroker.cli.shared.output import (
     print_json,
     print_table,
 )
-from kbroker.cli.shared.remote import add_bootstrap, with_cluster
 from kbroker.client.admin.acls import acl_fields, code_text, create_acls, delete_acls, list_acls
 from kbroker.common.inputs import UserError
 from kbroker.common.security.acl import (

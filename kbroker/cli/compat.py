@@ -10,9 +10,9 @@ from kbroker.common.inputs import UserError
 from kbroker.common.releases.release import DEFAULT, NAMES
 from kbroker.system.processes import HAS_FORKS_AND_SIGNALS
 
-from .shared.arguments import at_least, seconds
+from .shared.options.arguments import at_least, seconds
 from .shared.remote import add_bootstrap
-from .shared.standard_streams import OutputError
+from .shared.streams.standard_streams import OutputError
 
 if TYPE_CHECKING:
     import argparse

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.cli.shared.output import (
+from kbroker.cli.shared.remote import add_bootstrap, with_cluster
+from kbroker.cli.shared.streams.output import (
     FAINT,
     GOOD,
     Column,
@@ -13,7 +14,6 @@ from kbroker.cli.shared.output import (
     print_json,
     print_table,
 )
-from kbroker.cli.shared.remote import add_bootstrap, with_cluster
 from kbroker.client.admin.configs import (
     Change,
     Resource,
@@ -25,12 +25,12 @@ from kbroker.client.admin.configs import (
 from kbroker.common.inputs import UserError
 from kbroker.wire.codes import CLUSTER_DEFAULT, ConfigOperation, ConfigSource, ResourceType
 
-from .shared.arguments import add_action, add_actions, parse_settings
+from .shared.options.arguments import add_action, add_actions, parse_settings
 
 if TYPE_CHECKING:
     import argparse
 
-    from kbroker.cli.shared.output import Json
+    from kbroker.cli.shared.streams.output import Json
     from kbroker.client.admin.configs import Config
     from kbroker.client.cluster import Cluster
 

@@ -13,8 +13,8 @@ from kbroker.local.stop_signals import receiving_stop_signals
 from kbroker.services.web import CONSOLE_TOKEN_VARIABLE, require_extra
 from kbroker.system.processes import STOP_SIGNALS
 
-from .shared.decoding import add_decode, decoder_from
-from .shared.http_options import add_allowed_hosts, listen_address, with_host_variables
+from .shared.options.http_options import add_allowed_hosts, listen_address, with_host_variables
+from .shared.records.decoding import add_decode, decoder_from
 from .shared.remote import add_bootstrap, open_cluster, run_client
 
 if TYPE_CHECKING:

@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING, Literal, Protocol
 
 import trio
 
-from kbroker.cli.shared.progress import Meter, meter
-from kbroker.cli.shared.record_output import RecordOutput, add_format
+from kbroker.cli.shared.records.record_output import RecordOutput, add_format
 from kbroker.cli.shared.remote import add_bootstrap, with_cluster
+from kbroker.cli.shared.streams.progress import Meter, meter
 from kbroker.cli.shared.times import TIME_FORMS, parse_time_ms
 from kbroker.client.errors import BrokerError, ClientError, is_retriable
 from kbroker.client.group_member import PARTITIONS_EVERY_S, joined
@@ -19,8 +19,8 @@ from kbroker.common.inputs import UserError
 from kbroker.common.text import count_text
 from kbroker.wire.errors import ErrorCode
 
-from .shared.arguments import at_least, seconds
-from .shared.decoding import add_decode, decode_records, decoder_from
+from .shared.options.arguments import at_least, seconds
+from .shared.records.decoding import add_decode, decode_records, decoder_from
 
 if TYPE_CHECKING:
     import argparse

@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING, Final
 from kbroker.client.record_json.forms import parse_json
 from kbroker.harness.control.operations import OPERATIONS
 
-from .shared.arguments import add_action, add_actions
 from .shared.operations import add_operation, call, fields_of, print_result
+from .shared.options.arguments import add_action, add_actions
 
 if TYPE_CHECKING:
     import argparse

@@ -45,13 +45,13 @@ from kbroker.system.processes import HAS_FORKS_AND_SIGNALS
 from .drill_file import SingleValue, with_file
 from .drill_screen import Screen
 from .run import CHECK_FAILED_STATUS, add_run_options, broker_keys, command_words, ending_signals
-from .shared.arguments import any_seconds, at_least
-from .shared.hosted import Hosted
-from .shared.http_options import DEFAULT_PORTS, listen_address
-from .shared.listening import chosen_address, move_listener
-from .shared.local import start_logging
-from .shared.progress import steps
-from .shared.secure import temporary_secure_setting
+from .shared.hosting.hosted import Hosted
+from .shared.options.arguments import any_seconds, at_least
+from .shared.options.http_options import DEFAULT_PORTS, listen_address
+from .shared.options.listening import chosen_address, move_listener
+from .shared.options.local import start_logging
+from .shared.options.secure import temporary_secure_setting
+from .shared.streams.progress import steps
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Awaitable, Callable

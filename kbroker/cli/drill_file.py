@@ -15,8 +15,8 @@ from kbroker.drills.options.reading import SERVICE_KEYS, names_in, service_texts
 from kbroker.drills.options.tables import command_of, flat, text_of
 from kbroker.harness.control.errors import unknown
 
-from .shared.arguments import Parser
-from .shared.companions import ALLOW_KEY
+from .shared.hosting.companions import ALLOW_KEY
+from .shared.options.arguments import Parser
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from kbroker.drills.options import Options
     from kbroker.drills.results import DrillResult
 
-    from .shared.progress import Steps
+    from .shared.streams.progress import Steps
 
 
 class Screen:

@@ -16,8 +16,8 @@ from kbroker.broker.node.errors import StartupError
 from kbroker.broker.node.formatting import format_node, new_levels
 from kbroker.broker.node.log_paths import log_paths
 from kbroker.broker.node.quorum import initial_controllers, standalone
-from kbroker.cli.shared.configuration import add_configuration, configured_keys
-from kbroker.cli.shared.levels import named_level, parse_levels
+from kbroker.cli.shared.options.configuration import add_configuration, configured_keys
+from kbroker.cli.shared.options.levels import named_level, parse_levels
 from kbroker.common.inputs import UserError
 from kbroker.controller.features import (
     KRAFT_VERSION,
@@ -34,7 +34,7 @@ from kbroker.storage.disk.os_disk import OsDisk
 from kbroker.storage.errors import StorageError
 from kbroker.wire.uuids import random_uuid
 
-from .shared.local import add_settings, start_logging
+from .shared.options.local import add_settings, start_logging
 
 if TYPE_CHECKING:
     import argparse

@@ -6,7 +6,8 @@ import os
 import sys
 from typing import TYPE_CHECKING
 
-from kbroker.cli.shared.output import (
+from kbroker.cli.shared.remote import add_bootstrap, partitions_of, with_cluster
+from kbroker.cli.shared.streams.output import (
     BAD,
     FAINT,
     GOOD,
@@ -18,21 +19,20 @@ from kbroker.cli.shared.output import (
     print_table,
     size_text,
 )
-from kbroker.cli.shared.remote import add_bootstrap, partitions_of, with_cluster
 from kbroker.client.admin.cluster_state import check_serves, fenced_brokers
 from kbroker.client.admin.log_dirs import describe_log_dirs, move_replicas
 from kbroker.client.errors import ClientError
 from kbroker.common.inputs import UserError
 from kbroker.wire.errors import ErrorCode
 
-from .shared.arguments import add_action, add_actions, at_least, parse_partitions
+from .shared.options.arguments import add_action, add_actions, at_least, parse_partitions
 
 if TYPE_CHECKING:
     import argparse
     from collections.abc import Sequence
 
-    from kbroker.cli.shared.arguments import PartitionsArgument
-    from kbroker.cli.shared.output import Json
+    from kbroker.cli.shared.options.arguments import PartitionsArgument
+    from kbroker.cli.shared.streams.output import Json
     from kbroker.client.admin.log_dirs import LogDir
     from kbroker.client.cluster import Cluster, TopicPartition
 

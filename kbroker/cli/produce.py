@@ -10,13 +10,19 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from kbroker.cli.shared.encoding import Encoder, Held, add_encode, advise_option, schema_context
-from kbroker.cli.shared.expiry import ExpiryWarning
-from kbroker.cli.shared.line_input import LineSplitter, Source
-from kbroker.cli.shared.output import count_text, printable
-from kbroker.cli.shared.progress import meter
+from kbroker.cli.shared.records.encoding import (
+    Encoder,
+    Held,
+    add_encode,
+    advise_option,
+    schema_context,
+)
+from kbroker.cli.shared.records.expiry import ExpiryWarning
 from kbroker.cli.shared.remote import add_bootstrap, first_of, open_cluster, with_cluster
-from kbroker.cli.shared.text_input import text_encoding
+from kbroker.cli.shared.streams.line_input import LineSplitter, Source
+from kbroker.cli.shared.streams.output import count_text, printable
+from kbroker.cli.shared.streams.progress import meter
+from kbroker.cli.shared.streams.text_input import text_encoding
 from kbroker.cli.shared.times import TIME_FORMS, now_ms, parse_time_ms
 from kbroker.client.errors import ClientError
 from kbroker.client.record_json.exports import FORM_FIELDS
@@ -34,14 +40,14 @@ from kbroker.client.records.producer import ALL_REPLICAS, Producer
 from kbroker.common.inputs import UserError
 from kbroker.storage.record.compression import Codec
 
-from .shared.arguments import at_least, parse_settings
+from .shared.options.arguments import at_least, parse_settings
 
 if TYPE_CHECKING:
     import argparse
     from collections.abc import Callable, Iterable, Iterator
     from contextlib import AbstractAsyncContextManager
 
-    from kbroker.cli.shared.progress import Meter
+    from kbroker.cli.shared.streams.progress import Meter
     from kbroker.client.cluster import Cluster
 
 BUFFER_BYTES_MAX = 1024 * 1024

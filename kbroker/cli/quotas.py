@@ -6,15 +6,9 @@ import argparse
 import math
 from typing import TYPE_CHECKING, Final
 
-from kbroker.cli.shared.arguments import add_action, add_actions, parse_settings
-from kbroker.cli.shared.output import (
-    Column,
-    add_json,
-    count_text,
-    print_json,
-    print_table,
-)
+from kbroker.cli.shared.options.arguments import add_action, add_actions, parse_settings
 from kbroker.cli.shared.remote import add_bootstrap, with_cluster
+from kbroker.cli.shared.streams.output import Column, add_json, count_text, print_json, print_table
 from kbroker.client.admin.quotas import Entity, alter_quotas, list_quotas
 from kbroker.common.inputs import UserError
 from kbroker.controller.quota_entities import (

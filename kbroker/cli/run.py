@@ -27,18 +27,18 @@ from kbroker.local.variables.environment import configures_broker
 from kbroker.system import commands
 from kbroker.system.processes import STOP_SIGNALS, hang_up_signals
 
-from .shared.arguments import at_least, parse_settings
-from .shared.companions import Companions, add_companion_options
-from .shared.configuration import add_configuration, file_keys
-from .shared.listening import add_listening, chosen_address, cluster_ports, move_listener
-from .shared.local import (
+from .shared.hosting.companions import Companions, add_companion_options
+from .shared.options.arguments import at_least, parse_settings
+from .shared.options.configuration import add_configuration, file_keys
+from .shared.options.listening import add_listening, chosen_address, cluster_ports, move_listener
+from .shared.options.local import (
     add_broker_options,
     add_log_level,
     chosen_level,
     start_cluster_logging,
     start_logging,
 )
-from .shared.secure import add_secure, temporary_secure_setting
+from .shared.options.secure import add_secure, temporary_secure_setting
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator

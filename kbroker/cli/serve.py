@@ -20,8 +20,8 @@ from kbroker.broker.node.broker import leaves
 from kbroker.broker.node.errors import BrokerStopped
 from kbroker.broker.node.formatting import check_release
 from kbroker.broker.node.log_paths import log_paths
-from kbroker.cli.shared.configuration import add_configuration, configured_keys
-from kbroker.cli.shared.standard_streams import OutputError
+from kbroker.cli.shared.options.configuration import add_configuration, configured_keys
+from kbroker.cli.shared.streams.standard_streams import OutputError
 from kbroker.common.inputs import UserError, address_text, parse_address
 from kbroker.local.cluster.layout import HOST, listener, with_default_listener
 from kbroker.local.interpreter import NODE_VARIABLE
@@ -35,13 +35,13 @@ from kbroker.storage.errors import StorageError
 from kbroker.storage.log_dir.directory_contents import check_contents
 from kbroker.system.processes import STOP_SIGNALS, Parent, accept_stop_requests
 
-from .shared.arguments import at_least, parse_settings
-from .shared.companions import Companions, Serving, add_companion_options
-from .shared.http_options import with_service_variables
-from .shared.listening import chosen_address, move_listener
-from .shared.local import add_broker_options, add_log_level, chosen_level, start_logging
-from .shared.secure import add_secure, print_login_hint, secure_setting
-from .shared.service import add_detach, run_service
+from .shared.hosting.companions import Companions, Serving, add_companion_options
+from .shared.hosting.service import add_detach, run_service
+from .shared.options.arguments import at_least, parse_settings
+from .shared.options.http_options import with_service_variables
+from .shared.options.listening import chosen_address, move_listener
+from .shared.options.local import add_broker_options, add_log_level, chosen_level, start_logging
+from .shared.options.secure import add_secure, print_login_hint, secure_setting
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Sequence

@@ -7,21 +7,21 @@ import sys
 import time
 from typing import TYPE_CHECKING, Final
 
-from kbroker.cli.shared.output import count_text, is_terminal, json_line
-from kbroker.cli.shared.progress import meter
 from kbroker.cli.shared.remote import add_bootstrap, with_cluster
+from kbroker.cli.shared.streams.output import count_text, is_terminal, json_line
+from kbroker.cli.shared.streams.progress import meter
 from kbroker.client.spread.copying import Progress, spread
 from kbroker.client.spread.plan import SpreadPlan, check_moved_group, has_offsets
 from kbroker.client.spread.target import create_target, go_back
 from kbroker.common.inputs import UserError, whole_number
 from kbroker.system import streams
 
-from .shared.arguments import PARTITION_MAX
+from .shared.options.arguments import PARTITION_MAX
 
 if TYPE_CHECKING:
     import argparse
 
-    from kbroker.cli.shared.output import Json
+    from kbroker.cli.shared.streams.output import Json
     from kbroker.client.cluster import Cluster
 
 LINE_EVERY_S: Final = 1.0

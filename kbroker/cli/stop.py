@@ -15,7 +15,7 @@ from kbroker.common.inputs import UserError
 from kbroker.local.pid_file import owner_of
 from kbroker.system.processes import KILL_COMMAND, SIGCONT, send_signal
 
-from .shared.arguments import seconds
+from .shared.options.arguments import seconds
 
 if TYPE_CHECKING:
     import argparse

@@ -5,7 +5,14 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING
 
-from kbroker.cli.shared.output import (
+from kbroker.cli.shared.remote import (
+    add_bootstrap,
+    existing_topics,
+    partitions_of,
+    say_what_is_missing,
+    with_cluster,
+)
+from kbroker.cli.shared.streams.output import (
     FAINT,
     WARNING,
     Column,
@@ -13,13 +20,6 @@ from kbroker.cli.shared.output import (
     print_heading,
     print_json,
     print_table,
-)
-from kbroker.cli.shared.remote import (
-    add_bootstrap,
-    existing_topics,
-    partitions_of,
-    say_what_is_missing,
-    with_cluster,
 )
 from kbroker.cli.shared.times import now_ms, parse_duration_ms, time_text
 from kbroker.client.admin.transactions import (
@@ -33,12 +33,12 @@ from kbroker.client.admin.transactions import (
 from kbroker.common.inputs import UserError
 from kbroker.controller.topic_names import TRANSACTION_STATE
 
-from .shared.arguments import add_action, add_actions, at_least, parse_partitions
+from .shared.options.arguments import add_action, add_actions, at_least, parse_partitions
 
 if TYPE_CHECKING:
     import argparse
 
-    from kbroker.cli.shared.output import Json
+    from kbroker.cli.shared.streams.output import Json
     from kbroker.client.admin.transactions import OpenTransaction, TransactionDescription
     from kbroker.client.cluster import Cluster, TopicPartition
 

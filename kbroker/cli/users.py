@@ -20,16 +20,16 @@ from kbroker.common.security.credentials import (
 from kbroker.security.authentication.scram_users import upsertion
 from kbroker.system import streams
 
-from .shared.arguments import add_action, add_actions
-from .shared.output import Column, add_json, print_json, print_table
+from .shared.options.arguments import add_action, add_actions
 from .shared.remote import add_bootstrap, with_cluster
+from .shared.streams.output import Column, add_json, print_json, print_table
 
 if TYPE_CHECKING:
     import argparse
 
     from kbroker.client.cluster import Cluster
 
-    from .shared.output import Json
+    from .shared.streams.output import Json
 
 PASSWORD_BYTES_MAX = 4096
 

@@ -17,7 +17,7 @@ from dataclasses import is_dataclass
 from pathlib import Path
 from typing import NamedTuple, get_args, get_origin, get_type_hints
 
-from kbroker.cli.shared.arguments import at_least
+from kbroker.cli.shared.options.arguments import at_least
 from kbroker.drills.results import DrillReport
 
 

@@ -7,8 +7,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.cli.shared.arguments import add_action, add_actions, at_least, parse_partitions
-from kbroker.cli.shared.output import (
+from kbroker.cli.shared.options.arguments import add_action, add_actions, at_least, parse_partitions
+from kbroker.cli.shared.remote import add_bootstrap, partitions_of, with_cluster
+from kbroker.cli.shared.streams.output import (
     FAINT,
     GOOD,
     WARNING,
@@ -19,7 +20,6 @@ from kbroker.cli.shared.output import (
     print_json,
     print_table,
 )
-from kbroker.cli.shared.remote import add_bootstrap, partitions_of, with_cluster
 from kbroker.client.admin import cluster_state
 from kbroker.client.admin.cluster_state import ElectionType
 from kbroker.common.inputs import UserError
@@ -33,8 +33,8 @@ if TYPE_CHECKING:
     import argparse
     from collections.abc import Sequence
 
-    from kbroker.cli.shared.arguments import PartitionsArgument
-    from kbroker.cli.shared.output import Json
+    from kbroker.cli.shared.options.arguments import PartitionsArgument
+    from kbroker.cli.shared.streams.output import Json
     from kbroker.client.cluster import Cluster, TopicPartition
 
 _START_EPILOG = """\

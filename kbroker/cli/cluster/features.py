@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.cli.shared.arguments import add_action, add_actions
-from kbroker.cli.shared.levels import named_level, parse_levels
-from kbroker.cli.shared.output import FAINT, GOOD, Column, add_json, print_json, print_table
+from kbroker.cli.shared.options.arguments import add_action, add_actions
+from kbroker.cli.shared.options.levels import named_level, parse_levels
 from kbroker.cli.shared.remote import add_bootstrap, with_cluster
+from kbroker.cli.shared.streams.output import FAINT, GOOD, Column, add_json, print_json, print_table
 from kbroker.client.admin import cluster_state
 from kbroker.common.inputs import UserError
 from kbroker.common.releases.release import NEWEST, RELEASES
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     import argparse
     from collections.abc import Mapping
 
-    from kbroker.cli.shared.output import Json
+    from kbroker.cli.shared.streams.output import Json
     from kbroker.client.cluster import Cluster
     from kbroker.wire.messages.api_versions import ApiVersionsResponse
 

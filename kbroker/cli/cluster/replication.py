@@ -9,14 +9,14 @@ from enum import Enum
 from heapq import nsmallest
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from kbroker.cli.shared.output import BAD, GOOD, WARNING, Column, size_text
+from kbroker.cli.shared.streams.output import BAD, GOOD, WARNING, Column, size_text
 from kbroker.cli.shared.watching import Section
 from kbroker.client.admin import replicas
 
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from kbroker.cli.shared.output import Json
+    from kbroker.cli.shared.streams.output import Json
     from kbroker.client.admin.cluster_state import Reassignment
     from kbroker.client.cluster import Cluster, Partition, Topic
 

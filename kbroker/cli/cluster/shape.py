@@ -6,8 +6,8 @@ import re
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from kbroker.cli.shared.arguments import at_least
-from kbroker.cli.shared.listening import add_listening, cluster_ports
+from kbroker.cli.shared.options.arguments import at_least
+from kbroker.cli.shared.options.listening import add_listening, cluster_ports
 from kbroker.common.inputs import PORT_MAX, UserError, address_text, parse_address, whole_number
 from kbroker.common.text import count_text
 from kbroker.local.cluster.layout import (

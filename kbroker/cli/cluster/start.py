@@ -14,12 +14,16 @@ from typing import TYPE_CHECKING
 import trio
 
 from kbroker.cli.serve import serve_file
-from kbroker.cli.shared.companions import Companions, add_companion_options
-from kbroker.cli.shared.configuration import add_configuration, configured_keys
-from kbroker.cli.shared.local import add_broker_options, add_log_level, start_cluster_logging
-from kbroker.cli.shared.secure import add_secure, print_login_hint, secure_setting
-from kbroker.cli.shared.service import add_detach, run_service
-from kbroker.cli.shared.standard_streams import OutputError
+from kbroker.cli.shared.hosting.companions import Companions, add_companion_options
+from kbroker.cli.shared.hosting.service import add_detach, run_service
+from kbroker.cli.shared.options.configuration import add_configuration, configured_keys
+from kbroker.cli.shared.options.local import (
+    add_broker_options,
+    add_log_level,
+    start_cluster_logging,
+)
+from kbroker.cli.shared.options.secure import add_secure, print_login_hint, secure_setting
+from kbroker.cli.shared.streams.standard_streams import OutputError
 from kbroker.common.inputs import UserError, parse_topic
 from kbroker.local.cluster.files import check_release_of_nodes
 from kbroker.local.variables.environment import cluster_id_from

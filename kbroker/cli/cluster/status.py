@@ -7,8 +7,16 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
-from kbroker.cli.shared.output import BAD, FAINT, GOOD, WARNING, Column, count_text, print_json
 from kbroker.cli.shared.remote import with_cluster
+from kbroker.cli.shared.streams.output import (
+    BAD,
+    FAINT,
+    GOOD,
+    WARNING,
+    Column,
+    count_text,
+    print_json,
+)
 from kbroker.cli.shared.times import now_ms
 from kbroker.cli.shared.watching import (
     Report,
@@ -29,7 +37,7 @@ from .replication import look_at_replicas
 if TYPE_CHECKING:
     import argparse
 
-    from kbroker.cli.shared.output import Json
+    from kbroker.cli.shared.streams.output import Json
     from kbroker.client.admin.cluster_state import ClusterDescription, Reassignment
     from kbroker.client.cluster import Cluster
     from kbroker.wire.messages.describe_quorum import (

@@ -10,8 +10,8 @@ import re
 from itertools import groupby, islice
 from typing import TYPE_CHECKING
 
-from kbroker.cli.shared.arguments import at_least
-from kbroker.cli.shared.output import (
+from kbroker.cli.shared.options.arguments import at_least
+from kbroker.cli.shared.streams.output import (
     BAD,
     FAINT,
     GOOD,
@@ -23,7 +23,7 @@ from kbroker.cli.shared.output import (
     print_heading,
     print_table,
 )
-from kbroker.cli.shared.progress import meter
+from kbroker.cli.shared.streams.progress import meter
 from kbroker.cli.shared.times import time_text
 from kbroker.common.inputs import UserError
 from kbroker.storage import file_names
@@ -41,7 +41,7 @@ if TYPE_CHECKING:
     import argparse
     from collections.abc import Callable, Iterable, Iterator, Mapping
 
-    from kbroker.cli.shared.output import Json
+    from kbroker.cli.shared.streams.output import Json
 
     from .decoders import Decoder
 

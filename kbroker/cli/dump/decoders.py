@@ -39,7 +39,7 @@ from kbroker.wire.uuids import uuid_text
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
-    from kbroker.cli.shared.output import Json
+    from kbroker.cli.shared.streams.output import Json
     from kbroker.storage.record.record import Record
 
 _INT16_BYTES = 2

@@ -19,7 +19,7 @@ from kbroker.storage.segment.transaction_index import TransactionIndex
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from kbroker.cli.shared.output import Json
+    from kbroker.cli.shared.streams.output import Json
 
 _OFFSET_ENTRY = struct.Struct(">ii")
 _TIME_ENTRY = struct.Struct(">qi")

@@ -9,7 +9,7 @@ from __future__ import annotations
 import os
 from typing import TYPE_CHECKING, NamedTuple
 
-from kbroker.cli.shared.record_json import bytes_json
+from kbroker.cli.shared.records.record_json import bytes_json
 from kbroker.storage.errors import StorageError
 from kbroker.storage.record import any_format
 from kbroker.storage.record.batch import HEADER, TimestampType, increment_sequence
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
     from typing import BinaryIO
 
-    from kbroker.cli.shared.output import Json
+    from kbroker.cli.shared.streams.output import Json
     from kbroker.storage.record.batch import BatchHeader
     from kbroker.storage.record.record import Record
 

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
     from typing import BinaryIO
 
-    from kbroker.cli.shared.progress import Meter
+    from kbroker.cli.shared.streams.progress import Meter
 
     from .decoders import Decoder
 

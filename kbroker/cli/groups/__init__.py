@@ -8,9 +8,9 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING
 
-from kbroker.cli.shared.arguments import add_action, add_actions, parse_partitions
-from kbroker.cli.shared.output import Column, add_json, print_json, print_table
+from kbroker.cli.shared.options.arguments import add_action, add_actions, parse_partitions
 from kbroker.cli.shared.remote import add_bootstrap, say_what_is_missing, with_cluster
+from kbroker.cli.shared.streams.output import Column, add_json, print_json, print_table
 from kbroker.client.admin.group_offsets import delete_group, delete_offsets
 from kbroker.client.admin.groups import SHARE_TYPE, committed_offsets, find_group, list_groups
 from kbroker.client.admin.share_offsets import delete_start_offsets, share_progress
@@ -24,8 +24,8 @@ from .describe import state_style
 if TYPE_CHECKING:
     import argparse
 
-    from kbroker.cli.shared.arguments import PartitionsArgument
-    from kbroker.cli.shared.output import Json
+    from kbroker.cli.shared.options.arguments import PartitionsArgument
+    from kbroker.cli.shared.streams.output import Json
     from kbroker.client.cluster import Cluster, TopicPartition
 
 # GroupState and GroupType of Apache Kafka 4.3's admin client, without its two for "unknown".

@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from kbroker.cli.shared.output import FAINT, GOOD, WARNING, Column, count_text, print_json
 from kbroker.cli.shared.remote import chosen_groups, say_what_is_missing, with_cluster
+from kbroker.cli.shared.streams.output import FAINT, GOOD, WARNING, Column, count_text, print_json
 from kbroker.cli.shared.watching import (
     Report,
     Section,
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     import argparse
     from collections.abc import Sequence
 
-    from kbroker.cli.shared.output import Json
+    from kbroker.cli.shared.streams.output import Json
     from kbroker.client.admin.groups import GroupDescription, GroupMember
     from kbroker.client.cluster import Cluster, TopicPartition
 

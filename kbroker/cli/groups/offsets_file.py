@@ -6,7 +6,7 @@ import csv
 import io
 from typing import TYPE_CHECKING, Final
 
-from kbroker.cli.shared.arguments import PARTITION_MAX
+from kbroker.cli.shared.options.arguments import PARTITION_MAX
 from kbroker.common.inputs import UserError, whole_number
 from kbroker.common.text_files import read_text
 

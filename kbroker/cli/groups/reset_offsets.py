@@ -8,13 +8,9 @@ import sys
 from functools import partial
 from typing import TYPE_CHECKING
 
-from kbroker.cli.shared.arguments import (
-    PartitionsArgument,
-    at_least,
-    parse_partitions,
-)
-from kbroker.cli.shared.output import GOOD, WARNING, Column, print_json, print_table
+from kbroker.cli.shared.options.arguments import PartitionsArgument, at_least, parse_partitions
 from kbroker.cli.shared.remote import partitions_of, say_what_is_missing, with_cluster
+from kbroker.cli.shared.streams.output import GOOD, WARNING, Column, print_json, print_table
 from kbroker.cli.shared.times import TIME_FORMS, now_ms, parse_duration_ms, parse_time_ms
 from kbroker.client.admin.group_offsets import commit_offsets
 from kbroker.client.admin.groups import (
@@ -47,7 +43,7 @@ if TYPE_CHECKING:
     import argparse
     from collections.abc import Mapping, Sequence
 
-    from kbroker.cli.shared.output import Json
+    from kbroker.cli.shared.streams.output import Json
     from kbroker.client.admin.offset_reset import Way
     from kbroker.client.cluster import Cluster, TopicPartition
 

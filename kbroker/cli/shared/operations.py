@@ -14,15 +14,15 @@ from kbroker.harness.control.messages import PATIENCE_S
 from kbroker.harness.control.operations import OPERATIONS
 from kbroker.harness.control.schema import http_path
 
-from .arguments import add_action, parse_settings, seconds
-from .http_options import TOKEN_VARIABLE, URL_VARIABLE
-from .output import print_json
+from .options.arguments import add_action, parse_settings, seconds
+from .options.http_options import TOKEN_VARIABLE, URL_VARIABLE
+from .streams.output import print_json
 
 if TYPE_CHECKING:
     from kbroker.harness.control.messages import Fields
     from kbroker.harness.control.schema import Parameter
 
-    from .arguments import Actions
+    from .options.arguments import Actions
 
 _METAVARS: Final = {"seed": "NUMBER"}  # elsewhere, --seed names a file
 

@@ -14,7 +14,7 @@ from kbroker.client.errors import ClientError, is_retriable
 from kbroker.common.inputs import UserError, parse_address
 from kbroker.local.secure.clients import COMMAND_CONFIG_VARIABLE
 
-from .standard_streams import OutputError
+from .streams.standard_streams import OutputError
 
 if TYPE_CHECKING:
     import argparse
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from kbroker.client.admin.groups import GroupListing
     from kbroker.client.cluster import Cluster, Topic, TopicPartition
 
-    from .arguments import PartitionsArgument
+    from .options.arguments import PartitionsArgument
 
 T = TypeVar("T")
 

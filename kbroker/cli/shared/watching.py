@@ -8,8 +8,8 @@ import trio
 
 from kbroker.common.inputs import UserError
 
-from .arguments import seconds
-from .output import (
+from .options.arguments import seconds
+from .streams.output import (
     Column,
     is_terminal,
     json_line,
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
     from rich.console import RenderableType
 
-    from .output import Json
+    from .streams.output import Json
 
 
 WATCH_S: Final = 2.0

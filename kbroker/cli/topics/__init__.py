@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.cli.shared.arguments import add_action, add_actions, at_least, parse_settings
-from kbroker.cli.shared.output import add_json, count_text
+from kbroker.cli.shared.options.arguments import add_action, add_actions, at_least, parse_settings
 from kbroker.cli.shared.remote import add_bootstrap, with_cluster
+from kbroker.cli.shared.streams.output import add_json, count_text
 from kbroker.client.admin.topics import add_partitions, create_topic, delete_topic
 from kbroker.client.errors import BrokerError, ClientError
 from kbroker.common.inputs import UserError, parse_topic
@@ -20,7 +20,7 @@ from . import delete_records, describe, offsets
 if TYPE_CHECKING:
     import argparse
 
-    from kbroker.cli.shared.arguments import Actions
+    from kbroker.cli.shared.options.arguments import Actions
     from kbroker.client.cluster import Cluster
     from kbroker.common.inputs import TopicArgument
 

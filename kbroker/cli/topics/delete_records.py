@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from typing import TYPE_CHECKING
 
-from kbroker.cli.shared.arguments import add_action, at_least, parse_partitions
+from kbroker.cli.shared.options.arguments import add_action, at_least, parse_partitions
 from kbroker.cli.shared.remote import existing_topics, partitions_of, with_cluster
 from kbroker.cli.shared.times import TIME_FORMS, parse_time_ms
 from kbroker.client.admin.topics import delete_records
@@ -16,7 +16,7 @@ from kbroker.common.text_files import read_text
 if TYPE_CHECKING:
     import argparse
 
-    from kbroker.cli.shared.arguments import Actions
+    from kbroker.cli.shared.options.arguments import Actions
     from kbroker.client.cluster import Cluster, TopicPartition
 
 

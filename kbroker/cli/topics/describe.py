@@ -5,8 +5,9 @@ from __future__ import annotations
 from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING
 
-from kbroker.cli.shared.arguments import add_action
-from kbroker.cli.shared.output import (
+from kbroker.cli.shared.options.arguments import add_action
+from kbroker.cli.shared.remote import existing_topics
+from kbroker.cli.shared.streams.output import (
     BAD,
     FAINT,
     Column,
@@ -15,7 +16,6 @@ from kbroker.cli.shared.output import (
     print_json,
     print_table,
 )
-from kbroker.cli.shared.remote import existing_topics
 from kbroker.client.admin.configs import Resource, describe_configs
 from kbroker.client.admin.replicas import ask_being_added, is_under_replicated, replica_count
 from kbroker.client.records.reading import BEGINNING, END, leaders_offsets
@@ -26,8 +26,8 @@ if TYPE_CHECKING:
     import argparse
     from collections.abc import Iterable
 
-    from kbroker.cli.shared.arguments import Actions
-    from kbroker.cli.shared.output import Json
+    from kbroker.cli.shared.options.arguments import Actions
+    from kbroker.cli.shared.streams.output import Json
     from kbroker.client.admin.configs import Config
     from kbroker.client.cluster import Cluster, Partition, Topic, TopicPartition
     from kbroker.client.records.reading import FoundOffset

@@ -5,9 +5,9 @@ from __future__ import annotations
 import sys
 from typing import TYPE_CHECKING
 
-from kbroker.cli.shared.arguments import add_action, parse_partitions
-from kbroker.cli.shared.output import Column, print_json, print_table
+from kbroker.cli.shared.options.arguments import add_action, parse_partitions
 from kbroker.cli.shared.remote import existing_topics, partitions_of, with_cluster
+from kbroker.cli.shared.streams.output import Column, print_json, print_table
 from kbroker.cli.shared.times import TIME_FORMS, parse_time_ms
 from kbroker.client.records.reading import (
     BEGINNING,
@@ -21,8 +21,8 @@ from kbroker.client.records.reading import (
 if TYPE_CHECKING:
     import argparse
 
-    from kbroker.cli.shared.arguments import Actions, PartitionsArgument
-    from kbroker.cli.shared.output import Json
+    from kbroker.cli.shared.options.arguments import Actions, PartitionsArgument
+    from kbroker.cli.shared.streams.output import Json
     from kbroker.client.cluster import Cluster
 
 SPECIAL_TIMES = {

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from kbroker.cli.shared.arguments import add_action, add_actions, seconds
+from kbroker.cli.shared.options.arguments import add_action, add_actions, seconds
 from kbroker.cli.shared.remote import add_bootstrap
 
 from . import conditions, ready

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     import argparse
     from contextlib import AbstractAsyncContextManager
 
-    from kbroker.cli.shared.arguments import Actions
+    from kbroker.cli.shared.options.arguments import Actions
     from kbroker.client.cluster import Cluster
     from kbroker.harness.control.messages import Fields
 

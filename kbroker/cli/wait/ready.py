@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
-from kbroker.cli.shared.arguments import at_least
+from kbroker.cli.shared.options.arguments import at_least
 from kbroker.cli.shared.remote import open_cluster, run_client
 from kbroker.client.errors import ClientError, is_retriable
 

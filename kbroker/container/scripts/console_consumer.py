@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Literal
 import trio
 
 from kbroker.cli import consume
-from kbroker.cli.shared.arguments import Parser
+from kbroker.cli.shared.options.arguments import Parser
 from kbroker.cli.shared.remote import run_client
 from kbroker.client.errors import BrokerError, Disconnected, check, error_code
 from kbroker.common.inputs import UserError

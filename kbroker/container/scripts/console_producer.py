@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING
 import trio
 
 from kbroker.cli.produce import ACKS
-from kbroker.cli.shared.line_input import LineSplitter, Source
 from kbroker.cli.shared.remote import run_client
+from kbroker.cli.shared.streams.line_input import LineSplitter, Source
 from kbroker.cli.shared.times import now_ms
 from kbroker.client.errors import ClientError
 from kbroker.client.records.producer import Producer

@@ -8,7 +8,7 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING
 
-from kbroker.cli.shared.arguments import parse_partitions
+from kbroker.cli.shared.options.arguments import parse_partitions
 from kbroker.client.admin.group_offsets import delete_group, delete_offsets
 from kbroker.client.errors import BrokerError
 from kbroker.common.inputs import UserError

@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 from typing import TYPE_CHECKING
 
-from kbroker.cli.shared.arguments import Parser, at_least
+from kbroker.cli.shared.options.arguments import Parser, at_least
 from kbroker.cli.shared.remote import run_client
 from kbroker.client.command_config import read_client_properties
 from kbroker.common.inputs import UserError

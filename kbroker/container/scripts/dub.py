@@ -8,7 +8,7 @@ import socket
 import time
 from typing import TYPE_CHECKING
 
-from kbroker.cli.shared.arguments import Parser
+from kbroker.cli.shared.options.arguments import Parser
 from kbroker.common.inputs import PORT_MAX, UserError
 
 from .session import RETRY_S

@@ -9,7 +9,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from kbroker.cli.groups.offsets_file import read_offsets_file
-from kbroker.cli.shared.arguments import PartitionsArgument, parse_partitions
+from kbroker.cli.shared.options.arguments import PartitionsArgument, parse_partitions
 from kbroker.cli.shared.remote import partitions_of
 from kbroker.cli.shared.times import now_ms, parse_duration_ms, parse_time_ms
 from kbroker.client.admin.group_offsets import commit_offsets

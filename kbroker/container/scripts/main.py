@@ -8,7 +8,7 @@ import sys
 from importlib import import_module
 from typing import TYPE_CHECKING, NoReturn
 
-from kbroker.cli.shared.standard_streams import OutputError, take_over
+from kbroker.cli.shared.streams.standard_streams import OutputError, take_over
 from kbroker.common.inputs import UserError
 
 from . import NOT_INCLUDED, SCRIPTS

@@ -37,7 +37,7 @@ def run(words: Sequence[str]) -> int:
 
 def _format(options: Options) -> None:
     from kbroker.cli import format as command
-    from kbroker.cli.shared.arguments import Parser
+    from kbroker.cli.shared.options.arguments import Parser
 
     file = options.required("config")
     options.required("cluster-id")

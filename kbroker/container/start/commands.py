@@ -69,8 +69,8 @@ def configure(source: str | None, target: str) -> None:
 
 
 def _start_output() -> None:
-    from kbroker.cli.shared.local import chosen_level, start_logging
-    from kbroker.cli.shared.standard_streams import take_over
+    from kbroker.cli.shared.options.local import chosen_level, start_logging
+    from kbroker.cli.shared.streams.standard_streams import take_over
 
     take_over()
     start_logging(chosen_level(None, logging.INFO))

@@ -6,7 +6,7 @@ import os
 from typing import TYPE_CHECKING
 
 from kbroker.broker.requests import loggers
-from kbroker.cli.shared.local import LEVEL_VARIABLE, LEVELS
+from kbroker.cli.shared.options.local import LEVEL_VARIABLE, LEVELS
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -189,7 +189,7 @@ def test_a_dynamic_quorum_in_a_file_also_gets_the_cluster_id_of_apaches_image(
 ):
     (tmp_path / "file").write_text("controller.quorum.bootstrap.servers=127.0.0.1:1\n")
     monkeypatch.setattr(os, "environ", {})
-    monkeypatch.setattr("kbroker.cli.shared.standard_streams.take_over", lambda: None)
+    monkeypatch.setattr("kbroker.cli.shared.streams.standard_streams.take_over", lambda: None)
     monkeypatch.setattr("kbroker.cli.serve.run", lambda _: 0)
     assert main(["serve", "file"]) == 0
     assert os.environ["CLUSTER_ID"] == IMAGE_CLUSTER_ID

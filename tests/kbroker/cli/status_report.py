@@ -3,7 +3,7 @@
 from typing import Any
 
 from kbroker.cli.cluster.status import look
-from kbroker.cli.shared.output import table_lines
+from kbroker.cli.shared.streams.output import table_lines
 from kbroker.client.cluster import Cluster
 
 

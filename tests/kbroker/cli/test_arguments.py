@@ -7,7 +7,7 @@ import argparse
 import pytest
 
 from kbroker.cli import COMMANDS, main, serve
-from kbroker.cli.shared.arguments import PartitionsArgument, parse_partitions
+from kbroker.cli.shared.options.arguments import PartitionsArgument, parse_partitions
 from kbroker.cli.shared.times import parse_duration_ms, parse_time_ms, time_text
 from kbroker.common.inputs import TopicArgument, UserError, address_text, parse_address, parse_topic
 

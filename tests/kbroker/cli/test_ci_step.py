@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from kbroker.cli import main
-from kbroker.cli.shared.listening import move_listener
+from kbroker.cli.shared.options.listening import move_listener
 from kbroker.common.inputs import UserError
 from kbroker.compat.kit.waiting import TIMEOUT_S
 from kbroker.config.properties import load_properties

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from kbroker.cli.shared.line_input import LINE_BYTES_MAX, READ_BYTES
+from kbroker.cli.shared.streams.line_input import LINE_BYTES_MAX, READ_BYTES
 from kbroker.compat.kit.waiting import TIMEOUT_S
 from tests.kit.signals import IS_WINDOWS
 

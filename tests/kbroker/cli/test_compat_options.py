@@ -8,7 +8,7 @@ from types import ModuleType
 import pytest
 
 from kbroker.cli import compat
-from kbroker.cli.shared.standard_streams import OutputError
+from kbroker.cli.shared.streams.standard_streams import OutputError
 from kbroker.common.inputs import UserError
 
 

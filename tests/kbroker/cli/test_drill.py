@@ -14,7 +14,7 @@ from xml.etree import ElementTree
 import pytest
 
 from kbroker.cli import drill, main
-from kbroker.cli.shared.progress import steps
+from kbroker.cli.shared.streams.progress import steps
 from kbroker.compat.kit.waiting import comes_to, until
 from kbroker.drills.commands import repeat_command
 from kbroker.drills.example import FILES, write_example

@@ -4,7 +4,7 @@ import pytest
 
 from kbroker.cli.drill import add_arguments
 from kbroker.cli.drill_file import with_file
-from kbroker.cli.shared.arguments import Parser
+from kbroker.cli.shared.options.arguments import Parser
 from kbroker.common.inputs import UserError
 from kbroker.drills.accepting.tables import REASON, accept_text, keep_text
 from kbroker.drills.results import Accepted

@@ -8,7 +8,7 @@ from dataclasses import replace
 import pytest
 
 from kbroker.cli import drill as command
-from kbroker.cli.shared.arguments import Parser
+from kbroker.cli.shared.options.arguments import Parser
 from kbroker.common.inputs import UserError
 from kbroker.drills import example, runner
 from kbroker.drills.commands import repeat_command

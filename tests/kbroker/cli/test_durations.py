@@ -9,7 +9,7 @@ import pytest
 from kbroker import pytest_plugin
 from kbroker.cli import COMMANDS, drill, parser_of
 from kbroker.cli.drill_file import with_file
-from kbroker.cli.shared.arguments import seconds
+from kbroker.cli.shared.options.arguments import seconds
 from kbroker.common.inputs import UserError
 
 TWO_WEEKS = ("1209600000ms", "1209600s", "20160m", "336h", "14d", "2w", "1w6d24h", "P2W", "PT336H")

@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING, NamedTuple
 import pytest
 
 from kbroker.cli import COMMANDS, main
-from kbroker.cli.shared.arguments import Parser
+from kbroker.cli.shared.options.arguments import Parser
 from kbroker.compat.kit.ports import free_ports
 from kbroker.compat.kit.waiting import TIMEOUT_S, attempts
 from kbroker.testing import broker

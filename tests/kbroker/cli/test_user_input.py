@@ -9,7 +9,7 @@ import uuid
 import pytest
 
 from kbroker.cli.groups.offsets_file import read_offsets_file
-from kbroker.cli.shared.text_input import Transcoder
+from kbroker.cli.shared.streams.text_input import Transcoder
 from kbroker.common.inputs import UserError, parse_address
 from kbroker.config.properties import load_properties
 

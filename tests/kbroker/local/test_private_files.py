@@ -6,7 +6,7 @@ import stat
 
 import pytest
 
-from kbroker.cli.shared.hub_file import read_hub_file
+from kbroker.cli.shared.hosting.hub_file import read_hub_file
 from kbroker.common.inputs import UserError
 from kbroker.harness.control.agent.files import write_files
 from kbroker.local.cluster.files import write_nodes
@@ -81,7 +81,7 @@ def test_the_control_file_is_ignored_unless_it_is_private_and_its_process_is_ali
     path.write_text(json.dumps([1234, "sesame", False]), "utf-8")
     path.chmod(0o644 if fault == "mode" else 0o600)
     if fault != "ended":
-        monkeypatch.setattr("kbroker.cli.shared.hub_file.locking_process", lambda fd: 7)
+        monkeypatch.setattr("kbroker.cli.shared.hosting.hub_file.locking_process", lambda fd: 7)
     if fault == "owner":
         become_another_user(monkeypatch)
     elif fault == "directory":

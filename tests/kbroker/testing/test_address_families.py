@@ -8,7 +8,7 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from kbroker.cli.shared.listening import move_listener
+from kbroker.cli.shared.options.listening import move_listener
 from kbroker.compat.kit.ports import free_ports
 from kbroker.compat.kit.waiting import comes_to
 from kbroker.compat.raw import RawClient

@@ -15,7 +15,7 @@ class Container:
         self.root, self._patch = root, monkeypatch
         stock_files.install(str(root))
         monkeypatch.setattr(mounted, "ROOT", str(root))
-        monkeypatch.setattr("kbroker.cli.shared.standard_streams.take_over", lambda: None)
+        monkeypatch.setattr("kbroker.cli.shared.streams.standard_streams.take_over", lambda: None)
         monkeypatch.setattr(serve, "run", self._keep_config)
 
     def _keep_config(self, arguments):

@@ -11,7 +11,7 @@ from http.client import HTTPConnection
 import pytest
 
 from kbroker.cli import main
-from kbroker.cli.shared.http_options import TOKEN_VARIABLE, URL_VARIABLE
+from kbroker.cli.shared.options.http_options import TOKEN_VARIABLE, URL_VARIABLE
 from kbroker.compat.kit.waiting import until
 from kbroker.harness.control.operations import OPERATIONS
 from kbroker.services.web.guards import BODY_BYTES_MAX

@@ -83,7 +83,7 @@ def test_json_is_stored_with_a_warning_if_the_subjects_cannot_be_read(served, ru
     with served.faults.add(api="Fetch", topic="_schemas", error="TOPIC_AUTHORIZATION_FAILED"):
         status, _, denied = run("produce", "unchecked", "--json", lines=lines)
     assert (status, denied.count("since _schemas cannot be read")) == (0, 1)
-    monkeypatch.setattr("kbroker.cli.shared.encoding.SUBJECTS_S", 0)
+    monkeypatch.setattr("kbroker.cli.shared.records.encoding.SUBJECTS_S", 0)
     status, _, late = run("produce", "unchecked", "--json", lines=lines)
     assert (status, late.count("cannot be read: It takes too long.")) == (0, 1)
     assert [each.value for each in served.records("unchecked")] == [b'{"id":7}'] * 4
@@ -198,8 +198,8 @@ def test_lines_are_json_for_the_subjects_of_the_options(served, run):
 
 
 def test_nothing_is_sent_if_a_late_line_does_not_fit(served, run, monkeypatch):
-    monkeypatch.setattr("kbroker.cli.shared.line_input.READ_BYTES", 100)
-    monkeypatch.setattr("kbroker.cli.shared.encoding.HELD_IN_MEMORY_BYTES", 100)
+    monkeypatch.setattr("kbroker.cli.shared.streams.line_input.READ_BYTES", 100)
+    monkeypatch.setattr("kbroker.cli.shared.records.encoding.HELD_IN_MEMORY_BYTES", 100)
     produce = "produce", "late", "--value-subject=avro-value"
     status, _, error = run(*produce, lines=[*[ORDER] * 20, WRONG])
     assert (status, served.records("late")) == (1, [])

@@ -18,8 +18,8 @@ from starlette.applications import Starlette
 from starlette.responses import Response
 
 from kbroker.cli import serve
-from kbroker.cli.shared.hosted import _restricts_clients
-from kbroker.cli.shared.http_options import with_service_variables
+from kbroker.cli.shared.hosting.hosted import _restricts_clients
+from kbroker.cli.shared.options.http_options import with_service_variables
 from kbroker.common.inputs import UserError
 from kbroker.compat.kit.waiting import TIMEOUT_S
 from kbroker.local.cluster.layout import FreePorts

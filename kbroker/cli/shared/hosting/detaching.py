@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
+from kbroker.cli.shared.streams.standard_streams import OutputError
 from kbroker.common.inputs import UserError
 from kbroker.harness.control.link import plain_nursery
 from kbroker.local.children import ProcessLog, describe_ending
@@ -19,8 +20,6 @@ from kbroker.local.stop_signals import receiving_stop_signals
 from kbroker.storage.log_dir.directory_contents import LOG_FILE_NAME
 from kbroker.system.children import start_detached
 from kbroker.system.processes import STOP_SIGNALS, send_signal
-
-from .standard_streams import OutputError
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

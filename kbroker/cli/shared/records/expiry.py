@@ -7,10 +7,9 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
+from kbroker.cli.shared.streams.output import printable
+from kbroker.cli.shared.times import now_ms, time_text
 from kbroker.client.errors import ClientError
-
-from .output import printable
-from .times import now_ms, time_text
 
 if TYPE_CHECKING:
     from collections.abc import Iterable

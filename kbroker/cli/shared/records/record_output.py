@@ -5,9 +5,10 @@ from __future__ import annotations
 import sys
 from typing import TYPE_CHECKING
 
-from .output import is_terminal, printable
+from kbroker.cli.shared.streams.output import is_terminal, printable
+from kbroker.cli.shared.times import time_text
+
 from .record_json import record_line
-from .times import time_text
 
 if TYPE_CHECKING:
     import argparse

@@ -8,10 +8,9 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Any
 
+from kbroker.cli.shared.streams.output import json_line
 from kbroker.client.record_json.forms import bytes_json, record_fields
 from kbroker.client.records.reading import ConsumedRecord
-
-from .output import json_line
 
 __all__ = ["DecodedRecord", "bytes_json", "record_line"]
 

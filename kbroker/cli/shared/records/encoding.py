@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import trio
 
+from kbroker.cli.shared.options.arguments import at_least
 from kbroker.client.errors import ClientError
 from kbroker.client.record_json.forms import (
     DECIMAL_FORMS,
@@ -27,7 +28,6 @@ from kbroker.client.record_json.forms import (
 from kbroker.common.inputs import UserError
 from kbroker.services.registry import SCHEMAS_TOPIC
 
-from .arguments import at_least
 from .decoding import add_registry_url, connect_registry, registry_url
 
 if TYPE_CHECKING:

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 import trio
 
+from kbroker.cli.shared.options.http_options import TOKEN_VARIABLE, URL_VARIABLE, listen_address
 from kbroker.common.inputs import UserError
 from kbroker.config.listener_texts import protocols_in_use
 from kbroker.harness.control.hosting import HubPort, open_hub, plant, single_broker
@@ -25,7 +26,6 @@ from kbroker.services.web import (
     require_extra,
 )
 
-from .http_options import TOKEN_VARIABLE, URL_VARIABLE, listen_address
 from .hub_file import HUB_FILE_KEY, write_hub_file
 
 if TYPE_CHECKING:

@@ -10,7 +10,7 @@ import os
 from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
-from .http_options import DEFAULT_PORTS, TOKEN_VARIABLE, add_allowed_hosts
+from kbroker.cli.shared.options.http_options import DEFAULT_PORTS, TOKEN_VARIABLE, add_allowed_hosts
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Mapping, Sequence

@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING
 
 import trio
 
+from kbroker.cli.shared.streams.output import printable
 from kbroker.client.records.reading import ConsumedRecord
 from kbroker.common.inputs import UserError
 from kbroker.services.registry import REGISTRY_URL_VARIABLE, require_registry
 
-from .output import printable
 from .record_json import DecodedRecord
 
 if TYPE_CHECKING:

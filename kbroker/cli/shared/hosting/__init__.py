@@ -1,0 +1,1 @@
+"""Owns what commands run beside their brokers, and their start in the background."""

@@ -1,0 +1,1 @@
+"""Owns a command's input and output: the standard streams, lines, tables and progress."""
