@@ -12,10 +12,10 @@ import time
 from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.broker.metadata_log.format import InitialVoters
+from kbroker.broker.node.directories.formatting import format_node, new_levels
+from kbroker.broker.node.directories.log_paths import log_paths
 from kbroker.broker.node.errors import StartupError
-from kbroker.broker.node.formatting import format_node, new_levels
-from kbroker.broker.node.log_paths import log_paths
-from kbroker.broker.node.quorum import initial_controllers, standalone
+from kbroker.broker.node.quorum_config import initial_controllers, standalone
 from kbroker.cli.shared.options.configuration import add_configuration, configured_keys
 from kbroker.cli.shared.options.levels import named_level, parse_levels
 from kbroker.common.inputs import UserError

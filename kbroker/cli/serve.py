@@ -17,9 +17,9 @@ from typing import TYPE_CHECKING
 import trio
 
 from kbroker.broker.node.broker import leaves
+from kbroker.broker.node.directories.formatting import check_release
+from kbroker.broker.node.directories.log_paths import log_paths
 from kbroker.broker.node.errors import BrokerStopped
-from kbroker.broker.node.formatting import check_release
-from kbroker.broker.node.log_paths import log_paths
 from kbroker.cli.shared.options.configuration import add_configuration, configured_keys
 from kbroker.cli.shared.streams.standard_streams import OutputError
 from kbroker.common.inputs import UserError, address_text, parse_address

@@ -106,7 +106,7 @@ def for_security() -> None:
     with suppress(ImportError):  # the broker reports a missing extra
         for name in (
             *("local.secure.keys", "broker.server.securing"),
-            *("broker.node.authentication", "broker.node.users"),
+            *("broker.node.security.authentication", "broker.node.security.users"),
             *("security.authorization.authorizer", "broker.access_rules.call"),
             *("security.authentication.tls.authority", "security.authentication.tls.server"),
             "controller.state.scram",

@@ -27,9 +27,9 @@ from outcome import Error
 
 from kbroker.broker.metadata_log import log as metadata_log
 from kbroker.broker.node.broker import Broker
+from kbroker.broker.node.directories.formatting import format_node
+from kbroker.broker.node.directories.log_paths import LogPaths
 from kbroker.broker.node.errors import BrokerStopped
-from kbroker.broker.node.formatting import format_node
-from kbroker.broker.node.log_paths import LogPaths
 from kbroker.broker.node.settings import BrokerSettings
 from kbroker.client.cluster import connect
 from kbroker.config import BrokerConfig

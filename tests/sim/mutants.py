@@ -141,7 +141,7 @@ MUTANTS = [
     ),
     Mutant(
         "share state waits for a silent coordinator that is replaced",
-        "kbroker/broker/node/broker_channel.py",
+        "kbroker/broker/node/channels/broker_channel.py",
         "                on_change()\n",
         "                pass\n",
         nodes=4,

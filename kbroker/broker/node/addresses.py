@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from kbroker.config.listeners import Endpoint
     from kbroker.controller.image.metadata_image import MetadataImage
 
-    from .authentication import NodeAuthentication
+    from .security.authentication import NodeAuthentication
 
 
 def listeners(config: BrokerConfig) -> list[ListenerSettings]:

@@ -25,12 +25,12 @@ from kbroker.config.listeners import inter_broker_listener
 from kbroker.controller.features import CORDONED_DIRECTORIES_SINCE, levels_of
 
 from .addresses import broker_address
-from .authorization import with_authorizer
-from .broker_channel import BrokerChannel
+from .channels.broker_channel import BrokerChannel
 from .coordination import Coordination, create_coordination
-from .quorum_member import QuorumMember
+from .quorum.member import QuorumMember
 from .registration import Registration
 from .replica_keeping import ReplicaKeeping, create_replica_keeping
+from .security.authorization import with_authorizer
 
 if TYPE_CHECKING:
     import random
@@ -50,8 +50,8 @@ if TYPE_CHECKING:
     from kbroker.controller.controller import Controller
     from kbroker.storage.disk.interface import Disk
 
-    from .authentication import NodeAuthentication
-    from .opening import Node
+    from .directories.opening import Node
+    from .security.authentication import NodeAuthentication
     from .strictness import Strictness
 
 GRACE_S = 0.75  # for requests in flight when the broker stops

@@ -41,10 +41,10 @@ from kbroker.wire.errors import ErrorCode, RequestError
 
 from .addresses import bind, controller_listener_settings, listeners
 from .assembly import Parts, assemble
+from .directories.log_paths import LogPaths, is_all_temporary, log_paths
+from .directories.opening import Node, open_node
 from .errors import BrokerStopped, StartupError
-from .log_paths import LogPaths, is_all_temporary, log_paths
-from .opening import Node, open_node
-from .quorum import controller_endpoints
+from .quorum_config import controller_endpoints
 from .registration import DirectoryNotTold, registration_request
 from .topics import creatable, create_topic, create_when_possible
 
@@ -61,7 +61,7 @@ if TYPE_CHECKING:
     from kbroker.security.authentication.sides import ListenerSecurity
     from kbroker.storage.disk.interface import Disk
 
-    from .authentication import NodeAuthentication
+    from .security.authentication import NodeAuthentication
     from .settings import BrokerSettings
 
 # Controlled shutdown timeouts: for a lone broker, and for one that can hand over leadership.
@@ -218,7 +218,7 @@ class Broker:
         try:
             if not secure_listeners(self._config):
                 return None
-            from .authentication import NodeAuthentication
+            from .security.authentication import NodeAuthentication
 
             return NodeAuthentication(self._config, image, self._clock)
         except ConfigError as error:
@@ -329,7 +329,7 @@ class Broker:
         parts.store.set_strays_aside(partial(_has_replica, controller.image, self._config.node_id))
         await self._create_topics(parts, state)
         if users := self._config.kbroker_scram_users:
-            from .users import set_users
+            from .security.users import set_users
 
             await set_users(users, parts.member.channel, controller.image)
         await groups.wait_loaded(LOADED_AT_START_BYTES)

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from kbroker.controller.channel import ForwardingChannel
     from kbroker.controller.image.metadata_image import MetadataImage
 
-    from .broker_channel import BrokerChannel
+    from .channels.broker_channel import BrokerChannel
 
 
 class Coordination(NamedTuple):

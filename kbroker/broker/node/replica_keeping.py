@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from kbroker.storage.disk.interface import Disk
 
     from .coordination import Coordination
-    from .opening import Node
+    from .directories.opening import Node
     from .registration import Registration
 
 

@@ -11,7 +11,7 @@ import re
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
-from kbroker.broker.node.formatting import check_release
+from kbroker.broker.node.directories.formatting import check_release
 from kbroker.common.inputs import UserError
 from kbroker.common.releases.release import UnknownRelease, find_release
 from kbroker.common.text import count_text

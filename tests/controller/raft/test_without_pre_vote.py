@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from kbroker.broker.node.quorum import raft_config
+from kbroker.broker.node.quorum_config import raft_config
 from kbroker.config import BrokerConfig
 from kbroker.controller.raft.effects import Flushed
 from kbroker.controller.raft.log import LogPosition

@@ -10,8 +10,8 @@ import trio
 
 from kbroker.broker.node.addresses import broker_address
 from kbroker.broker.node.broker import Broker, make_data_directory, socket_network
-from kbroker.broker.node.formatting import check_release
-from kbroker.broker.node.log_paths import is_all_temporary, log_paths
+from kbroker.broker.node.directories.formatting import check_release
+from kbroker.broker.node.directories.log_paths import is_all_temporary, log_paths
 from kbroker.common.containment import contained
 from kbroker.config import BrokerConfig, ConfigError
 from kbroker.config.listeners import client_listeners, inter_broker_listener, secure_listeners

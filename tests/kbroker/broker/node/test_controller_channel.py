@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, cast
 import pytest
 import trio
 
-from kbroker.broker.node.controller_channel import QuorumChannel
+from kbroker.broker.node.channels.controller_channel import QuorumChannel
 from kbroker.common.security.principal import ANONYMOUS
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.frames import sized

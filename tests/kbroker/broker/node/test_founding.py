@@ -7,7 +7,7 @@ import trio
 
 from kbroker.broker.metadata_log.format import InitialVoters
 from kbroker.broker.node.errors import StartupError
-from kbroker.broker.node.quorum import initial_controllers, static_voters
+from kbroker.broker.node.quorum_config import initial_controllers, static_voters
 from kbroker.client.admin.topics import create_topic
 from kbroker.config import BrokerConfig
 from kbroker.controller.raft.voters import VoterSet

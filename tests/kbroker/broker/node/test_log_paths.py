@@ -4,8 +4,8 @@ import ntpath
 
 import pytest
 
+from kbroker.broker.node.directories.log_paths import log_paths
 from kbroker.broker.node.errors import StartupError
-from kbroker.broker.node.log_paths import log_paths
 from kbroker.config import BrokerConfig
 from kbroker.config.properties import parse_properties
 

@@ -9,7 +9,7 @@ import pytest
 import trio
 import trio.testing
 
-from kbroker.broker.node.peers import Peers
+from kbroker.broker.node.channels.peers import Peers
 from kbroker.compat.kit.frames import sized
 from kbroker.controller.raft.effects import Ask, Unanswered
 from kbroker.controller.raft.messages import EndQuorumEpoch

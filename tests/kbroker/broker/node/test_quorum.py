@@ -6,7 +6,7 @@ import socket
 
 import pytest
 
-from kbroker.broker.node.quorum import controller_endpoints, raft_config
+from kbroker.broker.node.quorum_config import controller_endpoints, raft_config
 from kbroker.config.broker import BrokerConfig
 from kbroker.controller.image.parts import EndpointImage
 from kbroker.controller.raft.timeouts import RaftConfig

@@ -9,7 +9,7 @@ import pytest
 import trio
 
 from kbroker.broker.metadata_log.format import InitialVoters
-from kbroker.broker.node.quorum import standalone
+from kbroker.broker.node.quorum_config import standalone
 from kbroker.client.admin import cluster_state, configs, topics
 from kbroker.client.connection import Connection
 from kbroker.client.errors import BrokerError, ClientError

@@ -178,7 +178,8 @@ async def test_a_certificate_that_only_a_controller_accepted_is_checked_before_i
     second.write_text(OTHER_CA.issue(subject, [host]), "utf-8")
     # A request to a controller's listener does not pass through the broker's check.
     monkeypatch.setattr(
-        "kbroker.broker.node.authentication.NodeAuthentication.check_update", lambda *_: None
+        "kbroker.broker.node.security.authentication.NodeAuthentication.check_update",
+        lambda *_: None,
     )
     settings = NO_INLINE_KEY | {key: str(first)}
     async with running("SSL", settings) as rig:

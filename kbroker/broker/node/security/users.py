@@ -4,11 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from kbroker.broker.node.errors import StartupError
 from kbroker.security.authentication.scram_users import credential_of, parse_users
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.alter_user_scram_credentials import AlterUserScramCredentialsRequest
-
-from .errors import StartupError
 
 if TYPE_CHECKING:
     from kbroker.controller.channel import ControllerChannel

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 from kbroker.broker.log_dirs.store import LogStore
 from kbroker.broker.metadata_log.format import format_log_dir, read_bootstrap
 from kbroker.broker.metadata_log.log import PARTITION, MetadataLogConfig, open_metadata_log
+from kbroker.broker.node.quorum_config import check_implicit_format, raft_config, static_voters
 from kbroker.config.authorizer import why_nodes_are_denied
 from kbroker.config.image_conventions import IMAGE_CLUSTER_ID
 from kbroker.config.roles import CONTROLLER, meets_others
@@ -33,12 +34,12 @@ from kbroker.wire.errors import ProtocolError
 from kbroker.wire.uuids import random_uuid, uuid_text
 
 from .formatting import check_release, format_others, new_levels
-from .quorum import check_implicit_format, raft_config, static_voters
 
 if TYPE_CHECKING:
     import random
     from collections.abc import Iterable, Mapping, Sequence
 
+    from kbroker.broker.node.channels.peers import Peers
     from kbroker.client.connection import Connect
     from kbroker.common.clock import Clock
     from kbroker.config import BrokerConfig
@@ -47,7 +48,6 @@ if TYPE_CHECKING:
     from kbroker.storage.log_dir.log_dir import LogDir
 
     from .log_paths import LogPaths
-    from .peers import Peers
 
 log = logging.getLogger("kbroker.logs")
 
@@ -343,7 +343,7 @@ def _open_controller(
         log.warning("%s", sentence)  # it can still follow a leader that the others elect
     peers = None
     if meets_others(config):
-        from .peers import Peers
+        from kbroker.broker.node.channels.peers import Peers
 
         peers = Peers(
             connect,

@@ -9,14 +9,13 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from kbroker.broker.metadata_log.format import format_log_dir
+from kbroker.broker.node.errors import StartupError
+from kbroker.broker.node.quorum_config import check_implicit_format
 from kbroker.common.releases.release import NEWEST
 from kbroker.controller.features import LOWEST_RUNNABLE, PREVIEW_LEVELS, levels_of
 from kbroker.storage.checkpoint.checkpoint_files import MetaProperties
 from kbroker.storage.log_dir.startup import open_log_dir
 from kbroker.wire.uuids import random_uuid
-
-from .errors import StartupError
-from .quorum import check_implicit_format
 
 if TYPE_CHECKING:
     import random

@@ -17,15 +17,15 @@ from kbroker.config.roles import CONTROLLER
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
+    from kbroker.broker.node.channels.controller_channel import QuorumChannel
+    from kbroker.broker.node.directories.opening import Node
     from kbroker.broker.server.binding import BoundListeners
     from kbroker.broker.server.server import Server
     from kbroker.common.network.transport import Network
     from kbroker.config import DynamicConfigs
     from kbroker.controller.channel import NodeChannel
 
-    from .controller_channel import QuorumChannel
     from .controller_node import ControllerRegistrar
-    from .opening import Node
 
 # When a starting node first reports that it finds no active controller, and how often after that.
 FIRST_REPORT_S = 6.0
@@ -54,7 +54,8 @@ class QuorumMember:
         if node.peers is None:
             return
         # Imported late: a lone node never needs these.
-        from .controller_channel import QuorumChannel
+        from kbroker.broker.node.channels.controller_channel import QuorumChannel
+
         from .controller_node import ControllerRegistrar, controller_server
 
         self.channel = self._to_quorum = QuorumChannel(

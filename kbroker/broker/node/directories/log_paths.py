@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from typing import TYPE_CHECKING, NamedTuple
 
-from .errors import StartupError
+from kbroker.broker.node.errors import StartupError
 
 if TYPE_CHECKING:
     from kbroker.config import BrokerConfig

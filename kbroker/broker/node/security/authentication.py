@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 import trio
 
 from kbroker.broker.log_once import LogOnce
+from kbroker.broker.node.errors import StartupError
 from kbroker.client.security import secured
 from kbroker.config import BrokerConfig, ConfigError
 from kbroker.config.fixed import STORE_KEYS
@@ -29,8 +30,6 @@ from kbroker.security.authentication.sides import (
     uses_sasl,
 )
 from kbroker.wire.codes import CLUSTER_DEFAULT, ResourceType
-
-from .errors import StartupError
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping

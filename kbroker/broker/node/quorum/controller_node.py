@@ -11,6 +11,7 @@ from kbroker.broker.controller_apis import controller_apis_of
 from kbroker.broker.errors import refusal
 from kbroker.broker.handlers import api_versions
 from kbroker.broker.log_once import LogOnce
+from kbroker.broker.node.security.authorization import with_authorizer
 from kbroker.broker.requests.services import ControllerServices
 from kbroker.broker.server.dispatch import Dispatcher
 from kbroker.broker.server.envelopes import answer_enveloped
@@ -19,17 +20,14 @@ from kbroker.broker.server.server import Server
 from kbroker.controller.features import CONTROLLER_REGISTRATION_SINCE, levels_of
 from kbroker.controller.own_registration import registration_request
 
-from .authorization import with_authorizer
-
 if TYPE_CHECKING:
+    from kbroker.broker.node.directories.opening import Node
     from kbroker.broker.server.binding import BoundListeners
     from kbroker.common.network.transport import Network
     from kbroker.config import DynamicConfigs
     from kbroker.controller.channel import Caller, ControllerChannel
     from kbroker.controller.controller import Controller
     from kbroker.wire.message import Message, Request
-
-    from .opening import Node
 
     ResponseT = TypeVar("ResponseT", bound=Message)
 

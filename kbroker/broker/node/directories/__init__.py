@@ -1,0 +1,1 @@
+"""Owns a node's log directories at its start: finds, formats and opens them."""
