@@ -12,7 +12,7 @@ from contextlib import closing, contextmanager
 from http.client import HTTPConnection
 from typing import TYPE_CHECKING
 
-from kbroker.config.allowances import parse_allowance
+from kbroker.config.parsers.allowances import parse_allowance
 from kbroker.harness.check.findings import CheckFinding
 
 if TYPE_CHECKING:

@@ -10,8 +10,8 @@ import pytest
 from kbroker.broker.metrics.families import FAMILIES
 from kbroker.cli.shared.options.http_options import DEFAULT_PORTS
 from kbroker.common.releases.release import RELEASES
-from kbroker.config.names import is_known, is_of_plugin
 from kbroker.config.topic import GROUP_KEYS, TOPIC_KEYS
+from kbroker.config.unknown_keys import is_known, is_of_plugin
 from kbroker.drills.troubles.definitions import TROUBLES
 from kbroker.harness.check.rules import RULES
 from kbroker.harness.control.operations import OPERATIONS

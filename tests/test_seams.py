@@ -44,7 +44,7 @@ SEAMS = {
     "kbroker/security/authentication/tls/authority.py": {"datetime"},  # two fixed dates
     "kbroker/local/variables/zookeeper.py": {"socket"},  # only the commands call it
     "kbroker/common/clock.py": {"time"},
-    "kbroker/config/listeners.py": {"socket"},  # this machine's name
+    "kbroker/config/parsers/listeners.py": {"socket"},  # this machine's name
     "kbroker/broker/coordinators/runtime/deadlines.py": {"id"},  # its entries have their own order
     "kbroker/broker/node/broker.py": {"random", "os.getpid"},  # the latter for kbroker.pid.file
     "kbroker/broker/server/collector.py": {"threading"},  # a lock for brokers in several threads

@@ -21,7 +21,7 @@ from kbroker.common.security.acl import (
 )
 from kbroker.compat.brokers import HOST, BrokerProcess
 from kbroker.compat.kit.ports import free_ports
-from kbroker.config.authorizer import STANDARD_AUTHORIZER
+from kbroker.config.parsers.authorizer import STANDARD_AUTHORIZER
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.messages.create_acls import CreateAclsResponse
 from kbroker.wire.messages.describe_acls import DescribeAclsRequest, DescribeAclsResponse

@@ -27,8 +27,8 @@ def connect_with(path: str | None) -> Connect:
 def read_client_properties(path: str) -> dict[str, str]:
     """Read a client's file and resolve its config providers. Raises UserError if that fails."""
     from kbroker.config import ConfigError
-    from kbroker.config.properties import load_properties
-    from kbroker.config.providers import resolve
+    from kbroker.config.files.properties import load_properties
+    from kbroker.config.files.providers import resolve
 
     try:
         return resolve(load_properties(path), os.environ)
@@ -52,7 +52,7 @@ def read_security(
     """Return a client's security, and all settings that it comes from. Raises UserError."""
     from kbroker.common.clock import SystemClock
     from kbroker.config import ConfigError
-    from kbroker.config.image_conventions import java_option_settings
+    from kbroker.config.files.image_conventions import java_option_settings
     from kbroker.security.authentication.sides import client_security
 
     try:

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from .authorizer import authorizer_settings
 from .broker_values import BROKER_KEYS, BrokerValues
-from .checks import check_broker
+from .checks.broker_rules import check_broker
 from .errors import ConfigError
+from .parsers.authorizer import authorizer_settings
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -25,7 +25,7 @@ class BrokerConfig(BrokerValues):
     def check(self) -> None:
         """Raise ConfigError if the values conflict or need an unsupported feature."""
         if "zookeeper.connect" in self.keys:
-            from .older_checks import check_old_keys
+            from .checks.release_3_9 import check_old_keys
 
             check_old_keys(self, BROKER_KEYS)
         check_broker(self)

@@ -20,10 +20,10 @@ from kbroker.config.keys.remote import RemoteKeys
 from kbroker.config.keys.security import SecurityKeys
 from kbroker.config.keys.server import ServerKeys
 
-from .fixed import LISTENER_PREFIX, is_fixed_name
-from .key import PER_BROKER, READ_ONLY, Key, T, keys_of
+from .definition.fixed import LISTENER_PREFIX, is_fixed_name
+from .definition.key import PER_BROKER, READ_ONLY, Key, T, keys_of
+from .definition.values import Value, text_of
 from .keys import known_keys
-from .values import Value, text_of
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING
 from kbroker.common.patterns import Pattern, PatternError
 from kbroker.config.keys.client_metrics import ClientMetricsKeys
 
+from .definition.key import Key, T, keys_of
 from .errors import ConfigError
-from .key import Key, T, keys_of
 from .keys import known_keys
 
 if TYPE_CHECKING:
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
     from kbroker.common.releases.release import Release
 
-    from .values import Value
+    from .definition.values import Value
 
 INTERVAL_MS_MIN = 100
 INTERVAL_MS_MAX = 3_600_000
@@ -64,7 +64,7 @@ def match_patterns(config: ClientMetricsConfig) -> dict[str, Pattern]:
 
     Raises ConfigError unless every entry is PARAMETER=EXPRESSION and RE2 supports the expression.
     """
-    from .java_patterns import compile_java  # most brokers have no subscription
+    from .parsers.java_patterns import compile_java  # most brokers have no subscription
 
     found: dict[str, Pattern] = {}
     for pattern in config.match:

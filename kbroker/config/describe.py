@@ -11,17 +11,17 @@ from typing import TYPE_CHECKING, NamedTuple
 from kbroker.wire.codes import ConfigSource
 
 from .client_metrics import CLIENT_METRICS_KEYS, ClientMetricsConfig
+from .definition.values import JAVA_BLANKS, ConfigType, text_of
 from .keys.quotas import QUOTA_KEYS
 from .topic import TopicConfig, group_keys, topic_keys
-from .values import JAVA_BLANKS, ConfigType, text_of
 
 if TYPE_CHECKING:
     from collections.abc import Container, Iterator, Mapping
 
     from .broker import BrokerConfig
-    from .key import Key
+    from .definition.key import Key
+    from .definition.values import Value
     from .topic import GroupConfig
-    from .values import Value
 
 
 class SynonymValue(NamedTuple):

@@ -13,17 +13,17 @@ from kbroker.wire.codes import CLUSTER_DEFAULT, ResourceType
 
 from .broker import BrokerConfig
 from .client_metrics import CLIENT_METRICS_KEYS
+from .definition.validators import at_least
+from .definition.values import ConfigType, parse, text_of
 from .errors import ConfigError
 from .keys.quotas import QUOTA_KEYS
 from .topic import GroupConfig, TopicConfig, group_keys, topic_keys
-from .validators import at_least
-from .values import ConfigType, parse, text_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping
 
-    from .key import Key
-    from .values import Value
+    from .definition.key import Key
+    from .definition.values import Value
 
     _ByResource = dict[str, dict[str, str]]  # the cluster's defaults, and one broker's own values
 

@@ -12,7 +12,7 @@ from functools import lru_cache
 from typing import TYPE_CHECKING
 
 from kbroker.config.keys.client import CLIENT_KEYS
-from kbroker.config.keys.former import FORMER_KEYS
+from kbroker.config.keys.removed import FORMER_KEYS
 
 from .broker_values import BROKER_KEYS, OWN_KEYS
 from .topic import TOPIC_KEYS

@@ -6,21 +6,21 @@ from itertools import pairwise
 from typing import TYPE_CHECKING
 
 from kbroker.common.releases.release import NAMES, NEWEST, RELEASES
-from kbroker.config.keys.former import FORMER_KEYS
+from kbroker.config.keys.removed import FORMER_KEYS
 
 from .broker import BrokerConfig
 from .broker_values import BROKER_KEYS, OWN_KEYS, broker_keys
 from .client_metrics import CLIENT_METRICS_KEYS
-from .fixed import is_fixed_key
+from .definition.fixed import is_fixed_key
+from .definition.values import ConfigType, Value, text_of
 from .topic import GROUP_KEYS, TOPIC_KEYS, topic_keys
-from .values import ConfigType, Value, text_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping
 
     from kbroker.common.releases.release import ConfiguredResource, Release
 
-    from .key import Key
+    from .definition.key import Key
 
 _PREVIOUS = RELEASES[NAMES[-2]]  # the tables mark what it lacks; older releases get a section
 

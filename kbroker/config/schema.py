@@ -12,7 +12,7 @@ from kbroker.controller.state.config_schema import EffectiveConfig
 from kbroker.wire.codes import CLUSTER_DEFAULT, ConfigSource, ResourceType
 from kbroker.wire.errors import ErrorCode
 
-from .checks import check_update, has_repeated
+from .checks.broker_rules import check_update, has_repeated
 from .client_metrics import (
     INTERVAL_MS_MAX,
     INTERVAL_MS_MIN,
@@ -20,10 +20,11 @@ from .client_metrics import (
     client_metrics_keys,
     match_patterns,
 )
+from .definition.fixed import STORE_KEYS
+from .definition.key import READ_ONLY, Key
+from .definition.values import ConfigType, Value, java_integer, text_of
 from .dynamic import check_value, checked_copy
 from .errors import ConfigError
-from .fixed import STORE_KEYS
-from .key import READ_ONLY, Key
 from .topic import (
     GROUP_KEYS,
     GroupConfig,
@@ -32,7 +33,6 @@ from .topic import (
     group_keys,
     topic_keys,
 )
-from .values import ConfigType, Value, java_integer, text_of
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

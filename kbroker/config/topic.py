@@ -9,10 +9,10 @@ from kbroker.config.keys.group import GroupKeys
 from kbroker.config.keys.topic import TopicKeys
 from kbroker.storage.log_config import LogConfig
 
+from .definition.key import STRING, Key, Keyed, T, keys_of
+from .definition.values import LONG_MAX
 from .errors import ConfigError
-from .key import STRING, Key, Keyed, T, keys_of
 from .keys import known_keys
-from .values import LONG_MAX
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from kbroker.common.releases.release import Release
 
     from .broker import BrokerConfig
-    from .values import Value
+    from .definition.values import Value
 
 # Keys of releases before 4.0.
 _DIFFERENCE = "message.timestamp.difference.max.ms"

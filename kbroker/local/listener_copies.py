@@ -9,15 +9,19 @@ from typing import TYPE_CHECKING
 
 from kbroker.common.inputs import UserError
 from kbroker.config import BrokerConfig
-from kbroker.config.listener_texts import PROTOCOL_MAP, entries, keys_for_copy, name_of
-from kbroker.config.listeners import advertised_listeners, client_listeners, listener_protocols
+from kbroker.config.files.listener_texts import PROTOCOL_MAP, entries, keys_for_copy, name_of
+from kbroker.config.parsers.listeners import (
+    advertised_listeners,
+    client_listeners,
+    listener_protocols,
+)
 
 from .cluster.layout import IPV6_LOOPBACK, LISTENER_COPIES, listener
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from kbroker.config.listeners import Endpoint
+    from kbroker.config.parsers.listeners import Endpoint
 
 
 def with_listener_copies(given: Mapping[str, str]) -> dict[str, str]:

@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING
 from kbroker.broker.node.settings import BrokerSettings
 from kbroker.common.inputs import UserError, parse_topic
 from kbroker.config import BrokerConfig, ConfigError
-from kbroker.config.listener_texts import without_empty_entries
-from kbroker.config.providers import resolve
-from kbroker.config.topic_spec import TopicSpec
+from kbroker.config.files.listener_texts import without_empty_entries
+from kbroker.config.files.providers import resolve
+from kbroker.config.parsers.topic_spec import TopicSpec
 
 from .cluster.layout import LISTENER_COPIES, of_release
 from .secure import SECURE_DIR

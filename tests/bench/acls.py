@@ -14,8 +14,8 @@ from kbroker.common.security.acl import (
     Permission,
 )
 from kbroker.compat.raw import RawClient
-from kbroker.config.authorizer import STANDARD_AUTHORIZER
-from kbroker.config.fixed import ALLOW_WITHOUT_ACL
+from kbroker.config.definition.fixed import ALLOW_WITHOUT_ACL
+from kbroker.config.parsers.authorizer import STANDARD_AUTHORIZER
 from kbroker.wire.messages.create_acls import CreateAclsResponse
 from tests.bench.exchanges import cpu_ratios
 

@@ -22,7 +22,7 @@ from kbroker.broker.coordinators.runtime.driver import CoordinatorRuntime
 from kbroker.broker.coordinators.runtime.partition import CoordinatedPartition
 from kbroker.compat.kit.batches import batch
 from kbroker.config.describe import describe_topic
-from kbroker.config.topic_spec import TopicSpec
+from kbroker.config.parsers.topic_spec import TopicSpec
 from kbroker.storage.record.batch import CRC_AT, HEADER, LENGTH_AT, LOG_OVERHEAD, batch_crc
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.errors import ErrorCode

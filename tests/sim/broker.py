@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     from kbroker.common.clock import Clock
     from kbroker.common.network.transport import Stream
     from kbroker.common.releases.release import Release
-    from kbroker.config.topic_spec import TopicSpec
+    from kbroker.config.parsers.topic_spec import TopicSpec
     from kbroker.wire.message import Message
 
     from .network import MemoryStream

@@ -19,7 +19,7 @@ from kbroker.common.security.acl import (
     PatternType,
     Permission,
 )
-from kbroker.config.authorizer import STANDARD_AUTHORIZER
+from kbroker.config.parsers.authorizer import STANDARD_AUTHORIZER
 from kbroker.wire.messages.create_acls import CreateAclsResponse
 
 from .model import Violation

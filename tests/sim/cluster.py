@@ -53,7 +53,7 @@ if TYPE_CHECKING:
     from kbroker.broker.node.assembly import Parts
     from kbroker.broker.partitions.partition import Partition
     from kbroker.client.cluster import Cluster
-    from kbroker.config.topic_spec import TopicSpec
+    from kbroker.config.parsers.topic_spec import TopicSpec
     from kbroker.controller.image.metadata_image import MetadataImage
     from kbroker.controller.raft.node import RaftNode
     from kbroker.security.authorization.authorizer import Authorizer

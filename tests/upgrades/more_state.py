@@ -12,7 +12,7 @@ from kbroker.client.security import secured
 from kbroker.common.network.transport import open_stream
 from kbroker.common.security.acl import Permission
 from kbroker.compat.kit.waiting import until_async
-from kbroker.config.authorizer import STANDARD_AUTHORIZER
+from kbroker.config.parsers.authorizer import STANDARD_AUTHORIZER
 from kbroker.security.authentication.scram_users import parse_users
 from kbroker.security.authentication.sides import client_security
 from kbroker.wire.api_keys import API_TABLE, ApiKey

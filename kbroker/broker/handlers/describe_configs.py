@@ -12,6 +12,7 @@ from kbroker.broker.errors import refusal
 from kbroker.broker.requests import loggers
 from kbroker.common.steps import ENTRY_COST
 from kbroker.config.client_metrics import ClientMetricsConfig
+from kbroker.config.definition.values import ConfigType, java_integer
 from kbroker.config.describe import (
     ALL,
     DescribedConfig,
@@ -22,7 +23,6 @@ from kbroker.config.describe import (
     describe_stored_subscription,
     describe_topic,
 )
-from kbroker.config.values import ConfigType, java_integer
 from kbroker.controller.topic_names import invalid_topic_name
 from kbroker.wire.codes import ConfigSource, ResourceType
 from kbroker.wire.errors import ErrorCode, RequestError

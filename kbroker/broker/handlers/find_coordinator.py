@@ -11,7 +11,7 @@ import trio
 
 from kbroker.broker.coordinators.runtime.finder import FIND_TIMEOUT_S
 from kbroker.broker.errors import refusal
-from kbroker.config.values import java_integer
+from kbroker.config.definition.values import java_integer
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.find_coordinator import (

@@ -19,7 +19,7 @@ from kbroker.broker.requests.forward import forward_or_refuse
 from kbroker.broker.requests.parts import completed
 from kbroker.broker.requests.services import Services
 from kbroker.config import ConfigError, ConfigSchema
-from kbroker.config.values import java_integer
+from kbroker.config.definition.values import java_integer
 from kbroker.controller.state.configs import (
     altered,
     check_changes,

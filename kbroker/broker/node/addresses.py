@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from kbroker.broker.server.binding import ListenerSettings
 from kbroker.common.network.binding import LOOPBACK_IPV4, failure_text, is_wildcard
 from kbroker.config import ConfigError
-from kbroker.config.listeners import (
+from kbroker.config.parsers.listeners import (
     advertised_listeners,
     all_listeners,
     client_listeners,
@@ -20,7 +20,7 @@ from .errors import StartupError
 if TYPE_CHECKING:
     from kbroker.broker.server.binding import BoundListeners
     from kbroker.config import BrokerConfig
-    from kbroker.config.listeners import Endpoint
+    from kbroker.config.parsers.listeners import Endpoint
     from kbroker.controller.image.metadata_image import MetadataImage
 
     from .security.authentication import NodeAuthentication

@@ -21,7 +21,7 @@ from kbroker.broker.server.limits import ConnectionLimits
 from kbroker.broker.server.server import Server
 from kbroker.broker.telemetry import Telemetry
 from kbroker.config import DynamicConfigs
-from kbroker.config.listeners import inter_broker_listener
+from kbroker.config.parsers.listeners import inter_broker_listener
 from kbroker.controller.features import CORDONED_DIRECTORIES_SINCE, levels_of
 
 from .addresses import broker_address

@@ -25,9 +25,9 @@ from kbroker.common.clock import SystemClock
 from kbroker.common.network.transport import SocketNetwork
 from kbroker.common.temporary import TemporaryDirectory, temporary_root
 from kbroker.config import ConfigError
-from kbroker.config.listeners import secure_listeners
-from kbroker.config.names import check_names, notice
-from kbroker.config.roles import BROKER, meets_others
+from kbroker.config.checks.roles import BROKER, meets_others
+from kbroker.config.parsers.listeners import secure_listeners
+from kbroker.config.unknown_keys import check_names, notice
 from kbroker.controller.features import UnsupportedLevel
 from kbroker.storage.disk.os_disk import OsDisk
 from kbroker.storage.errors import (

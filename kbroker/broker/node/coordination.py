@@ -11,7 +11,7 @@ from kbroker.broker.coordinators.transaction.gate import TransactionGate
 from kbroker.broker.coordinators.transaction.marker_writer import MarkerWriter
 from kbroker.broker.partitions.producer_ids import ProducerIdPool
 from kbroker.broker.share_delivery.host import ShareHost
-from kbroker.config.roles import meets_others
+from kbroker.config.checks.roles import meets_others
 
 from .topics import InternalTopics, create_topic
 

@@ -7,15 +7,15 @@ from typing import TYPE_CHECKING
 
 from kbroker.broker.metadata_log.format import InitialVoters
 from kbroker.common.network.local_hosts import reaches_listener
+from kbroker.config.checks.roles import BROKER, CONTROLLER
 from kbroker.config.errors import ConfigError
-from kbroker.config.listeners import (
+from kbroker.config.parsers.listeners import (
     advertised_listeners,
     controller_addresses,
     controller_listeners,
     protocol_code,
     reachable,
 )
-from kbroker.config.roles import BROKER, CONTROLLER
 from kbroker.controller.image.parts import EndpointImage
 from kbroker.controller.raft.roles import PRE_VOTE_SINCE
 from kbroker.controller.raft.timeouts import RaftConfig

@@ -15,8 +15,8 @@ import trio
 from kbroker.broker.log_dirs.assignments import send_assignments
 from kbroker.broker.log_once import LogOnce
 from kbroker.common.containment import contain
-from kbroker.config.listeners import protocol_code, reachable
-from kbroker.config.roles import meets_others
+from kbroker.config.checks.roles import meets_others
+from kbroker.config.parsers.listeners import protocol_code, reachable
 from kbroker.controller.features import (
     DIRECTORY_ASSIGNMENT_SINCE,
     METADATA_VERSION,

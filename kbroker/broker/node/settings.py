@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from kbroker.config import BrokerConfig
-    from kbroker.config.topic_spec import TopicSpec
+    from kbroker.config.parsers.topic_spec import TopicSpec
 
 
 @dataclass(frozen=True, slots=True)

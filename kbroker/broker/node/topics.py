@@ -22,7 +22,7 @@ from kbroker.wire.messages.create_topics import (
 if TYPE_CHECKING:
     from kbroker.broker.controller_requests import ControllerRequests
     from kbroker.config import BrokerConfig
-    from kbroker.config.topic_spec import TopicSpec
+    from kbroker.config.parsers.topic_spec import TopicSpec
     from kbroker.controller.channel import ControllerChannel
 
 CREATE_TIMEOUT_MS = 30_000

@@ -19,7 +19,7 @@ from kbroker.config.topic import TopicConfig
 
 if TYPE_CHECKING:
     from kbroker.config import DynamicConfigs
-    from kbroker.config.key import Key, Strings
+    from kbroker.config.definition.key import Key, Strings
 
     from .partition import Partition
 

@@ -15,7 +15,7 @@ import trio
 
 from kbroker.common.containment import contained
 from kbroker.common.network.transport import plain_address
-from kbroker.config.connections import host_limits
+from kbroker.config.parsers.connections import host_limits
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable

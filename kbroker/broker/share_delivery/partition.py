@@ -17,7 +17,7 @@ from kbroker.broker.coordinators.share.apis import READ, WRITE
 from kbroker.broker.coordinators.share.batches import ARCHIVING, from_wire, to_wire
 from kbroker.broker.coordinators.share.shard import UNSET
 from kbroker.broker.errors import refusal
-from kbroker.config.validators import duration_ms
+from kbroker.config.definition.validators import duration_ms
 from kbroker.storage.log.timestamp_search import first_offset_since
 from kbroker.storage.record.batch import INT32_MAX
 from kbroker.wire.errors import ErrorCode, RequestError

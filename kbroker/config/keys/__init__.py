@@ -8,8 +8,8 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
 
     from kbroker.common.releases.release import ConfiguredResource, Release
-    from kbroker.config.key import Key
-    from kbroker.config.values import Value
+    from kbroker.config.definition.key import Key
+    from kbroker.config.definition.values import Value
 
 
 def known_keys(
@@ -18,6 +18,6 @@ def known_keys(
     """Return the keys of `release`, given `keys`, those of the newest release."""
     if release is NEWEST:
         return keys
-    from .older import keys_of_release
+    from .by_release import keys_of_release
 
     return keys_of_release(keys, release, resource)

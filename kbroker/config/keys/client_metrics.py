@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from kbroker.config.key import INT, LIST, Key, Keyed, Strings
-from kbroker.config.validators import list_of
+from kbroker.config.definition.key import INT, LIST, Key, Keyed, Strings
+from kbroker.config.definition.validators import list_of
 
 
 class ClientMetricsKeys(Keyed):

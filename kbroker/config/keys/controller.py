@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kbroker.config.key import (
+from kbroker.config.definition.key import (
     BOOLEAN,
     CLASS,
     INT,
@@ -14,8 +14,8 @@ from kbroker.config.key import (
     Keyed,
     Strings,
 )
-from kbroker.config.validators import at_least, list_of, quorum_servers, quorum_voters
-from kbroker.config.values import LONG_MAX
+from kbroker.config.definition.validators import at_least, list_of, quorum_servers, quorum_voters
+from kbroker.config.definition.values import LONG_MAX
 
 
 class ControllerKeys(Keyed):

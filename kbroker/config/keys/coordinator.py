@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kbroker.config.key import (
+from kbroker.config.definition.key import (
     BOOLEAN,
     CLASS,
     CLUSTER_WIDE,
@@ -15,8 +15,8 @@ from kbroker.config.key import (
     Keyed,
     Strings,
 )
-from kbroker.config.validators import at_least, between, list_of, one_of_any_case
-from kbroker.config.values import INT_MAX
+from kbroker.config.definition.validators import at_least, between, list_of, one_of_any_case
+from kbroker.config.definition.values import INT_MAX
 
 
 class CoordinatorKeys(Keyed):

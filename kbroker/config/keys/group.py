@@ -2,8 +2,18 @@
 
 from __future__ import annotations
 
-from kbroker.config.key import BOOLEAN, INT, LIST, LONG, STRING, Key, Keyed, Strings, Synonym
-from kbroker.config.validators import at_least, list_of, one_of, share_offset_reset
+from kbroker.config.definition.key import (
+    BOOLEAN,
+    INT,
+    LIST,
+    LONG,
+    STRING,
+    Key,
+    Keyed,
+    Strings,
+    Synonym,
+)
+from kbroker.config.definition.validators import at_least, list_of, one_of, share_offset_reset
 
 
 class GroupKeys(Keyed):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kbroker.config.key import (
+from kbroker.config.definition.key import (
     BOOLEAN,
     CLUSTER_WIDE,
     DOUBLE,
@@ -15,8 +15,8 @@ from kbroker.config.key import (
     Strings,
     Synonym,
 )
-from kbroker.config.validators import at_least, between, gzip_level, list_of, one_of
-from kbroker.config.values import ARRAY_MAX, DOUBLE_MAX, LONG_MAX
+from kbroker.config.definition.validators import at_least, between, gzip_level, list_of, one_of
+from kbroker.config.definition.values import ARRAY_MAX, DOUBLE_MAX, LONG_MAX
 
 RETENTION = (
     Synonym("log.retention.ms"),

@@ -3,10 +3,20 @@
 from __future__ import annotations
 
 from kbroker.common.releases.release import CHOICES, DEFAULT, UnknownRelease, find_release
+from kbroker.config.definition.key import (
+    BOOLEAN,
+    INT,
+    LIST,
+    LONG,
+    PASSWORD,
+    STRING,
+    Key,
+    Keyed,
+    Strings,
+)
+from kbroker.config.definition.validators import at_least, constraint
+from kbroker.config.definition.values import Value, shown_in_error
 from kbroker.config.errors import invalid_value
-from kbroker.config.key import BOOLEAN, INT, LIST, LONG, PASSWORD, STRING, Key, Keyed, Strings
-from kbroker.config.validators import at_least, constraint
-from kbroker.config.values import Value, shown_in_error
 
 
 @constraint(CHOICES)
@@ -20,7 +30,7 @@ def _known_release(name: str, value: Value) -> None:
 @constraint("rules, topic=TOPIC or group=GROUP")
 def _allowances(name: str, value: Value) -> None:
     if value and isinstance(value, tuple):
-        from kbroker.config.allowances import parse_allowance
+        from kbroker.config.parsers.allowances import parse_allowance
 
         for each in value:
             try:

@@ -2,9 +2,18 @@
 
 from __future__ import annotations
 
-from kbroker.config.key import BOOLEAN, CLUSTER_WIDE, DOUBLE, INT, LONG, STRING, Key, Keyed
-from kbroker.config.validators import at_least, between, non_empty
-from kbroker.config.values import LONG_MAX
+from kbroker.config.definition.key import (
+    BOOLEAN,
+    CLUSTER_WIDE,
+    DOUBLE,
+    INT,
+    LONG,
+    STRING,
+    Key,
+    Keyed,
+)
+from kbroker.config.definition.validators import at_least, between, non_empty
+from kbroker.config.definition.values import LONG_MAX
 
 
 class RemoteKeys(Keyed):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kbroker.config.key import (
+from kbroker.config.definition.key import (
     BOOLEAN,
     CLASS,
     DOUBLE,
@@ -17,7 +17,14 @@ from kbroker.config.key import (
     Keyed,
     Strings,
 )
-from kbroker.config.validators import at_least, between, list_of, non_null, one_of, one_of_any_case
+from kbroker.config.definition.validators import (
+    at_least,
+    between,
+    list_of,
+    non_null,
+    one_of,
+    one_of_any_case,
+)
 
 
 class SecurityKeys(Keyed):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kbroker.config.key import (
+from kbroker.config.definition.key import (
     BOOLEAN,
     DOUBLE,
     INT,
@@ -14,7 +14,7 @@ from kbroker.config.key import (
     Strings,
     Synonym,
 )
-from kbroker.config.validators import (
+from kbroker.config.definition.validators import (
     at_least,
     between,
     gzip_level,
@@ -22,7 +22,7 @@ from kbroker.config.validators import (
     one_of,
     throttled_replicas,
 )
-from kbroker.config.values import ARRAY_MAX, LONG_MAX
+from kbroker.config.definition.values import ARRAY_MAX, LONG_MAX
 
 
 class TopicKeys(Keyed):

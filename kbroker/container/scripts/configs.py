@@ -20,7 +20,7 @@ from kbroker.client.errors import BrokerError, Unsupported
 from kbroker.common.inputs import UserError
 from kbroker.common.java_order import hash_map_order, string_hash
 from kbroker.config import ConfigError
-from kbroker.config.properties import load_properties
+from kbroker.config.files.properties import load_properties
 from kbroker.wire.codes import ConfigOperation, ConfigSource, ResourceType
 from kbroker.wire.errors import ErrorCode
 

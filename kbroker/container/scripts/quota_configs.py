@@ -18,7 +18,7 @@ from kbroker.common.security.credentials import (
     SCRAM_BY_CODE,
     SCRAM_BY_NAME,
 )
-from kbroker.config.values import double_text
+from kbroker.config.definition.values import double_text
 from kbroker.security.authentication.scram_users import upsertion
 
 if TYPE_CHECKING:

@@ -8,7 +8,7 @@ import sys
 from typing import TYPE_CHECKING
 
 from kbroker.common.inputs import UserError
-from kbroker.config.values import double_text
+from kbroker.config.definition.values import double_text
 from kbroker.storage.record.batch import TimestampType
 
 from .session import is_true, tell_of_unused

@@ -60,7 +60,7 @@ def own_broker() -> str:
     Raises UserError if the environment configures none.
     """
     from kbroker.config import ConfigError
-    from kbroker.config.listener_texts import host_of
+    from kbroker.config.files.listener_texts import host_of
     from kbroker.local.variables.environment import read_environment
 
     # Only the broker's process knows the values that commands compute.
@@ -80,7 +80,12 @@ def own_broker() -> str:
 
 
 def _plaintext_listener(given: Mapping[str, str]) -> str | None:
-    from kbroker.config.listener_texts import entries, inter_broker_name, name_of, protocols_in_use
+    from kbroker.config.files.listener_texts import (
+        entries,
+        inter_broker_name,
+        name_of,
+        protocols_in_use,
+    )
     from kbroker.local.variables.environment import derived_listeners
     from kbroker.local.variables.zookeeper import with_listeners
 

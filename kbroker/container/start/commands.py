@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.common.inputs import UserError
 from kbroker.config import ConfigError
-from kbroker.config.image_conventions import IMAGE_CLUSTER_ID
-from kbroker.config.properties import load_properties, properties_text
+from kbroker.config.files.image_conventions import IMAGE_CLUSTER_ID
+from kbroker.config.files.properties import load_properties, properties_text
 from kbroker.local.variables.environment import cluster_id_from, is_of_bitnami
 from kbroker.local.variables.single_node import OFFSETS_REPLICAS, is_only_controller
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from typing import TYPE_CHECKING, Final
 
-from kbroker.config.listener_texts import PROTOCOL_MAP, protocols_in_use
+from kbroker.config.files.listener_texts import PROTOCOL_MAP, protocols_in_use
 from kbroker.local.variables.environment import derived_listeners
 from kbroker.local.variables.single_node import single_node_defaults
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from typing import TYPE_CHECKING, NamedTuple
 
-from kbroker.config.properties import load_properties
+from kbroker.config.files.properties import load_properties
 from kbroker.local.variables.environment import read_environment
 
 from .defaults import image_defaults

@@ -9,8 +9,8 @@ from __future__ import annotations
 import os
 from typing import TYPE_CHECKING, Final
 
-from kbroker.config.listener_texts import VOTERS, entries, name_of
-from kbroker.config.properties import load_properties, properties_text
+from kbroker.config.files.listener_texts import VOTERS, entries, name_of
+from kbroker.config.files.properties import load_properties, properties_text
 from kbroker.local.variables.single_node import ONE_REPLICA
 
 if TYPE_CHECKING:

@@ -6,7 +6,7 @@ import os
 from typing import TYPE_CHECKING
 
 from kbroker.common.inputs import UserError
-from kbroker.config.listener_texts import entries
+from kbroker.config.files.listener_texts import entries
 
 from . import mounted
 

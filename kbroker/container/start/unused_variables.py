@@ -11,7 +11,7 @@ import os
 import re
 from typing import Final
 
-from kbroker.config.image_conventions import java_option_settings
+from kbroker.config.files.image_conventions import java_option_settings
 from kbroker.local.variables.environment import is_of_bitnami, read_environment
 
 from .log_levels import levels_of

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from kbroker.config.allowances import RULE_NAMES
+from kbroker.config.parsers.allowances import RULE_NAMES
 from kbroker.drills.troubles.definitions import TROUBLES
 from kbroker.drills.troubles.moments import Site
 from kbroker.harness.check.libraries.known_bugs import KNOWN_BUGS

@@ -13,7 +13,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Final, TypeVar
 
 from kbroker.common.text import suggestion
-from kbroker.config.allowances import RULE_NAMES
+from kbroker.config.parsers.allowances import RULE_NAMES
 from kbroker.drills.catalogue import drill_named
 from kbroker.drills.results import Accepted
 from kbroker.drills.troubles.cells import why_illegal

@@ -6,7 +6,7 @@ from collections import Counter
 from dataclasses import asdict, replace
 from typing import TYPE_CHECKING, Final
 
-from kbroker.config.allowances import parse_allowance
+from kbroker.config.parsers.allowances import parse_allowance
 from kbroker.drills.commands import repeat_command
 from kbroker.drills.findings import clause_of
 from kbroker.drills.results import DrillFinding, DrillResult, Moment

@@ -20,7 +20,7 @@ from .rules import RULES
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Sequence
 
-    from kbroker.config.allowances import Allowance
+    from kbroker.config.parsers.allowances import Allowance
 
     from .census import Seen
     from .incidents import Incident

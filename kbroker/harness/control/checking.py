@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Final
 import trio
 
 from kbroker.common.clock import monotonic_s
-from kbroker.config.allowances import parse_allowance
+from kbroker.config.parsers.allowances import parse_allowance
 from kbroker.harness.check.checker import Checker
 from kbroker.harness.check.events import (
     Disturbed,

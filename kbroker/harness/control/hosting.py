@@ -16,7 +16,7 @@ from kbroker.client.errors import ClientError
 from kbroker.common.inputs import TopicArgument, UserError, parse_topic
 from kbroker.common.jobs import run_contained
 from kbroker.common.network.binding import bind_sockets
-from kbroker.config.topic_spec import TopicSpec
+from kbroker.config.parsers.topic_spec import TopicSpec
 from kbroker.local.cluster.layout import HOST
 from kbroker.local.cluster.topic_differences import compare_with_cluster
 from kbroker.local.traceback_file import copy_tracebacks

@@ -16,7 +16,7 @@ from itertools import chain, starmap
 from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.config.broker_values import BROKER_KEYS
-from kbroker.config.key import PASSWORD
+from kbroker.config.definition.key import PASSWORD
 from kbroker.config.topic import TOPIC_KEYS
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.message import Struct

@@ -16,7 +16,7 @@ from kbroker.common.inputs import UserError
 from kbroker.common.releases.release import UnknownRelease, find_release
 from kbroker.common.text import count_text
 from kbroker.config import ConfigError
-from kbroker.config.properties import load_properties, properties_text
+from kbroker.config.files.properties import load_properties, properties_text
 from kbroker.local.private_files import update_private
 from kbroker.local.secure import SECURE_DIR
 from kbroker.local.secure.clients import command_config

@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING, NamedTuple
 from kbroker.common.inputs import address_text
 from kbroker.common.text import count_text
 from kbroker.config import ConfigError
+from kbroker.config.definition.values import text_of
 from kbroker.config.topic import TOPIC_KEYS, TopicConfig
-from kbroker.config.values import text_of
 from kbroker.system.commands import join
 from kbroker.wire.codes import ResourceType
 
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
     from kbroker.client.cluster import Cluster
     from kbroker.config import BrokerConfig
-    from kbroker.config.topic_spec import TopicSpec
+    from kbroker.config.parsers.topic_spec import TopicSpec
     from kbroker.controller.image.metadata_image import MetadataImage
 
 log = logging.getLogger("kbroker")

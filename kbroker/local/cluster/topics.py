@@ -11,7 +11,7 @@ from kbroker.client.command_config import connect_with
 from kbroker.client.connection import LAUNCHER_CLIENT_ID
 from kbroker.client.errors import BrokerError, ClientError
 from kbroker.common.inputs import UserError
-from kbroker.config.topic_spec import TopicSpec
+from kbroker.config.parsers.topic_spec import TopicSpec
 from kbroker.wire.errors import ErrorCode
 
 from .topic_differences import compare_with_cluster

@@ -16,7 +16,7 @@ from dataclasses import asdict, dataclass
 from typing import TYPE_CHECKING, Final
 
 from kbroker.common.inputs import UserError
-from kbroker.config.properties import properties_text
+from kbroker.config.files.properties import properties_text
 from kbroker.local.private_files import (
     NotPrivate,
     open_private,

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, Final
 from kbroker.common.inputs import UserError
 from kbroker.common.security.credentials import SCRAM_BY_NAME
 from kbroker.config import BrokerConfig
-from kbroker.config.listeners import inter_broker_listener, listener_names, reachable
-from kbroker.config.roles import meets_others
+from kbroker.config.checks.roles import meets_others
+from kbroker.config.parsers.listeners import inter_broker_listener, listener_names, reachable
 from kbroker.security.authentication.sasl.jaas import LoginModule
 from kbroker.security.authentication.sasl.modules import LOGIN_MODULES, PLAIN
 from kbroker.security.authentication.settings import require_extra

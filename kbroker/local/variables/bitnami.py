@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.common.security.credentials import SCRAM_BY_NAME
 from kbroker.config import ConfigError
-from kbroker.config.listener_texts import (
+from kbroker.config.files.listener_texts import (
     VOTERS,
     controller_name,
     entries,

@@ -14,12 +14,12 @@ import re
 from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.config.errors import ConfigError
-from kbroker.config.image_conventions import IMAGE_CLUSTER_ID
-from kbroker.config.keys.former import FORMER_KEYS
+from kbroker.config.files.image_conventions import IMAGE_CLUSTER_ID
+from kbroker.config.files.listener_texts import entries, name_of
+from kbroker.config.files.properties import parse_properties
+from kbroker.config.keys.removed import FORMER_KEYS
 from kbroker.config.likeness import meant, nearest
-from kbroker.config.listener_texts import entries, name_of
-from kbroker.config.names import is_known, is_of_plugin
-from kbroker.config.properties import parse_properties
+from kbroker.config.unknown_keys import is_known, is_of_plugin
 
 from .image_secrets import SECRET_VARIABLES, image_settings
 

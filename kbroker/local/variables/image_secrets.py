@@ -6,8 +6,8 @@ import os
 from typing import TYPE_CHECKING, Final
 
 from kbroker.config.errors import ConfigError
-from kbroker.config.image_conventions import java_option_settings
-from kbroker.config.listener_texts import controller_name, inter_broker_name, protocols_in_use
+from kbroker.config.files.image_conventions import java_option_settings
+from kbroker.config.files.listener_texts import controller_name, inter_broker_name, protocols_in_use
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping

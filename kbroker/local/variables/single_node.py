@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from kbroker.config.listener_texts import VOTERS, controller_name, entries, name_of
+from kbroker.config.files.listener_texts import VOTERS, controller_name, entries, name_of
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

@@ -11,9 +11,9 @@ import socket
 from typing import TYPE_CHECKING, Final
 
 from kbroker.config import BrokerConfig, ConfigError
-from kbroker.config.authorizer import STANDARD_AUTHORIZER
-from kbroker.config.fixed import SUPER_USERS
-from kbroker.config.listener_texts import (
+from kbroker.config.definition.fixed import SUPER_USERS
+from kbroker.config.definition.values import java_integer
+from kbroker.config.files.listener_texts import (
     PROTOCOL_MAP,
     VOTERS,
     controller_name,
@@ -24,7 +24,7 @@ from kbroker.config.listener_texts import (
     name_of,
     protocols_in_use,
 )
-from kbroker.config.values import java_integer
+from kbroker.config.parsers.authorizer import STANDARD_AUTHORIZER
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

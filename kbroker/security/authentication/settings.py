@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
     from kbroker.common.releases.behaviour import Behaviour
     from kbroker.config import BrokerConfig
-    from kbroker.config.key import Key, T
+    from kbroker.config.definition.key import Key, T
 
 FILE_BYTES_MAX: Final = 4 << 20
 _PYOPENSSL_MIN: Final = (26, 5)  # as in pyproject.toml

@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
-from kbroker.config.key import STRING, Key
-from kbroker.config.listeners import PROTOCOLS
-from kbroker.config.validators import one_of_any_case
+from kbroker.config.definition.key import STRING, Key
+from kbroker.config.definition.validators import one_of_any_case
+from kbroker.config.parsers.listeners import PROTOCOLS
 
 from .sasl.clients import sasl_client
 from .sasl.modules import CLIENT_SECTIONS, check_mechanism

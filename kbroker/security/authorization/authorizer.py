@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
     from kbroker.common.network.connection_info import ConnectionInfo
     from kbroker.common.security.principal import Principal
-    from kbroker.config.authorizer import AuthorizerSettings
+    from kbroker.config.parsers.authorizer import AuthorizerSettings
     from kbroker.controller.image.metadata_image import MetadataImage
     from kbroker.wire.records.access_control_entry_record import AccessControlEntryRecord
 

@@ -12,7 +12,7 @@ from cryptography.hazmat.primitives.serialization import pkcs12
 
 from kbroker.compat.brokers import HOST
 from kbroker.compat.kit.ports import free_ports
-from kbroker.config.properties import properties_text
+from kbroker.config.files.properties import properties_text
 from tests.interop.quorum.nodes import Node
 from tests.kbroker.security.authentication.secured_broker import (
     CA,

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING
 import pytest
 
 from kbroker.config.errors import ConfigError
-from kbroker.config.properties import load_properties
-from kbroker.config.providers import resolve
+from kbroker.config.files.properties import load_properties
+from kbroker.config.files.providers import resolve
 from tests.interop.configs.candidates import BASE
 
 if TYPE_CHECKING:

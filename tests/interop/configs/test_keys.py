@@ -21,8 +21,8 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
 
     from kbroker.common.releases.release import ConfiguredResource
-    from kbroker.config.key import Key
-    from kbroker.config.values import Value
+    from kbroker.config.definition.key import Key
+    from kbroker.config.definition.values import Value
     from tests.interop.configs.kafka_configs import KafkaConfigs
 
 

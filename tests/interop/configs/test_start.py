@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from kbroker.compat import apache
 from kbroker.config.broker import BrokerConfig
 from kbroker.config.errors import ConfigError
-from kbroker.config.listeners import advertised_listeners
+from kbroker.config.parsers.listeners import advertised_listeners
 from tests.interop.configs.candidates import BASE, candidates
 
 if TYPE_CHECKING:

@@ -11,8 +11,8 @@ import pytest
 from kbroker.compat.kit.ports import free_ports
 from kbroker.compat.kit.waiting import TIMEOUT_S, until
 from kbroker.compat.raw import RawClient
-from kbroker.config.image_conventions import IMAGE_CLUSTER_ID
-from kbroker.config.properties import load_properties
+from kbroker.config.files.image_conventions import IMAGE_CLUSTER_ID
+from kbroker.config.files.properties import load_properties
 from kbroker.container.start.commands import configure, main
 from kbroker.container.start.defaults import image_defaults
 from kbroker.container.start.readiness import started_lines

@@ -13,7 +13,7 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 from kbroker.compat.brokers import HOST, REPOSITORY
 from kbroker.compat.kit.ports import free_ports
 from kbroker.compat.kit.waiting import TIMEOUT_S
-from kbroker.config.properties import load_properties, properties_text
+from kbroker.config.files.properties import load_properties, properties_text
 from kbroker.storage.disk.reserved_space import RESERVE_FILE
 from tests.interop.quorum.nodes import nodes, start_together
 from tests.interop.replication import cluster_admin

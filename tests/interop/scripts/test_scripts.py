@@ -14,7 +14,7 @@ from kbroker import testing
 from kbroker.compat.brokers import Kbroker
 from kbroker.compat.kit.ports import free_ports
 from kbroker.compat.kit.waiting import TIMEOUT_S, until
-from kbroker.config.properties import properties_text
+from kbroker.config.files.properties import properties_text
 from tests.kit.signals import signal_until_it_ends
 
 from .running import install, run_script

@@ -5,7 +5,7 @@ from pathlib import Path
 from kbroker.broker.node.broker import Broker
 from kbroker.broker.node.settings import BrokerSettings
 from kbroker.config import BrokerConfig
-from kbroker.config.topic_spec import TopicSpec
+from kbroker.config.parsers.topic_spec import TopicSpec
 
 LISTENER = "PLAINTEXT://127.0.0.1:0"
 

@@ -5,7 +5,7 @@ from random import Random
 
 import pytest
 
-from kbroker.config.topic_spec import TopicSpec
+from kbroker.config.parsers.topic_spec import TopicSpec
 from kbroker.storage.errors import CaseCollision
 from kbroker.storage.loader.log_loader import open_log
 from kbroker.storage.log.truncation import increment_log_start_offset

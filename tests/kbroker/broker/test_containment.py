@@ -9,7 +9,7 @@ import trio
 from kbroker.common.containment import contained
 from kbroker.common.jobs import keep_running
 from kbroker.compat.kit import request_for
-from kbroker.config.topic_spec import TopicSpec
+from kbroker.config.parsers.topic_spec import TopicSpec
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from kbroker.wire.messages.create_topics import CreateTopicsResponse

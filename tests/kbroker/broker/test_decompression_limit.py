@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from kbroker.compat.kit import request_for
-from kbroker.config.topic_spec import TopicSpec
+from kbroker.config.parsers.topic_spec import TopicSpec
 from kbroker.storage.record.batch import batches
 from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.storage.record.compression import Codec

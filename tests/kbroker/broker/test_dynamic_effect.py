@@ -14,9 +14,9 @@ from kbroker.broker.coordinators.group.types import GROUP_TYPES
 from kbroker.compat.kit import request_for
 from kbroker.config.broker_values import BROKER_KEYS
 from kbroker.config.client_metrics import CLIENT_METRICS_KEYS
-from kbroker.config.key import PER_BROKER, READ_ONLY
+from kbroker.config.definition.key import PER_BROKER, READ_ONLY
+from kbroker.config.parsers.topic_spec import TopicSpec
 from kbroker.config.topic import GROUP_KEYS, TOPIC_KEYS
-from kbroker.config.topic_spec import TopicSpec
 from kbroker.storage.record.batch import batches, records
 from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.storage.record.compression import Codec

@@ -17,9 +17,9 @@ from kbroker.compat.kit import request_for
 from kbroker.compat.kit.frames import request_frame, sized
 from kbroker.config import BrokerConfig, ConfigError
 from kbroker.config.broker_values import BROKER_KEYS
-from kbroker.config.key import READ_ONLY, Key, T
+from kbroker.config.definition.key import READ_ONLY, Key, T
+from kbroker.config.parsers.topic_spec import TopicSpec
 from kbroker.config.topic import TOPIC_KEYS
-from kbroker.config.topic_spec import TopicSpec
 from kbroker.controller.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
 from kbroker.storage.checkpoint.checkpoint_files import read_offsets
 from kbroker.storage.record.batch import BatchHeader

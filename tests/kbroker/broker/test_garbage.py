@@ -14,7 +14,7 @@ import trio
 
 from kbroker.broker.partitions.partition import Partition
 from kbroker.broker.server.connection import Connection
-from kbroker.config.topic_spec import TopicSpec
+from kbroker.config.parsers.topic_spec import TopicSpec
 from kbroker.controller.image.metadata_image import PartitionImage, TopicImage
 from kbroker.storage.checkpoint.leader_epoch_cache import LeaderEpochCache
 from kbroker.storage.log.unified_log import Log

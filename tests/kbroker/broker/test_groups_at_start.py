@@ -15,7 +15,7 @@ from kbroker.client.admin.groups import GroupListing, committed_offsets, describ
 from kbroker.client.admin.groups import list_groups as list_listings
 from kbroker.client.cluster import Cluster, connect
 from kbroker.compat.kit import request_for
-from kbroker.config.topic_spec import TopicSpec
+from kbroker.config.parsers.topic_spec import TopicSpec
 from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse

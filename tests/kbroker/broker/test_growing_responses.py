@@ -20,8 +20,8 @@ from kbroker.common.steps import ENTRIES_A_STEP
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.batches import batch
 from kbroker.compat.kit.frames import request_frame
-from kbroker.config.authorizer import STANDARD_AUTHORIZER
-from kbroker.config.topic_spec import TopicSpec
+from kbroker.config.parsers.authorizer import STANDARD_AUTHORIZER
+from kbroker.config.parsers.topic_spec import TopicSpec
 from kbroker.wire import codec
 from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.codes import ResourceType

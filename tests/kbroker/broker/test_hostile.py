@@ -18,7 +18,7 @@ import trio
 from kbroker.broker.apis import apis_of
 from kbroker.common.releases.release import DEFAULT
 from kbroker.compat.kit.frames import body_position, next_frame, request_frame, sized
-from kbroker.config.topic_spec import TopicSpec
+from kbroker.config.parsers.topic_spec import TopicSpec
 from kbroker.wire import codec
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.errors import ErrorCode

@@ -11,7 +11,7 @@ import trio
 
 from kbroker.broker.log_once import CALM_S, KEPT_MAX, LogOnce
 from kbroker.broker.node.errors import BrokerStopped
-from kbroker.config.topic_spec import TopicSpec
+from kbroker.config.parsers.topic_spec import TopicSpec
 from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.fetch import FetchPartition, FetchRequest, FetchResponse, FetchTopic

@@ -11,7 +11,7 @@ from kbroker.cli import main
 from kbroker.common.clock import SystemClock
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.old_batches import OldRecord, old_message, wrapped
-from kbroker.config.topic_spec import TopicSpec
+from kbroker.config.parsers.topic_spec import TopicSpec
 from kbroker.storage import file_names
 from kbroker.storage.record import any_format
 from kbroker.storage.record.batch import CRC_AT, HEADER, LENGTH_AT, LOG_OVERHEAD, batch_crc

@@ -9,7 +9,7 @@ from kbroker.broker.handlers import list_offsets, old_fetch
 from kbroker.broker.requests import fetch_reader
 from kbroker.common.releases.release import RELEASES
 from kbroker.compat.kit import request_for
-from kbroker.config.topic_spec import TopicSpec
+from kbroker.config.parsers.topic_spec import TopicSpec
 from kbroker.harness.check.events import Listed
 from kbroker.harness.control.agent.observing.records import ListOffsetsWatch
 from kbroker.storage.append_origin import Origin

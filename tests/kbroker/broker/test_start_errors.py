@@ -18,7 +18,7 @@ from kbroker.broker.node.broker import Broker
 from kbroker.broker.node.errors import StartupError
 from kbroker.broker.node.settings import BrokerSettings
 from kbroker.config import BrokerConfig
-from kbroker.config.topic_spec import TopicSpec
+from kbroker.config.parsers.topic_spec import TopicSpec
 from tests.kit.signals import IS_WINDOWS, needs_posix
 from tests.sim.broker import DATA, Machine
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from kbroker.config.authorizer import STANDARD_AUTHORIZER
+from kbroker.config.parsers.authorizer import STANDARD_AUTHORIZER
 from kbroker.testing import broker
 
 

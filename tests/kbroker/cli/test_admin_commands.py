@@ -12,7 +12,7 @@ import trio
 import trio.testing
 
 from kbroker.cli import topics
-from kbroker.config.topic_spec import TopicSpec
+from kbroker.config.parsers.topic_spec import TopicSpec
 from kbroker.testing import broker
 from tests.kbroker.client.simulated_cluster import cluster_of
 

@@ -14,7 +14,7 @@ from kbroker.cli import main
 from kbroker.cli.shared.options.listening import move_listener
 from kbroker.common.inputs import UserError
 from kbroker.compat.kit.waiting import TIMEOUT_S
-from kbroker.config.properties import load_properties
+from kbroker.config.files.properties import load_properties
 from kbroker.local.cluster.files import cluster_id_of, write_nodes
 from kbroker.local.cluster.layout import FreePorts, Ports
 from kbroker.local.pid_file import owner_of

@@ -9,7 +9,7 @@ from confluent_kafka.admin import AdminClient
 from kbroker.cli.cluster.shape import Shape, add_shape
 from kbroker.common.inputs import UserError
 from kbroker.compat.kit.waiting import TIMEOUT_S
-from kbroker.config.properties import load_properties
+from kbroker.config.files.properties import load_properties
 from kbroker.local.cluster.files import cluster_id_of, write_nodes
 from kbroker.local.secure import SECURE_DIR
 from kbroker.security.authentication.tls.authority import Authority

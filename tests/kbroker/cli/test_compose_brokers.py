@@ -9,7 +9,7 @@ import pytest
 from confluent_kafka.admin import AdminClient
 
 from kbroker.compat.kit.waiting import TIMEOUT_S, attempts
-from kbroker.config.authorizer import STANDARD_AUTHORIZER
+from kbroker.config.parsers.authorizer import STANDARD_AUTHORIZER
 from kbroker.local.cluster.layout import FreePorts
 from tests.kbroker.services.web.serving import KBROKER, started
 

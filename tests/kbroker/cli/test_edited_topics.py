@@ -12,7 +12,7 @@ import trio
 from kbroker.client.cluster import connect
 from kbroker.client.command_config import connect_with
 from kbroker.compat.kit.waiting import TIMEOUT_S
-from kbroker.config.topic_spec import TopicSpec
+from kbroker.config.parsers.topic_spec import TopicSpec
 from kbroker.local.cluster.topic_differences import compare_with_cluster
 from kbroker.local.interpreter import kbroker_command
 from kbroker.system.commands import split

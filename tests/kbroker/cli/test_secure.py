@@ -11,7 +11,7 @@ import pytest
 
 from kbroker.common.inputs import UserError
 from kbroker.compat.kit.waiting import TIMEOUT_S
-from kbroker.config.properties import properties_text
+from kbroker.config.files.properties import properties_text
 from kbroker.local.secure import SECURE_DIR
 from kbroker.local.settings import broker_settings
 from kbroker.testing import broker

@@ -11,7 +11,7 @@ import pytest
 from kbroker.cli.groups.offsets_file import read_offsets_file
 from kbroker.cli.shared.streams.text_input import Transcoder
 from kbroker.common.inputs import UserError, parse_address
-from kbroker.config.properties import load_properties
+from kbroker.config.files.properties import load_properties
 
 MARKED = ["utf-8", "utf-16-le", "utf-16-be", "utf-32-le"]
 

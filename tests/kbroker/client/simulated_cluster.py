@@ -11,7 +11,7 @@ from tests.sim.broker import Machine
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Mapping
 
-    from kbroker.config.topic_spec import TopicSpec
+    from kbroker.config.parsers.topic_spec import TopicSpec
     from tests.sim.network import MemoryStream
 
 ADDRESS = ("broker", 9092)

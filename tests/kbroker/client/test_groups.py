@@ -17,7 +17,7 @@ from kbroker.client.group_member import GroupConsumer, joined, range_shares
 from kbroker.client.records.producer import Producer
 from kbroker.client.records.reading import BEGINNING, END, Reader
 from kbroker.compat.kit.waiting import TIMEOUT_S
-from kbroker.config.topic_spec import TopicSpec
+from kbroker.config.parsers.topic_spec import TopicSpec
 
 from .simulated_cluster import cluster_of
 

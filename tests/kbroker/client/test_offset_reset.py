@@ -22,7 +22,7 @@ from kbroker.client.admin.offset_reset import (
 from kbroker.client.errors import ClientError
 from kbroker.client.records.producer import Producer
 from kbroker.client.records.reading import BEGINNING, END
-from kbroker.config.topic_spec import TopicSpec
+from kbroker.config.parsers.topic_spec import TopicSpec
 
 from .simulated_cluster import cluster_of
 

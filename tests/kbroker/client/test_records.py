@@ -11,7 +11,7 @@ from kbroker.client.errors import BrokerError, ClientError
 from kbroker.client.records.partitioner import partition_for_key
 from kbroker.client.records.producer import Producer
 from kbroker.client.records.reading import BEGINNING, END, ConsumedRecord, Reader, offsets_for
-from kbroker.config.topic_spec import TopicSpec
+from kbroker.config.parsers.topic_spec import TopicSpec
 from kbroker.storage.record.compression import Codec
 
 from .simulated_cluster import cluster_of

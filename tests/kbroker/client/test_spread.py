@@ -32,7 +32,7 @@ from kbroker.client.spread import copying
 from kbroker.client.spread.plan import SpreadPlan
 from kbroker.client.spread.target import create_target, go_back
 from kbroker.client.transactional_producer import TransactionalProducer
-from kbroker.config.topic_spec import TopicSpec
+from kbroker.config.parsers.topic_spec import TopicSpec
 from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.storage.record.compression import Codec
 from kbroker.wire.codes import ConfigOperation, ResourceType

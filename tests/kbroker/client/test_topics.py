@@ -10,7 +10,7 @@ from kbroker.client.admin.configs import Resource, describe_configs
 from kbroker.client.admin.log_dirs import move_replicas
 from kbroker.client.admin.topics import CreatedTopic, create_topic, delete_records, delete_topic
 from kbroker.client.errors import BrokerError, ClientError
-from kbroker.config.topic_spec import TopicSpec
+from kbroker.config.parsers.topic_spec import TopicSpec
 from kbroker.wire.codes import ConfigSource, ResourceType
 from tests.sim.broker import DATA
 from tests.sim.disk import reported_path

@@ -11,18 +11,18 @@ from kbroker.common.releases.release import RELEASES
 from kbroker.config.broker import BrokerConfig
 from kbroker.config.broker_values import BROKER_KEYS, broker_keys
 from kbroker.config.client_metrics import CLIENT_METRICS_KEYS
+from kbroker.config.definition.values import text_of
 from kbroker.config.errors import ConfigError
 from kbroker.config.keys import known_keys
 from kbroker.config.topic import GROUP_KEYS, TOPIC_KEYS, TopicConfig, group_keys, topic_keys
-from kbroker.config.values import text_of
 from tests.kit.tables import for_each_row
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
     from kbroker.common.releases.release import ConfiguredResource, Release
-    from kbroker.config.key import Key
-    from kbroker.config.values import Value
+    from kbroker.config.definition.key import Key
+    from kbroker.config.definition.values import Value
 
 RESOURCES: tuple[ConfiguredResource, ...] = ("BROKER", "TOPIC", "GROUP", "CLIENT_METRICS")
 KEYS: Mapping[str, Mapping[str, Key[Value]]] = {

@@ -7,7 +7,7 @@ import pytest
 from kbroker.config.broker_values import BROKER_KEYS
 from kbroker.config.keys.client import CLIENT_KEYS
 from kbroker.config.likeness import meant, nearest
-from kbroker.config.names import is_known
+from kbroker.config.unknown_keys import is_known
 
 
 @pytest.mark.parametrize(

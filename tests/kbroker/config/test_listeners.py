@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from kbroker.config import BrokerConfig, ConfigError
-from kbroker.config.listeners import Endpoint, advertised_listeners, client_listeners
+from kbroker.config.parsers.listeners import Endpoint, advertised_listeners, client_listeners
 
 
 @pytest.mark.parametrize(

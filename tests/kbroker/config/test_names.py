@@ -7,9 +7,9 @@ import re
 import pytest
 
 from kbroker.config import BrokerConfig, ConfigError
-from kbroker.config.listeners import advertised_listeners
-from kbroker.config.names import check_names, notice
-from kbroker.config.properties import parse_properties
+from kbroker.config.files.properties import parse_properties
+from kbroker.config.parsers.listeners import advertised_listeners
+from kbroker.config.unknown_keys import check_names, notice
 
 COMMON = """
 num.network.threads=3

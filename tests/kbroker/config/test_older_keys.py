@@ -6,11 +6,11 @@ import pytest
 
 from kbroker.config import BrokerConfig, ConfigError, ConfigSchema, DynamicConfigs
 from kbroker.config.client_metrics import ClientMetricsConfig
+from kbroker.config.definition.values import LONG_MAX
 from kbroker.config.describe import describe_broker, describe_topic
-from kbroker.config.listeners import client_listeners
-from kbroker.config.names import check_names, notice
+from kbroker.config.parsers.listeners import client_listeners
 from kbroker.config.topic import TopicConfig, log_config
-from kbroker.config.values import LONG_MAX
+from kbroker.config.unknown_keys import check_names, notice
 from kbroker.local.settings import broker_settings, with_test_defaults
 from kbroker.security.authentication.settings import SecuritySettings
 

@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kbroker.config.errors import ConfigError
-from kbroker.config.properties import load_properties, parse_properties, properties_text
+from kbroker.config.files.properties import load_properties, parse_properties, properties_text
 
 if TYPE_CHECKING:
     from pathlib import Path

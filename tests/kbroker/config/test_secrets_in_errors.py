@@ -4,9 +4,9 @@ import pytest
 
 from kbroker.cli import main
 from kbroker.config import BrokerConfig, ConfigError
-from kbroker.config.listeners import advertised_listeners
-from kbroker.config.names import check_names, notice
-from kbroker.config.properties import load_properties
+from kbroker.config.files.properties import load_properties
+from kbroker.config.parsers.listeners import advertised_listeners
+from kbroker.config.unknown_keys import check_names, notice
 
 BODY = "MIIEvQIBADANBgkqSESAME+hkiG9w0BAQEFAASCBKcwggSjAgEAAoIBAQC7VJTUt\nSESAME=="
 PEM = f"-----BEGIN PRIVATE KEY-----\n{BODY}\n-----END PRIVATE KEY-----"

@@ -6,8 +6,8 @@ import pytest
 
 from kbroker.config import BrokerConfig, TopicConfig, log_config
 from kbroker.config.broker_values import BROKER_KEYS
+from kbroker.config.definition.values import text_of
 from kbroker.config.topic import TOPIC_KEYS
-from kbroker.config.values import text_of
 from kbroker.storage.log_config import LogConfig
 
 

@@ -9,8 +9,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from kbroker.config.definition.values import ConfigType, parse, text_of
 from kbroker.config.errors import ConfigError
-from kbroker.config.values import ConfigType, parse, text_of
 
 INT64 = st.integers(-(1 << 63), (1 << 63) - 1)
 

@@ -6,8 +6,8 @@ import pytest
 
 from kbroker.common.releases.release import NAMES
 from kbroker.config import BrokerConfig
-from kbroker.config.names import notice
-from kbroker.config.properties import load_properties
+from kbroker.config.files.properties import load_properties
+from kbroker.config.unknown_keys import notice
 from kbroker.local.cluster.files import write_nodes
 from kbroker.local.cluster.layout import Ports
 from kbroker.testing import cluster

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.config.roles import meets_others
+from kbroker.config.checks.roles import meets_others
 from kbroker.controller.topic_names import CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE
 from kbroker.wire.messages.create_topics import CreatableTopic, CreatableTopicConfig
 

@@ -15,9 +15,9 @@ from kbroker.broker.log_dirs.store import LogStore
 from kbroker.broker.metadata_log.format import format_log_dir, read_bootstrap
 from kbroker.broker.metadata_log.log import PARTITION, MetadataLogConfig, open_metadata_log
 from kbroker.broker.node.quorum_config import check_implicit_format, raft_config, static_voters
-from kbroker.config.authorizer import why_nodes_are_denied
-from kbroker.config.image_conventions import IMAGE_CLUSTER_ID
-from kbroker.config.roles import CONTROLLER, meets_others
+from kbroker.config.checks.roles import CONTROLLER, meets_others
+from kbroker.config.files.image_conventions import IMAGE_CLUSTER_ID
+from kbroker.config.parsers.authorizer import why_nodes_are_denied
 from kbroker.config.schema import ConfigSchema
 from kbroker.controller.bootstrap import BOOTSTRAP_FILE
 from kbroker.controller.controller import Controller

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 import trio
 
 from kbroker.common.jobs import keep_running, run_contained
-from kbroker.config.roles import CONTROLLER
+from kbroker.config.checks.roles import CONTROLLER
 
 if TYPE_CHECKING:
     from collections.abc import Iterable

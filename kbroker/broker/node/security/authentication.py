@@ -15,9 +15,9 @@ from kbroker.broker.log_once import LogOnce
 from kbroker.broker.node.errors import StartupError
 from kbroker.client.security import secured
 from kbroker.config import BrokerConfig, ConfigError
-from kbroker.config.fixed import STORE_KEYS
-from kbroker.config.listeners import inter_broker_listener, listener_names, secure_listeners
-from kbroker.config.roles import BROKER, meets_others
+from kbroker.config.checks.roles import BROKER, meets_others
+from kbroker.config.definition.fixed import STORE_KEYS
+from kbroker.config.parsers.listeners import inter_broker_listener, listener_names, secure_listeners
 from kbroker.security.authentication.sasl.clients import sasl_client
 from kbroker.security.authentication.sasl.modules import check_mechanism, server_sections
 from kbroker.security.authentication.sasl.servers import SaslServer

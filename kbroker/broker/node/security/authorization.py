@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.config.authorizer import authorizer_settings
+from kbroker.config.parsers.authorizer import authorizer_settings
 from kbroker.controller.features import CIDR_HOSTS_SINCE
 
 if TYPE_CHECKING:

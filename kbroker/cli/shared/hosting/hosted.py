@@ -11,7 +11,7 @@ import trio
 
 from kbroker.cli.shared.options.http_options import TOKEN_VARIABLE, URL_VARIABLE, listen_address
 from kbroker.common.inputs import UserError
-from kbroker.config.listener_texts import protocols_in_use
+from kbroker.config.files.listener_texts import protocols_in_use
 from kbroker.harness.control.hosting import HubPort, open_hub, plant, single_broker
 from kbroker.harness.control.link import plain_nursery
 from kbroker.harness.control.operations import perform

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from kbroker.common.inputs import UserError
 from kbroker.config import ConfigError
-from kbroker.config.properties import load_properties, warn_of_quotes
+from kbroker.config.files.properties import load_properties, warn_of_quotes
 from kbroker.local.cluster.layout import is_of_one_node
 from kbroker.local.secure import SECURE_DIR
 from kbroker.local.variables.environment import read_environment

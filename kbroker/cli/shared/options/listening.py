@@ -6,7 +6,7 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
 from kbroker.common.inputs import PORT_MAX, UserError, parse_address
-from kbroker.config.listener_texts import entries, name_of
+from kbroker.config.files.listener_texts import entries, name_of
 from kbroker.local.cluster.layout import (
     HOST,
     IPV6_LOOPBACK,

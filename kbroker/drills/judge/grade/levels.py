@@ -10,7 +10,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final, Literal, NamedTuple
 
-from kbroker.config.allowances import RULE_NAMES
+from kbroker.config.parsers.allowances import RULE_NAMES
 from kbroker.drills.wording import COMMAND_FAILED, OWN_RULES, mistake_of
 
 from .facts import Fact

@@ -14,8 +14,12 @@ from kbroker.broker.node.directories.formatting import check_release
 from kbroker.broker.node.directories.log_paths import is_all_temporary, log_paths
 from kbroker.common.containment import contained
 from kbroker.config import BrokerConfig, ConfigError
-from kbroker.config.listeners import client_listeners, inter_broker_listener, secure_listeners
-from kbroker.config.names import check_names
+from kbroker.config.parsers.listeners import (
+    client_listeners,
+    inter_broker_listener,
+    secure_listeners,
+)
+from kbroker.config.unknown_keys import check_names
 from kbroker.harness.control.calls import Calls
 from kbroker.harness.control.errors import ControlError, InvalidArgument
 from kbroker.harness.control.link import LinkClosed, plain_nursery

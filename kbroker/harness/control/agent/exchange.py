@@ -12,7 +12,7 @@ from kbroker.broker.requests.services import CloseConnection
 from kbroker.broker.server.encoding import SIZE_BYTES
 from kbroker.common.network.connection_info import ConnectionInfo
 from kbroker.common.security.principal import CONTROL
-from kbroker.config.listeners import inter_broker_listener
+from kbroker.config.parsers.listeners import inter_broker_listener
 from kbroker.harness.control.errors import ControlError
 from kbroker.local.cluster.layout import HOST
 from kbroker.storage.disk.interface import FileRange

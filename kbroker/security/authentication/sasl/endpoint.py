@@ -25,7 +25,7 @@ from kbroker.security.authentication.settings import (
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from kbroker.config.key import Key
+    from kbroker.config.definition.key import Key
     from kbroker.security.authentication.tls.session import Context
 
 TIMEOUT_S: Final = 10.0

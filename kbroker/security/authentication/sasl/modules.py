@@ -12,7 +12,7 @@ from kbroker.config import BrokerConfig, ConfigError
 from .jaas import JaasError, LoginModule, parse_module, parse_sections
 
 if TYPE_CHECKING:
-    from kbroker.config.key import Key
+    from kbroker.config.definition.key import Key
     from kbroker.security.authentication.settings import SecuritySettings
 
 PLAIN: Final = "PLAIN"

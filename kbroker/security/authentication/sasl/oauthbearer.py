@@ -8,7 +8,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Final, NoReturn
 
 from kbroker.common.security.principal import Principal
-from kbroker.config.values import JAVA_BLANKS
+from kbroker.config.definition.values import JAVA_BLANKS
 from kbroker.security.authentication.errors import AuthenticationError, PublicAuthenticationError
 
 from .exchange import SASL_NAME, Challenge, ClientExchange, Success, unescape_name

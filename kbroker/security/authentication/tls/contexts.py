@@ -22,7 +22,7 @@ from .stores import NothingTrusted, load_identities, load_trusted
 from .trust import check_strength
 
 if TYPE_CHECKING:
-    from kbroker.config.key import Key
+    from kbroker.config.definition.key import Key
     from kbroker.security.authentication.settings import SecuritySettings
 
     from .stores import Identity

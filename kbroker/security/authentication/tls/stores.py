@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 
     from cryptography.hazmat.primitives.asymmetric.types import PrivateKeyTypes
 
-    from kbroker.config.key import Key
+    from kbroker.config.definition.key import Key
     from kbroker.security.authentication.settings import SecuritySettings
 
     TextKey = Key[str | None]

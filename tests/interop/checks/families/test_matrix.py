@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from kbroker.config.allowances import RULE_NAMES
+from kbroker.config.parsers.allowances import RULE_NAMES
 from kbroker.harness.check.libraries import LIBRARIES
 from tests.kbroker.drills.samples import checked
 

@@ -4,7 +4,7 @@ import pytest
 
 from kbroker.compat.kit import request_for
 from kbroker.config import BrokerConfig
-from kbroker.config.topic_spec import TopicSpec
+from kbroker.config.parsers.topic_spec import TopicSpec
 from kbroker.local.settings import with_test_defaults
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.errors import ErrorCode

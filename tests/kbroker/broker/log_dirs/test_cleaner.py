@@ -12,7 +12,7 @@ import trio.testing
 from kbroker.broker.log_dirs.cleaner import Idleness, LogCleaner
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.waiting import until, until_async
-from kbroker.config.topic_spec import TopicSpec
+from kbroker.config.parsers.topic_spec import TopicSpec
 from kbroker.storage.append_origin import Origin
 from kbroker.storage.checkpoint.checkpoint_files import read_offsets
 from kbroker.storage.log.truncation import truncate_to

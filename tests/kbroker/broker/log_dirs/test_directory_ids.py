@@ -9,7 +9,7 @@ import pytest
 from kbroker.broker.metadata_log.format import format_log_dir
 from kbroker.broker.node.errors import StartupError
 from kbroker.common.releases.release import DEFAULT
-from kbroker.config.topic_spec import TopicSpec
+from kbroker.config.parsers.topic_spec import TopicSpec
 from kbroker.controller.features import DIRECTORY_ASSIGNMENT_SINCE, METADATA_VERSION
 from kbroker.storage.checkpoint.checkpoint_files import (
     MetaProperties,

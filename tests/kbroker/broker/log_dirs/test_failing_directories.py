@@ -10,7 +10,7 @@ import trio.testing
 
 from kbroker.broker.node.errors import BrokerStopped
 from kbroker.compat.kit.waiting import until_async
-from kbroker.config.topic_spec import TopicSpec
+from kbroker.config.parsers.topic_spec import TopicSpec
 from kbroker.wire.errors import ErrorCode
 from tests.kbroker.broker.broker_requests import one
 from tests.sim.broker import DATA

@@ -11,7 +11,7 @@ import trio.testing
 
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.waiting import until_async
-from kbroker.config.topic_spec import TopicSpec
+from kbroker.config.parsers.topic_spec import TopicSpec
 from kbroker.storage.errors import DiskError
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.find_coordinator import (

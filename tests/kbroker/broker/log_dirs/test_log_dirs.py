@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from kbroker.broker.node.errors import StartupError
-from kbroker.config.topic_spec import TopicSpec
+from kbroker.config.parsers.topic_spec import TopicSpec
 from kbroker.storage.checkpoint.checkpoint_files import read_meta_properties
 from kbroker.wire.errors import ErrorCode
 from tests.kbroker.broker.broker_requests import one

@@ -11,7 +11,7 @@ import trio.testing
 
 from kbroker.broker.node.errors import BrokerStopped, StartupError
 from kbroker.compat.kit.waiting import until_async
-from kbroker.config.topic_spec import TopicSpec
+from kbroker.config.parsers.topic_spec import TopicSpec
 from kbroker.storage.checkpoint.checkpoint_files import RECOVERY_POINT_CHECKPOINT, read_offsets
 from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.wire.errors import ErrorCode

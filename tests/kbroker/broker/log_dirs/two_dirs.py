@@ -50,7 +50,7 @@ if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Mapping
 
     from kbroker.common.clock import Clock
-    from kbroker.config.topic_spec import TopicSpec
+    from kbroker.config.parsers.topic_spec import TopicSpec
     from kbroker.wire.messages.describe_log_dirs import DescribeLogDirsPartition
     from tests.sim.broker import Client
 

@@ -17,7 +17,7 @@ from kbroker.broker.node.settings import BrokerSettings
 from kbroker.common.releases.release import RELEASES
 from kbroker.compat.kit import request_for
 from kbroker.config import BrokerConfig
-from kbroker.config.topic_spec import TopicSpec
+from kbroker.config.parsers.topic_spec import TopicSpec
 from kbroker.controller.features import levels_of
 from kbroker.system import files
 from kbroker.wire.errors import ErrorCode

@@ -7,7 +7,7 @@ import trio
 
 from kbroker.broker.node.errors import StartupError
 from kbroker.compat.kit.waiting import until_async
-from kbroker.config.topic_spec import TopicSpec
+from kbroker.config.parsers.topic_spec import TopicSpec
 from kbroker.storage.disk.reserved_space import RESERVE_FILE, RESERVE_INODES
 from kbroker.wire.errors import ErrorCode
 from tests.kbroker.broker.log_dirs.two_dirs import OTHER, Admin, TwoDirs, create

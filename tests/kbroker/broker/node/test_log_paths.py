@@ -7,7 +7,7 @@ import pytest
 from kbroker.broker.node.directories.log_paths import log_paths
 from kbroker.broker.node.errors import StartupError
 from kbroker.config import BrokerConfig
-from kbroker.config.properties import parse_properties
+from kbroker.config.files.properties import parse_properties
 
 
 @pytest.fixture(autouse=True)

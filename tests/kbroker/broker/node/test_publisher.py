@@ -7,7 +7,7 @@ import errno
 import pytest
 
 from kbroker.compat.kit import request_for
-from kbroker.config.topic_spec import TopicSpec
+from kbroker.config.parsers.topic_spec import TopicSpec
 from kbroker.controller.features import DIRECTORY_ASSIGNMENT_SINCE
 from kbroker.controller.image.delta import ImageDelta
 from kbroker.controller.image.parts import LOST_DIRECTORY

@@ -13,7 +13,7 @@ import trio
 from kbroker.broker.node.addresses import listeners
 from kbroker.broker.node.registration import Registration, registration_request
 from kbroker.config import BrokerConfig
-from kbroker.config.topic_spec import TopicSpec
+from kbroker.config.parsers.topic_spec import TopicSpec
 from kbroker.controller.image.delta import ImageDelta
 from kbroker.controller.image.parts import DAMAGED_DIRECTORY
 from kbroker.wire.errors import ErrorCode, RequestError

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import pytest
 import trio
 
-from kbroker.config.topic_spec import TopicSpec
+from kbroker.config.parsers.topic_spec import TopicSpec
 from kbroker.storage import file_names
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.list_transactions import (

@@ -7,7 +7,7 @@ from kbroker.broker.apis import APIS
 from kbroker.broker.requests.api import Handler
 from kbroker.broker.server.dispatch import Dispatcher
 from kbroker.common.security.principal import Principal
-from kbroker.config.authorizer import AuthorizerSettings
+from kbroker.config.parsers.authorizer import AuthorizerSettings
 from kbroker.security.authorization.authorizer import Authorizer
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataRequestTopic

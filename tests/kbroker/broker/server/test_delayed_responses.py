@@ -15,7 +15,7 @@ from kbroker.broker.server.connection import Connection
 from kbroker.broker.server.dispatch import Dispatcher
 from kbroker.common.network.transport import SocketNetwork
 from kbroker.common.releases.release import find_release
-from kbroker.config.authorizer import AuthorizerSettings
+from kbroker.config.parsers.authorizer import AuthorizerSettings
 from kbroker.security.authorization.authorizer import Authorizer
 from kbroker.storage.log_config import LogConfig
 from kbroker.wire.api_keys import ApiKey

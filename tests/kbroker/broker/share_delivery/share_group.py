@@ -5,7 +5,7 @@ from contextlib import asynccontextmanager
 import trio
 
 from kbroker.compat.kit import request_for
-from kbroker.config.topic_spec import TopicSpec
+from kbroker.config.parsers.topic_spec import TopicSpec
 from kbroker.storage.record import any_format
 from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.wire.api_keys import API_TABLE

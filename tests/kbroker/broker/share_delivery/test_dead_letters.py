@@ -4,7 +4,7 @@ import pytest
 import trio
 
 from kbroker.broker.share_delivery import dead_letters
-from kbroker.config.topic_spec import TopicSpec
+from kbroker.config.parsers.topic_spec import TopicSpec
 from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.storage.record.compression import Codec
 from kbroker.wire.codes import ResourceType

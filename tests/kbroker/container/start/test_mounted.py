@@ -4,7 +4,7 @@ import os
 
 import pytest
 
-from kbroker.config.properties import load_properties
+from kbroker.config.files.properties import load_properties
 from kbroker.container.start import mounted
 
 from .containers import warnings

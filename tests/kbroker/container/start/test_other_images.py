@@ -5,7 +5,7 @@ import os
 import pytest
 
 from kbroker.compat.brokers import REPOSITORY
-from kbroker.config.properties import load_properties
+from kbroker.config.files.properties import load_properties
 from kbroker.container.scripts.main import main as script
 
 from .containers import warnings

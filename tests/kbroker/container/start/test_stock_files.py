@@ -4,7 +4,7 @@ import os
 
 import pytest
 
-from kbroker.config.properties import load_properties
+from kbroker.config.files.properties import load_properties
 from kbroker.container.start.settings import settings_of
 from kbroker.container.start.stock_files import stock_keys, stock_settings
 

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from kbroker.compat.kit.batches import batch
-from kbroker.config.allowances import RULE_NAMES, parse_allowance
+from kbroker.config.parsers.allowances import RULE_NAMES, parse_allowance
 from kbroker.harness.check import checker
 from kbroker.harness.check.batches import Batch
 from kbroker.harness.check.events import LOST, Served

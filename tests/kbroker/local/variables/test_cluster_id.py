@@ -2,7 +2,7 @@
 
 import pytest
 
-from kbroker.config.image_conventions import IMAGE_CLUSTER_ID
+from kbroker.config.files.image_conventions import IMAGE_CLUSTER_ID
 from kbroker.local.variables.environment import (
     cluster_id_from,
     read_environment,

@@ -10,9 +10,13 @@ from kbroker.broker.node.addresses import listeners
 from kbroker.cli import serve
 from kbroker.common.inputs import UserError
 from kbroker.config import BrokerConfig
-from kbroker.config.authorizer import STANDARD_AUTHORIZER, authorizer_settings, why_nodes_are_denied
-from kbroker.config.listeners import client_listeners, controller_listeners
-from kbroker.config.topic_spec import TopicSpec
+from kbroker.config.parsers.authorizer import (
+    STANDARD_AUTHORIZER,
+    authorizer_settings,
+    why_nodes_are_denied,
+)
+from kbroker.config.parsers.listeners import client_listeners, controller_listeners
+from kbroker.config.parsers.topic_spec import TopicSpec
 from kbroker.local.variables import bitnami, image_secrets
 from kbroker.local.variables.environment import read_environment
 from kbroker.local.variables.wurstmeister import topics_from

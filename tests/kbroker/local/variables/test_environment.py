@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING
 import pytest
 
 from kbroker.config import BrokerConfig, ConfigError
-from kbroker.config.listeners import advertised_listeners, client_listeners
-from kbroker.config.providers import resolve
+from kbroker.config.files.providers import resolve
+from kbroker.config.parsers.listeners import advertised_listeners, client_listeners
 from kbroker.local.variables.environment import _value, read_environment
 
 if TYPE_CHECKING:
@@ -165,7 +165,7 @@ def test_on_windows_a_path_with_a_drive_stays_whole(monkeypatch: pytest.MonkeyPa
         "config.providers.f.class": CLASSES + "FileConfigProvider",
     }
     files = {r"C:\temp\values": {"a:b": "3"}}
-    monkeypatch.setattr("kbroker.config.providers.load_properties", files.get)
+    monkeypatch.setattr("kbroker.config.files.providers.load_properties", files.get)
     with monkeypatch.context() as windows:
         windows.setattr(os, "path", ntpath)
         value = _value("KAFKA_LOG_DIRS", r"C:\temp\users")

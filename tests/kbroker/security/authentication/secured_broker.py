@@ -11,7 +11,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 
 from kbroker.client.connection import Connection
 from kbroker.client.security import secured
-from kbroker.config.topic_spec import TopicSpec
+from kbroker.config.parsers.topic_spec import TopicSpec
 from kbroker.security.authentication.sasl.jaas import LoginModule
 from kbroker.security.authentication.sasl.modules import LOGIN_MODULES
 from kbroker.security.authentication.sides import client_security

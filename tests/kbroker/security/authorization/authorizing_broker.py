@@ -12,8 +12,8 @@ from kbroker.common.security.acl import (
     Permission,
 )
 from kbroker.compat.kit import request_for
-from kbroker.config.authorizer import STANDARD_AUTHORIZER
-from kbroker.config.topic_spec import TopicSpec
+from kbroker.config.parsers.authorizer import STANDARD_AUTHORIZER
+from kbroker.config.parsers.topic_spec import TopicSpec
 from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.alter_client_quotas import AlterClientQuotasResponse

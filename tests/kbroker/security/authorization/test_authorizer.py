@@ -12,7 +12,7 @@ from kbroker.common.security.acl import (
 from kbroker.common.security.hosts import matches_host
 from kbroker.common.security.principal import CONTROL, Principal
 from kbroker.config import BrokerConfig, ConfigError
-from kbroker.config.authorizer import STANDARD_AUTHORIZER, AuthorizerSettings
+from kbroker.config.parsers.authorizer import STANDARD_AUTHORIZER, AuthorizerSettings
 from kbroker.controller.image.metadata_image import MetadataImage
 from kbroker.security.authorization import authorizer as module
 from kbroker.wire.errors import ErrorCode

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from .errors import ConfigError
-from .listeners import controller_listeners, has_client_listener
-from .values import java_integer
+from kbroker.config.definition.values import java_integer
+from kbroker.config.errors import ConfigError
+from kbroker.config.parsers.listeners import controller_listeners, has_client_listener
 
 if TYPE_CHECKING:
-    from .broker_values import BrokerValues
+    from kbroker.config.broker_values import BrokerValues
 
 BROKER, CONTROLLER = "broker", "controller"
 

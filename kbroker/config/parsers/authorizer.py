@@ -5,13 +5,13 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.common.security.principal import ANONYMOUS, Principal
+from kbroker.config.definition.fixed import ALLOW_WITHOUT_ACL, SUPER_USERS
+from kbroker.config.errors import ConfigError, invalid_value
 
-from .errors import ConfigError, invalid_value
-from .fixed import ALLOW_WITHOUT_ACL, SUPER_USERS
 from .listeners import controller_listeners
 
 if TYPE_CHECKING:
-    from .broker_values import BrokerValues
+    from kbroker.config.broker_values import BrokerValues
 
 STANDARD_AUTHORIZER: Final = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
 

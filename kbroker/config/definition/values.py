@@ -10,7 +10,7 @@ import re
 import sys
 from enum import IntEnum
 
-from .errors import invalid_value
+from kbroker.config.errors import invalid_value
 
 Value = bool | int | float | str | tuple[str, ...] | None
 

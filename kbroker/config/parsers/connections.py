@@ -7,8 +7,8 @@ from __future__ import annotations
 
 import re
 
-from .errors import ConfigError
-from .values import java_integer
+from kbroker.config.definition.values import java_integer
+from kbroker.config.errors import ConfigError
 
 OVERRIDES = "max.connections.per.ip.overrides"
 _HOST = r"[0-9a-zA-Z\-%._:]+"  # Utils.validHostPattern

@@ -8,14 +8,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from kbroker.config.definition.validators import Constraint
 from kbroker.config.errors import invalid_value
-from kbroker.config.validators import Constraint
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
     from kbroker.common.releases.release import Release
-    from kbroker.config.values import Value
+    from kbroker.config.definition.values import Value
 
 DOCS: Final[Mapping[str, str]] = {
     "message.downconversion.enable": "Whether records are converted for Fetch versions 0 to 3.",

@@ -9,7 +9,8 @@ import re
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from .errors import ConfigError, invalid_value
+from kbroker.config.errors import ConfigError, invalid_value
+
 from .values import LONG_MAX, Value, java_integer, shown_in_error
 
 PORT_MAX = 65_535

@@ -7,12 +7,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from .connections import OVERRIDES, host_limits
-from .errors import ConfigError, invalid_value
+from kbroker.config.errors import ConfigError, invalid_value
+from kbroker.config.parsers.connections import OVERRIDES, host_limits
+
 from .roles import check_roles
 
 if TYPE_CHECKING:
-    from .broker_values import BrokerValues
+    from kbroker.config.broker_values import BrokerValues
 
 _MEGABYTE = 1 << 20
 _AS_THE_WHOLE = -2  # in log.local.retention.*: use log.retention.*

@@ -7,9 +7,8 @@ import re
 from typing import TYPE_CHECKING
 
 from kbroker.common.text import split_byte_order_mark
+from kbroker.config.errors import ConfigError
 from kbroker.storage.checkpoint.java_properties import ESCAPES, MalformedEscape, parse
-
-from .errors import ConfigError
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

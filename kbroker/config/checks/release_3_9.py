@@ -7,16 +7,16 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from .errors import ConfigError
-from .key import INT
-from .keys.old import short_version
+from kbroker.config.definition.key import INT
+from kbroker.config.errors import ConfigError
+from kbroker.config.keys.release_3_9 import short_version
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from .broker_values import BrokerValues
-    from .key import Key
-    from .values import Value
+    from kbroker.config.broker_values import BrokerValues
+    from kbroker.config.definition.key import Key
+    from kbroker.config.definition.values import Value
 
 PROTOCOL_VERSION: Final = "inter.broker.protocol.version"
 _ACKS: Final = "offsets.commit.required.acks"

@@ -9,14 +9,14 @@ import re
 from typing import TYPE_CHECKING
 
 from kbroker.config.keys.client import CLIENT_KEYS
-from kbroker.config.keys.former import FORMER_KEYS
+from kbroker.config.keys.removed import FORMER_KEYS
 
 from .broker_values import OWN_KEYS, is_broker_key
+from .definition.fixed import ALLOW_WITHOUT_ACL, SUPER_USERS
+from .definition.values import ConfigType
 from .errors import ConfigError
-from .fixed import ALLOW_WITHOUT_ACL, SUPER_USERS
 from .keys.quotas import QUOTA_KEYS
 from .likeness import meant, nearest
-from .values import ConfigType
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

@@ -8,13 +8,13 @@ from __future__ import annotations
 import socket
 from typing import TYPE_CHECKING, NamedTuple
 
-from .errors import ConfigError
-from .values import java_integer
+from kbroker.config.definition.values import java_integer
+from kbroker.config.errors import ConfigError
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from .broker_values import BrokerValues
+    from kbroker.config.broker_values import BrokerValues
 
 # In the order of their codes in the protocol.
 PROTOCOLS = ("PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL")

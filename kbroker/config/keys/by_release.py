@@ -10,18 +10,18 @@ import re
 from typing import TYPE_CHECKING, Any
 
 from kbroker.common.releases.release import NEWEST
-from kbroker.config.key import LIST, READ_ONLY, STRING, Key, Scope, Strings, Synonym
-from kbroker.config.listener_texts import entries
-from kbroker.config.validators import Constraint, ListOf, at_least, between, one_of
-from kbroker.config.values import ConfigType, Value, parse
+from kbroker.config.definition.key import LIST, READ_ONLY, STRING, Key, Scope, Strings, Synonym
+from kbroker.config.definition.validators import Constraint, ListOf, at_least, between, one_of
+from kbroker.config.definition.values import ConfigType, Value, parse
+from kbroker.config.files.listener_texts import entries
 
-from . import old
+from . import release_3_9
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
     from kbroker.common.releases.release import ConfiguredResource, KeyFacts, Release
-    from kbroker.config.validators import Validator
+    from kbroker.config.definition.validators import Validator
 
 
 class CommaSeparated(Key[Strings | None]):
@@ -57,7 +57,7 @@ def _key(
         config_type,
         _default(name, facts, newer),
         validator,
-        doc=old.DOCS.get(name, "") if newer is None else newer.doc,
+        doc=release_3_9.DOCS.get(name, "") if newer is None else newer.doc,
         scope=READ_ONLY if facts.mode is None else Scope(facts.mode),
         synonyms=_synonyms(name, facts) if newer is None else newer.synonyms,
         internal=facts.internal,
@@ -86,10 +86,10 @@ def _validator(
         return _each_of(text)
     if present is not None and present.text == text:
         return present
-    if name in old.VERSION_KEYS:
-        return old.version_constraint(text, release)
-    if name in old.POOL_KEYS:
-        return old.pool_constraint(text)
+    if name in release_3_9.VERSION_KEYS:
+        return release_3_9.version_constraint(text, release)
+    if name in release_3_9.POOL_KEYS:
+        return release_3_9.pool_constraint(text)
     if bounds := re.fullmatch(r"\[(\d+),\.\.\.(?:,(\d+))?\]", text):
         low = int(bounds[1])
         return at_least(low) if bounds[2] is None else between(low, int(bounds[2]))

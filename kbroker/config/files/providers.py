@@ -11,9 +11,10 @@ import re
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from .errors import ConfigError, invalid_value
+from kbroker.config.definition.values import ConfigType, parse
+from kbroker.config.errors import ConfigError, invalid_value
+
 from .properties import load_properties
-from .values import ConfigType, parse
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

@@ -11,7 +11,8 @@ from __future__ import annotations
 from enum import Enum
 from typing import TYPE_CHECKING, Generic, NamedTuple, TypeVar, cast, overload
 
-from .errors import ConfigError
+from kbroker.config.errors import ConfigError
+
 from .validators import ListOf
 from .values import ConfigType, Value, parse
 

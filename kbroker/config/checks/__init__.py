@@ -1,0 +1,1 @@
+"""Owns the rules between several keys of a broker."""

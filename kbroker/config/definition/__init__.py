@@ -1,0 +1,1 @@
+"""Owns what defines a key: its type, its validator, and whether it can change at run time."""
