@@ -14,7 +14,7 @@ NOTES_MAX: Final = 20  # of the kinds that an input can have any number of
 def _log(sentence: str) -> None:
     import logging
 
-    logging.getLogger(__name__).warning("%s", sentence)
+    logging.getLogger("kbroker.client.notes").warning("%s", sentence)
 
 
 def _advise_field(topic: str, name: str, value: object) -> str:

@@ -1,1 +1,1 @@
-"""Owns configuration that is still text: properties files, providers and the image's conventions."""
+"""Owns configuration as text: properties files, providers and the image's conventions."""

@@ -1,6 +1,6 @@
 """What the keys of Kafka 3.9 do here, and the validators that only that release has.
 
-Types, defaults and bounds are in the release's data (`older.py` reads them). A key that
+Types, defaults and bounds are in the release's data (`by_release.py` reads them). A key that
 the newest release lacks has no effect unless it has a sentence in `DOCS`.
 """
 

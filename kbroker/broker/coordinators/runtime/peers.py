@@ -1,4 +1,4 @@
-"""The coordinators' interface to other brokers, implemented in `node/channels/broker_channel.py`."""
+"""The coordinators' interface to other brokers. See `node/channels/broker_channel.py`."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The rules, one in each module. A new one also needs its name in `config/parsers/allowances.py`."""
+"""The rules, one in each module. A new one must be named in `config/parsers/allowances.py`."""
 
 from typing import Final
 
