@@ -16,7 +16,7 @@ from kbroker.pytest_plugin import _is_check_asked
 
 from .kit.signals import IS_WINDOWS, restore_signals
 from .on_windows import OnWindows
-from .sim.clock import BusyThreads, patient_clock
+from .sim.simulator.clock import BusyThreads, patient_clock
 from .tiers import Tiers
 from .tracebacks import Tracebacks
 from .turns import Turns

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 import trio
 import trio.testing
 
-from .sim.clock import HELD_S
+from .sim.simulator.clock import HELD_S
 
 if TYPE_CHECKING:
     import pytest
@@ -49,6 +49,6 @@ async def test_the_virtual_clock_waits_for_a_worker_thread_that_a_busy_machine_d
 async def test_the_virtual_clock_jumps_for_a_worker_thread_that_waits_for_the_event_loop(
     autojump_clock: trio.testing.MockClock, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("tests.sim.clock.PATIENCE_S", math.inf)
+    monkeypatch.setattr("tests.sim.simulator.clock.PATIENCE_S", math.inf)
     await trio.to_thread.run_sync(trio.from_thread.run, trio.sleep, 60)
     assert trio.current_time() >= 60

@@ -28,8 +28,8 @@ from _pytest.assertion.rewrite import AssertionRewritingHook
 from kbroker.broker.partitions.turns import Turns as BrokerTurns
 from kbroker.storage.disk.os_disk import OsDisk, OsFile
 
-from .sim.disk import SimDisk, SimFile
-from .sim.loop_syncs import MAY_SYNC, OURS, ROOT, forbidden_callers, real_path
+from .sim.simulator.disk import SimDisk, SimFile
+from .sim.simulator.loop_syncs import MAY_SYNC, OURS, ROOT, forbidden_callers, real_path
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -1,9 +1,9 @@
 """The interface to the file system: storage accesses all files through a `Disk`.
 
-`os_disk.OsDisk` is the real one. In tests, `tests/sim/disk.py` loses, tears and reorders unsynced
-writes. A failed call raises only `DiskError`, or `FileNotFoundError` for a missing file. Surviving
-a power loss takes two syncs: `File.fsync` for a file's bytes, and `Disk.fsync_dir` for its name
-(create, rename, unlink).
+`os_disk.OsDisk` is the real one. In tests, `tests/sim/simulator/disk.py` loses, tears and reorders
+unsynced writes. A failed call raises only `DiskError`, or `FileNotFoundError` for a missing file.
+Surviving a power loss takes two syncs: `File.fsync` for a file's bytes, and `Disk.fsync_dir` for
+its name (create, rename, unlink).
 """
 
 from __future__ import annotations

@@ -29,7 +29,7 @@ from kbroker.controller.rpcs.table import BY_QUESTION, question_of
 from kbroker.controller.snapshot import snapshot_batches, snapshot_records
 from kbroker.storage.log_dir.startup import open_log_dir
 from kbroker.wire.codec import decode, encode
-from tests.sim.disk import SimDisk
+from tests.sim.simulator.disk import SimDisk
 
 from .parts import CLUSTER, DATA, LEVELS
 

@@ -50,7 +50,7 @@ from kbroker.wire.messages.update_features import (
     UpdateFeaturesResponse,
 )
 from kbroker.wire.records.partition_change_record import PartitionChangeRecord
-from tests.sim.disk import SimDisk
+from tests.sim.simulator.disk import SimDisk
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Callable, Iterable, Mapping

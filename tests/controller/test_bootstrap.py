@@ -44,7 +44,7 @@ from kbroker.wire.records.end_transaction_record import EndTransactionRecord
 from kbroker.wire.records.feature_level_record import FeatureLevelRecord
 from kbroker.wire.records.user_scram_credential_record import UserScramCredentialRecord
 from kbroker.wire.uuids import parse_uuid
-from tests.sim.disk import PowerLoss
+from tests.sim.simulator.disk import PowerLoss
 
 from .parts import CLUSTER, DATA, DIRECTORY, LEVELS, Machine, topic
 

@@ -12,7 +12,7 @@ from kbroker.broker.metadata_log.log import MetadataLogConfig
 from kbroker.storage.errors import StorageError
 from kbroker.wire.messages.create_topics import CreateTopicsRequest, CreateTopicsResponse
 from kbroker.wire.messages.delete_topics import DeleteTopicsRequest, DeleteTopicsResponse
-from tests.sim.disk import PowerLoss
+from tests.sim.simulator.disk import PowerLoss
 
 from .parts import Machine, topic
 

@@ -18,7 +18,7 @@ from tests.failing_parts.requests import (
     offset_fetch_request,
 )
 from tests.failing_parts.world import DIRS, Parts, World, codes
-from tests.sim.disk import reported_path
+from tests.sim.simulator.disk import reported_path
 
 if TYPE_CHECKING:
     from kbroker.wire.codes import ResourceType

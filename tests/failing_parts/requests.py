@@ -39,7 +39,7 @@ from kbroker.wire.messages import (
     write_txn_markers,
 )
 from tests.failing_parts.world import DIRS, GROUP, INDEXES, MANY, Parts, ids, places
-from tests.sim.disk import reported_path
+from tests.sim.simulator.disk import reported_path
 
 if TYPE_CHECKING:
     from kbroker.wire.message import Message

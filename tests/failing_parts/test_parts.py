@@ -32,8 +32,8 @@ from kbroker.wire.messages import (
     produce,
 )
 from kbroker.wire.schema import fields_of
-from tests.sim.broker import Machine
-from tests.sim.clock import patient_clock
+from tests.sim.simulator.broker import Machine
+from tests.sim.simulator.clock import patient_clock
 
 from .cases import (
     APART,
@@ -72,7 +72,7 @@ if TYPE_CHECKING:
     from kbroker.config import TopicConfig
     from kbroker.config.describe import DescribedConfig
     from kbroker.wire.message import Message, Struct
-    from tests.sim.clock import BusyThreads
+    from tests.sim.simulator.clock import BusyThreads
 
 
 def has_lists(request: type[Struct]) -> bool:

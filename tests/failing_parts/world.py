@@ -21,14 +21,14 @@ from kbroker.wire.messages import (
     join_group,
     offset_commit,
 )
-from tests.sim.broker import DATA, Machine
+from tests.sim.simulator.broker import DATA, Machine
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from kbroker.wire.message import Message
     from tests.failing_parts.seams import Part
-    from tests.sim.broker import Client
+    from tests.sim.simulator.broker import Client
 
 
 UNKNOWN = ErrorCode.UNKNOWN_SERVER_ERROR

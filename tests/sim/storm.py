@@ -34,20 +34,20 @@ from typing import TYPE_CHECKING, Self, TypeVar
 
 from kbroker.common.releases.release import DEFAULT, NAMES
 
-from .audit import table, uncompared
-from .broker_rights import allow_cluster_action, checking_denials, with_authorizer
-from .cluster import simulate
-from .features import AUTHORIZER, features_of
-from .model import Model, Violation
-from .trace import Trace
+from .checks.audit import table, uncompared
+from .checks.broker_rights import allow_cluster_action, checking_denials, with_authorizer
+from .checks.model import Model, Violation
+from .faults.features import AUTHORIZER, features_of
+from .simulator.cluster import simulate
+from .simulator.trace import Trace
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-    from .audit import Expected
-    from .cluster import Node, SimCluster
-    from .faults import Fault
-    from .model import Counts
+    from .checks.audit import Expected
+    from .checks.model import Counts
+    from .faults.drawn import Fault
+    from .simulator.cluster import Node, SimCluster
 
 StormT = TypeVar("StormT", bound="Storm")
 
@@ -227,13 +227,13 @@ def _seed(text: str) -> int:
 
 def main() -> int:
     """Run the simulations, and return 0 if none fails."""
-    from .aimed_storm import AimedStorm
-    from .consumer_storm import ConsumerStorm
-    from .long_storm import LongStorm
-    from .quorum_storm import QuorumStorm
-    from .record_storm import RecordStorm
-    from .share_storm import ShareStorm
-    from .streams_storm import StreamsStorm
+    from .storms.aimed_storm import AimedStorm
+    from .storms.consumer_storm import ConsumerStorm
+    from .storms.long_storm import LongStorm
+    from .storms.quorum_storm import QuorumStorm
+    from .storms.record_storm import RecordStorm
+    from .storms.share_storm import ShareStorm
+    from .storms.streams_storm import StreamsStorm
 
     parser = argparse.ArgumentParser(prog="python -m tests.sim.storm", description=__doc__)
     parser.formatter_class = argparse.RawDescriptionHelpFormatter

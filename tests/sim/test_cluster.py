@@ -20,10 +20,10 @@ from kbroker.client.records.reading import (
     offsets_for,
 )
 
-from .cluster import NODE_WAIT_S, PORT, simulate
-from .hosts import WINDOW_BYTES
-from .process import Process
-from .trace import Trace
+from .simulator.cluster import NODE_WAIT_S, PORT, simulate
+from .simulator.hosts import WINDOW_BYTES
+from .simulator.process import Process
+from .simulator.trace import Trace
 from .twice import difference
 
 if TYPE_CHECKING:
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 
     from kbroker.client.cluster import Cluster
 
-    from .cluster import SimCluster
+    from .simulator.cluster import SimCluster
 
 SYNCED = {"log.flush.interval.messages": "1"}
 

@@ -10,13 +10,13 @@ import trio
 from kbroker.client.admin.topics import create_topic
 from kbroker.client.records.producer import Producer
 
-from .cluster import DATA, SimCluster, simulate
-from .damage import Damages
-from .long_storm import _Life
-from .model import Model
-from .replicas import Replicas
-from .stored import HEADER_BYTES
-from .world import World
+from .checks.model import Model
+from .checks.replicas import Replicas
+from .checks.stored import HEADER_BYTES
+from .faults.damage import Damages
+from .simulator.cluster import DATA, SimCluster, simulate
+from .simulator.world import World
+from .storms.long_storm import _Life
 
 FIRST_SEGMENT = f"{DATA}/t-0/{0:020}.log"
 COMPACTED = {"cleanup.policy": "compact", "internal.segment.bytes": "100"}  # a batch per segment

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from .features import FULL_DISK
-from .long_storm import LongStorm
+from .faults.features import FULL_DISK
+from .storms.long_storm import LongStorm
 
 
 def test_twenty_seeds_draw_every_combination_of_features() -> None:

@@ -13,11 +13,11 @@ from kbroker.storage.log_config import LogConfig
 from tests.kbroker.broker.broker_parts import NOW_MS, Isrs, new_directory
 from tests.kbroker.broker.handlers.data_path import partition_state
 
-from .cluster import SimCluster
-from .disk import SimDisk
-from .history import History
-from .model import Model, Violation
-from .world import World
+from .checks.history import History
+from .checks.model import Model, Violation
+from .simulator.cluster import SimCluster
+from .simulator.disk import SimDisk
+from .simulator.world import World
 
 COMMIT = None
 TWO = {"replicas": [1, 2], "isr": [1, 2], "elr": []}

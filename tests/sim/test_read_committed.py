@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from .read_committed import markers_of, misread, skipped
-from .stored import ABORT_KEY, Record
+from .checks.read_committed import markers_of, misread, skipped
+from .checks.stored import ABORT_KEY, Record
 
 PRODUCER = 7
 LOG = [

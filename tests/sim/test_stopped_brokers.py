@@ -10,10 +10,10 @@ import trio
 from kbroker.broker.node.broker import Broker
 from kbroker.storage.errors import DiskError, DiskFull
 
-from .cluster import DATA, NOTICE_S, simulate
+from .simulator.cluster import DATA, NOTICE_S, simulate
 
 if TYPE_CHECKING:
-    from .cluster import SimCluster
+    from .simulator.cluster import SimCluster
 
 # Whether the disk gets space again, another reason for the stop, and whether it is excused
 CASES = {

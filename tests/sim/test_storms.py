@@ -20,18 +20,18 @@ import pytest
 
 from kbroker.storage.log.unified_log import Log
 
-from .aimed_storm import AimedStorm
-from .audit import table, uncompared
-from .consumer_storm import ConsumerStorm
-from .faults import Fault, overloads_of
-from .features import FULL_DISK
-from .long_storm import LongStorm
-from .model import Model, Violation
-from .quorum_storm import QuorumStorm
-from .record_storm import RecordStorm
-from .share_storm import ShareStorm
+from .checks.audit import table, uncompared
+from .checks.model import Model, Violation
+from .faults.drawn import Fault, overloads_of
+from .faults.features import FULL_DISK
 from .storm import AUDITED_SEEDS, SEEDS, failure, shrunk
-from .streams_storm import StreamsStorm
+from .storms.aimed_storm import AimedStorm
+from .storms.consumer_storm import ConsumerStorm
+from .storms.long_storm import LongStorm
+from .storms.quorum_storm import QuorumStorm
+from .storms.record_storm import RecordStorm
+from .storms.share_storm import ShareStorm
+from .storms.streams_storm import StreamsStorm
 
 if TYPE_CHECKING:
     from collections.abc import Callable

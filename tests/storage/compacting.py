@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Generator
 
     from kbroker.storage.log.unified_log import Log
-    from tests.sim.disk import SimDisk
+    from tests.sim.simulator.disk import SimDisk
 
 HOUR_MS = 3_600_000
 

@@ -4,7 +4,7 @@ from contextlib import suppress
 from itertools import count
 from random import Random
 
-from tests.sim.disk import PowerLoss
+from tests.sim.simulator.disk import PowerLoss
 
 
 class Unlucky(Random):

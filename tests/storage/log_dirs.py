@@ -12,7 +12,7 @@ from tests.storage.logs import NOW_MS, SMALL, batch_of
 
 if TYPE_CHECKING:
     from kbroker.storage.log_dir.log_dir import LogDir
-    from tests.sim.disk import SimDisk
+    from tests.sim.simulator.disk import SimDisk
 
 ID = bytes(range(16))
 OTHER_ID = bytes(range(1, 17))

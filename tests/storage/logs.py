@@ -15,7 +15,7 @@ from kbroker.storage.log_config import LogConfig
 from kbroker.storage.record.batch import BatchHeader, Record, set_base_offset
 from kbroker.storage.record.builder import NewRecord, build_batch, build_marker
 from kbroker.storage.record.compression import Codec
-from tests.sim.disk import SimDisk
+from tests.sim.simulator.disk import SimDisk
 
 if TYPE_CHECKING:
     from kbroker.storage.disk.interface import Disk

@@ -1,8 +1,8 @@
 """The interface to the network: byte transports and listeners.
 
 A `Transport` never buffers. Its `*_nowait` calls do what the operating system can do at once and
-raise `BlockingIOError` otherwise; its `wait_*` calls wait. `tests/sim/network.py` implements it in
-memory.
+raise `BlockingIOError` otherwise; its `wait_*` calls wait. `tests/sim/simulator/network.py`
+implements it in memory.
 """
 
 from __future__ import annotations

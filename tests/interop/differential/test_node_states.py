@@ -28,7 +28,7 @@ from kbroker.wire.messages.describe_log_dirs import DescribeLogDirsRequest
 from tests.interop.quorum.node_requests import listed_brokers
 from tests.interop.quorum.nodes import BROKER, CONTROLLER, ONE_REPLICA, nodes, started
 from tests.kbroker.broker.node.fencing import fence_together
-from tests.sim.broker import Caller
+from tests.sim.simulator.broker import Caller
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Mapping, Sequence

@@ -16,7 +16,7 @@ from kbroker.wire.messages.describe_quorum import (
 from kbroker.wire.messages.metadata import MetadataResponse
 
 if TYPE_CHECKING:
-    from tests.sim.broker import Client
+    from tests.sim.simulator.broker import Client
 
 
 def one(value: bytes, producer: tuple[int, int, int] = (-1, -1, -1)) -> bytes:

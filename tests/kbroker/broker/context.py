@@ -20,13 +20,13 @@ from kbroker.wire.messages.describe_producers import (
 from kbroker.wire.messages.list_offsets import (
     ListOffsetsResponse,
 )
-from tests.sim.broker import DATA
+from tests.sim.simulator.broker import DATA
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
     from kbroker.wire.errors import ErrorCode
-    from tests.sim.broker import Client, Machine
+    from tests.sim.simulator.broker import Client, Machine
 
 NOW_MS = 1_700_000_000_000
 TOPIC = "t"

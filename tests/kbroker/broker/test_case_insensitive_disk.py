@@ -16,8 +16,8 @@ from kbroker.wire.messages.create_topics import (
     CreateTopicsResponse,
 )
 from tests.kbroker.broker.broker_requests import metadata, one, values
-from tests.sim.broker import Machine
-from tests.sim.disk import SimDisk
+from tests.sim.simulator.broker import Machine
+from tests.sim.simulator.disk import SimDisk
 from tests.storage.log_dirs import ID, OTHER_ID, start
 from tests.storage.logs import NOW_MS, SMALL, fill
 

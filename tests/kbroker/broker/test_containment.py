@@ -18,8 +18,8 @@ from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindC
 from kbroker.wire.messages.offset_commit import OffsetCommitResponse
 from kbroker.wire.messages.offset_fetch import OffsetFetchResponse
 from tests.kbroker.security.authentication import secured_broker
-from tests.sim.broker import Client, ConnectionEnded, Machine
-from tests.sim.cluster import simulate
+from tests.sim.simulator.broker import Client, ConnectionEnded, Machine
+from tests.sim.simulator.cluster import simulate
 
 from .broker_requests import one
 from .context import TrioClock, pass_time

@@ -16,7 +16,7 @@ from kbroker.wire.messages.list_offsets import (
 from kbroker.wire.messages.produce import (
     ProduceResponse,
 )
-from tests.sim.broker import Machine
+from tests.sim.simulator.broker import Machine
 
 from .context import COMPACTED, NOW_MS, SETTINGS, TrioClock, pass_time
 

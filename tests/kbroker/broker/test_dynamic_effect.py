@@ -31,7 +31,7 @@ from kbroker.wire.messages.incremental_alter_configs import (
     IncrementalAlterConfigsResponse,
 )
 from tests.kbroker.broker.context import Case, first_offset, producers
-from tests.sim.broker import Client, ConnectionEnded, Machine
+from tests.sim.simulator.broker import Client, ConnectionEnded, Machine
 
 from .context import (
     COMPACTED,

@@ -62,8 +62,8 @@ from kbroker.wire.messages.offset_fetch import (
     OffsetFetchResponse,
 )
 from tests.kbroker.broker.context import Case, first_offset, producers
-from tests.sim.broker import DATA, Client, ConnectionEnded, Machine
-from tests.sim.disk import simulated_path
+from tests.sim.simulator.broker import DATA, Client, ConnectionEnded, Machine
+from tests.sim.simulator.disk import simulated_path
 
 from .broker_requests import metadata
 from .context import COMPACTED, SETTINGS, TOPIC, Context, TrioClock, pass_time, records_left

@@ -26,7 +26,7 @@ from kbroker.wire.messages.delete_topics import (
     DeleteTopicsResponse,
     DeleteTopicState,
 )
-from tests.sim.broker import Client, Machine
+from tests.sim.simulator.broker import Client, Machine
 from tests.storage.logs import batch_of
 
 if TYPE_CHECKING:

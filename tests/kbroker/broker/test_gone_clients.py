@@ -26,7 +26,7 @@ from kbroker.wire.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
 from kbroker.wire.messages.join_group import JoinGroupRequest, JoinGroupResponse
 from kbroker.wire.messages.leave_group import LeaveGroupRequest, MemberIdentity
 from kbroker.wire.messages.sync_group import SyncGroupRequest, SyncGroupResponse
-from tests.sim.broker import Client, Machine
+from tests.sim.simulator.broker import Client, Machine
 
 from .broker_requests import one
 from .coordinators.shards import GROUP, join_request, sync_request

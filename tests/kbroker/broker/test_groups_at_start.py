@@ -29,8 +29,8 @@ from kbroker.wire.messages.offset_fetch import (
     OffsetFetchRequestTopics,
     OffsetFetchResponse,
 )
-from tests.sim.broker import Client, Machine
-from tests.sim.clock import TickingClock
+from tests.sim.simulator.broker import Client, Machine
+from tests.sim.simulator.clock import TickingClock
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

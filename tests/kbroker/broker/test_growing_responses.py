@@ -38,7 +38,7 @@ from tests.kbroker.broker.broker_parts import connection
 from tests.kbroker.broker.cluster_image import ClusterImage, topic_id
 from tests.kbroker.broker.coordinators.group.streams.streams_group import join_request
 from tests.kbroker.broker.turn_probe import at_each_turn
-from tests.sim.broker import Machine
+from tests.sim.simulator.broker import Machine
 
 SIZE = 3 * ENTRIES_A_STEP
 SETTINGS = {

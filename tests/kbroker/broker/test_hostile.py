@@ -27,16 +27,16 @@ from kbroker.wire.messages.join_group import JoinGroupRequest
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
 from kbroker.wire.messages.produce import ProduceRequest
 from tests.kbroker.broker.hostile_requests import Hostile
-from tests.sim.broker import Machine
-from tests.sim.clock import patient_clock
+from tests.sim.simulator.broker import Machine
+from tests.sim.simulator.clock import patient_clock
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Iterator
 
     from kbroker.broker.requests.api import Api
     from kbroker.wire.message import Message
-    from tests.sim.clock import BusyThreads
-    from tests.sim.network import MemoryStream
+    from tests.sim.simulator.clock import BusyThreads
+    from tests.sim.simulator.network import MemoryStream
 
 SEEDS = int(os.environ.get("KBROKER_HOSTILE_SEEDS", "10"))
 REQUESTS = 300

@@ -17,10 +17,10 @@ from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.fetch import FetchPartition, FetchRequest, FetchResponse, FetchTopic
 from tests.kbroker.broker.broker_parts import WallClock
 from tests.kbroker.broker.log_dirs.two_dirs import create
-from tests.sim.broker import DATA, Machine
+from tests.sim.simulator.broker import DATA, Machine
 
 if TYPE_CHECKING:
-    from tests.sim.broker import Client
+    from tests.sim.simulator.broker import Client
 
 PARTITIONS = 12
 NOW_MS = 1_700_000_000_000

@@ -33,7 +33,7 @@ from kbroker.wire.messages.offset_fetch import (
     OffsetFetchResponse,
 )
 from tests.kbroker.broker.log_dirs.two_dirs import OTHER, TwoDirs
-from tests.sim.broker import DATA, Machine
+from tests.sim.simulator.broker import DATA, Machine
 from tests.storage.old_segments import BATCHES, END, RECORDS, SEGMENTS, STAMP
 
 if TYPE_CHECKING:

@@ -22,8 +22,8 @@ from tests.kbroker.broker.handlers.data_path import DataPath, batch
 from tests.kbroker.broker.node.several import brokers_of
 from tests.kbroker.security.authorization.authorizing_broker import set_quota
 from tests.kit.messages import error_codes, filled
-from tests.sim.broker import Client, ConnectionEnded, Machine
-from tests.sim.cluster import simulate
+from tests.sim.simulator.broker import Client, ConnectionEnded, Machine
+from tests.sim.simulator.cluster import simulate
 
 AS_3_9 = {"kbroker.release": "3.9", "offsets.topic.num.partitions": "1"}
 REMOVED = [

@@ -20,7 +20,7 @@ from kbroker.broker.node.settings import BrokerSettings
 from kbroker.config import BrokerConfig
 from kbroker.config.parsers.topic_spec import TopicSpec
 from tests.kit.signals import IS_WINDOWS, needs_posix
-from tests.sim.broker import DATA, Machine
+from tests.sim.simulator.broker import DATA, Machine
 
 from .real_start import LISTENER, start
 

@@ -23,7 +23,7 @@ from kbroker.wire.messages.get_telemetry_subscriptions import (
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
 from kbroker.wire.messages.push_telemetry import PushTelemetryRequest, PushTelemetryResponse
 from kbroker.wire.records.config_record import ConfigRecord
-from tests.sim.broker import Client, Machine
+from tests.sim.simulator.broker import Client, Machine
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

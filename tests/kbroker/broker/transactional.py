@@ -30,7 +30,7 @@ from kbroker.wire.messages.produce import (
 )
 
 if TYPE_CHECKING:
-    from tests.sim.broker import Caller
+    from tests.sim.simulator.broker import Caller
 
 EXPLICIT = BUMPING_END_VERSION - 1  # the last EndTxn of transaction.version 1
 

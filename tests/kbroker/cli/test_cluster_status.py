@@ -24,13 +24,13 @@ from kbroker.wire.messages.alter_partition_reassignments import (
 )
 from tests.kbroker.broker.node.replicated import TOPIC, create, in_sync, led, others, produce
 from tests.kbroker.broker.node.several import NODES, few_logs, settings
-from tests.sim.cluster import HERE, simulate
+from tests.sim.simulator.cluster import HERE, simulate
 
 from .status_report import status
 
 if TYPE_CHECKING:
     from kbroker.client.cluster import Cluster
-    from tests.sim.cluster import SimCluster
+    from tests.sim.simulator.cluster import SimCluster
 
 LIMIT_S = 100.0
 

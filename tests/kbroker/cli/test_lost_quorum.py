@@ -13,7 +13,7 @@ from kbroker.client.records.producer import Producer
 from kbroker.wire.errors import ErrorCode
 from tests.kbroker.broker.node.replicated import TOPIC, create
 from tests.kbroker.broker.node.several import NODES, settings
-from tests.sim.cluster import simulate
+from tests.sim.simulator.cluster import simulate
 
 from .status_report import status
 

@@ -14,11 +14,11 @@ from kbroker.client.admin.groups import committed_offsets
 from kbroker.client.admin.topics import add_partitions
 from tests.kbroker.broker.node.replicated import TOPIC, create_on, led, produce
 from tests.kbroker.broker.node.several import NODES, settings
-from tests.sim.cluster import simulate
+from tests.sim.simulator.cluster import simulate
 
 if TYPE_CHECKING:
     from kbroker.client.cluster import Cluster
-    from tests.sim.cluster import SimCluster
+    from tests.sim.simulator.cluster import SimCluster
 
 LIMIT_S = 200.0
 

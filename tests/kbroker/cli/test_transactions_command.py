@@ -10,7 +10,7 @@ import trio
 from kbroker.common.network.transport import open_stream
 from kbroker.wire.errors import ErrorCode
 from tests.kbroker.broker.transactional import Producer
-from tests.sim.broker import Caller
+from tests.sim.simulator.broker import Caller
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable

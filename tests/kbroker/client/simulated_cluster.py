@@ -6,13 +6,13 @@ from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING
 
 from kbroker.client.cluster import Cluster, connect
-from tests.sim.broker import Machine
+from tests.sim.simulator.broker import Machine
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Mapping
 
     from kbroker.config.parsers.topic_spec import TopicSpec
-    from tests.sim.network import MemoryStream
+    from tests.sim.simulator.network import MemoryStream
 
 ADDRESS = ("broker", 9092)
 

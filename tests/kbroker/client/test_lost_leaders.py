@@ -33,12 +33,12 @@ from tests.kbroker.broker.node.replicated import (
     reassign,
 )
 from tests.kbroker.broker.node.several import NODES, few_logs, settings
-from tests.sim.cluster import DATA, HERE, simulate
+from tests.sim.simulator.cluster import DATA, HERE, simulate
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
-    from tests.sim.cluster import SimCluster
+    from tests.sim.simulator.cluster import SimCluster
 
 LIMIT_S = 100.0
 

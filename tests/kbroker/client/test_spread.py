@@ -37,14 +37,14 @@ from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.storage.record.compression import Codec
 from kbroker.wire.codes import ConfigOperation, ResourceType
 from tests.kbroker.broker.context import COMPACTED, NOW_MS, SETTINGS, TrioClock, pass_time
-from tests.sim.broker import Machine
+from tests.sim.simulator.broker import Machine
 
 from .simulated_cluster import ADDRESS, cluster_of
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator
 
-    from tests.sim.network import MemoryStream
+    from tests.sim.simulator.network import MemoryStream
 
 KEEP = {"retention.ms": "-1"}
 SOURCE = TopicSpec("orders", 3, KEEP)

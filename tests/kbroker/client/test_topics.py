@@ -12,8 +12,8 @@ from kbroker.client.admin.topics import CreatedTopic, create_topic, delete_recor
 from kbroker.client.errors import BrokerError, ClientError
 from kbroker.config.parsers.topic_spec import TopicSpec
 from kbroker.wire.codes import ConfigSource, ResourceType
-from tests.sim.broker import DATA
-from tests.sim.disk import reported_path
+from tests.sim.simulator.broker import DATA
+from tests.sim.simulator.disk import reported_path
 
 from .simulated_cluster import cluster_of
 

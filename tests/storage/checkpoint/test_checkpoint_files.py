@@ -25,7 +25,7 @@ from kbroker.storage.checkpoint.checkpoint_files import (
     write_partition_metadata,
 )
 from kbroker.storage.errors import CorruptFile
-from tests.sim.disk import SimDisk
+from tests.sim.simulator.disk import SimDisk
 
 PATH = "/data/recovery-point-offset-checkpoint"
 DIRECTORY_ID = parse_uuid("LsWd_gPjWXDl3Pn7HgFj3Q")

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from kbroker.storage.checkpoint.leader_epoch_cache import LeaderEpochCache
 from kbroker.storage.errors import CorruptFile, DiskError
-from tests.sim.disk import SimDisk
+from tests.sim.simulator.disk import SimDisk
 
 PATH = "/log/leader-epoch-checkpoint"
 

@@ -36,7 +36,7 @@ from kbroker.storage.record.any_format import header_of, records
 from kbroker.storage.record.batch import BatchHeader, Record
 from kbroker.storage.record.builder import NewRecord, build_batch, build_marker
 from kbroker.storage.record.compression import Codec
-from tests.sim.disk import PowerLoss
+from tests.sim.simulator.disk import PowerLoss
 from tests.storage.compacting import COMPACT, HOUR_MS, clean, finish, left
 from tests.storage.logs import NOW_MS, append, append_batch, new_disk, open_at
 
@@ -44,7 +44,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Generator, Iterator
 
     from kbroker.storage.log.unified_log import Log
-    from tests.sim.disk import SimDisk
+    from tests.sim.simulator.disk import SimDisk
 
 SEEDS = int(os.environ.get("KBROKER_CLEANING_SEEDS", "60"))
 Value = tuple[int, bytes | None]  # offset, value

@@ -16,7 +16,7 @@ from kbroker.storage.disk.os_disk import OsDisk, OsFile, PlainDisk
 from kbroker.storage.errors import DiskError, DiskFull, LogDirLocked, OutOfDescriptors
 from kbroker.system import files
 from tests.kit.open_files import open_descriptors
-from tests.sim.disk import SimDisk
+from tests.sim.simulator.disk import SimDisk
 
 if sys.platform != "win32":
     import fcntl

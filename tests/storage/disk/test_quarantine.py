@@ -24,7 +24,7 @@ from kbroker.storage.errors import DiskError, DiskFull, UnknownFormat
 from kbroker.storage.log.lifecycle import close
 from kbroker.storage.log.truncation import increment_log_start_offset, truncate_to
 from kbroker.storage.log_dir.startup import open_log_dir
-from tests.sim.disk import PowerLoss
+from tests.sim.simulator.disk import PowerLoss
 from tests.storage.logs import (
     DIRECTORY,
     NOW_MS,
@@ -38,7 +38,7 @@ from tests.storage.logs import (
 )
 
 if TYPE_CHECKING:
-    from tests.sim.disk import SimDisk
+    from tests.sim.simulator.disk import SimDisk
 
 ONE = len(batch_of())
 PAIRS = replace(SMALL, segment_bytes=2 * ONE)

@@ -8,7 +8,7 @@ import pytest
 
 from kbroker.storage.disk.reserved_space import RESERVE_BYTES, RESERVE_FILE, Reserve
 from kbroker.storage.errors import DiskFull, OutOfDescriptors
-from tests.sim.disk import SimDisk
+from tests.sim.simulator.disk import SimDisk
 
 PATH = f"/{RESERVE_FILE}"
 

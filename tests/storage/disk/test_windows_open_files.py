@@ -14,8 +14,8 @@ from kbroker.storage.disk.windows_open_files import OpenFiles, Reopening
 from kbroker.storage.errors import DiskError, DiskFull, FileHeld, LogDirLocked
 from kbroker.storage.log.retention import delete_old_segments
 from kbroker.system.files.errors import HELD_S_MAX
-from tests.sim.disk import PosixDisk, PowerLoss, WindowsDisk
-from tests.sim.windows_rules import WindowsRules
+from tests.sim.simulator.disk import PosixDisk, PowerLoss, WindowsDisk
+from tests.sim.simulator.windows_rules import WindowsRules
 from tests.storage.compacting import COMPACT, clean
 from tests.storage.log_dirs import ID, PAIRS, start
 from tests.storage.logs import NOW_MS, SMALL, append, check_whole, fill, open_at

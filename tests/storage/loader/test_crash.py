@@ -31,7 +31,7 @@ from kbroker.storage.log_config import LogConfig
 from kbroker.storage.log_dir.startup import open_log_dir
 from kbroker.storage.record.batch import BatchHeader
 from kbroker.storage.record.builder import NewRecord, build_batch
-from tests.sim.disk import PowerLoss, SimDisk
+from tests.sim.simulator.disk import PowerLoss, SimDisk
 from tests.storage.logs import append_batch
 
 if TYPE_CHECKING:

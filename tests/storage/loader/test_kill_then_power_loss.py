@@ -9,7 +9,7 @@ from kbroker.storage.log.flush import flush
 from kbroker.storage.log.lifecycle import delete
 from kbroker.storage.log.retention import delete_old_segments, retention
 from kbroker.storage.log.truncation import increment_log_start_offset, truncate_to
-from tests.sim.disk import SimDisk
+from tests.sim.simulator.disk import SimDisk
 from tests.storage.kills import kill_at_each_call, lose_all_unsynced
 from tests.storage.log_dirs import ID, OTHER_ID, PAIRS, start
 from tests.storage.logs import NOW_MS, append, base_offsets

@@ -16,7 +16,7 @@ from kbroker.storage import file_names
 from kbroker.storage.checkpoint.checkpoint_files import PARTITION_METADATA, read_partition_metadata
 from kbroker.storage.errors import DiskError
 from kbroker.storage.log.flush import flush
-from tests.sim.disk import PowerLoss
+from tests.sim.simulator.disk import PowerLoss
 from tests.storage.log_dirs import ID, PAIRS, start
 from tests.storage.logs import DIRECTORY, NOW_MS, append, check_whole, new_disk
 

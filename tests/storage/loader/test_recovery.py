@@ -38,7 +38,7 @@ from tests.storage.logs import (
 )
 
 if TYPE_CHECKING:
-    from tests.sim.disk import SimDisk
+    from tests.sim.simulator.disk import SimDisk
 
 ONE = len(batch_of())
 PAIRS = replace(SMALL, segment_bytes=2 * ONE)

@@ -15,7 +15,7 @@ from kbroker.storage.disk.os_disk import OsDisk
 from kbroker.storage.errors import DiskError
 from kbroker.storage.log.flush import flush
 from tests.kbroker.broker.broker_parts import WallClock
-from tests.sim.disk import PowerLoss
+from tests.sim.simulator.disk import PowerLoss
 from tests.storage.log_dirs import ID, PAIRS, start
 from tests.storage.logs import NOW_MS, append, check_whole, new_disk
 

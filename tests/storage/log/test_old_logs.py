@@ -38,7 +38,7 @@ from tests.storage.old_segments import (
 if TYPE_CHECKING:
     from kbroker.storage.log.unified_log import Log
     from kbroker.storage.record.record import Record
-    from tests.sim.disk import SimDisk
+    from tests.sim.simulator.disk import SimDisk
 
 FOREVER = replace(SMALL, retention_ms=-1)
 INDEXES = (file_names.OFFSET_INDEX, file_names.TIME_INDEX)

@@ -23,7 +23,7 @@ from kbroker.storage.log.truncation import (
     truncation,
 )
 from kbroker.storage.record.batch import BatchHeader
-from tests.sim.disk import PowerLoss
+from tests.sim.simulator.disk import PowerLoss
 from tests.storage.log_dirs import start
 from tests.storage.logs import (
     DIRECTORY,

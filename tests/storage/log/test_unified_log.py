@@ -32,7 +32,7 @@ from kbroker.storage.record.batch import BatchHeader, records, set_base_offset
 from kbroker.storage.record.compression import Codec
 from kbroker.storage.segment.batch_scan import SCAN_BYTES
 from kbroker.storage.segment.transaction_index import AbortedTransaction
-from tests.sim.disk import SimDisk, SimFile, WindowsDisk
+from tests.sim.simulator.disk import SimDisk, SimFile, WindowsDisk
 from tests.storage.logs import (
     DIRECTORY,
     NOW_MS,

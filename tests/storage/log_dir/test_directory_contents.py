@@ -9,7 +9,7 @@ import pytest
 
 from kbroker.storage.checkpoint.checkpoint_files import META_PROPERTIES
 from kbroker.storage.log_dir.directory_contents import ForeignLogDir, check_contents
-from tests.sim.disk import SimDisk
+from tests.sim.simulator.disk import SimDisk
 
 # Name, whether it is a directory, whether a new one may hold it, whether one in use may.
 NAMES = [

@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from kbroker.storage.log_dir.log_dir import LogDir
-    from tests.sim.disk import SimDisk
+    from tests.sim.simulator.disk import SimDisk
 
 
 def test_a_damaged_recovery_point_checkpoint_is_ignored() -> None:

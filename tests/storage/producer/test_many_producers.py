@@ -9,7 +9,7 @@ from kbroker.storage.producer.append_checks import ProducerAppendInfo
 from kbroker.storage.producer.snapshot import ENTRY, SnapshotEntry
 from kbroker.storage.producer.state import CHECKED_A_STEP, ProducerState
 from kbroker.storage.producer.state_entry import ProducerStateEntry
-from tests.sim.disk import SimDisk
+from tests.sim.simulator.disk import SimDisk
 
 EXPIRATION_MS = 1000
 CHANGED_MAX = 4

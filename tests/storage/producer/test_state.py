@@ -35,7 +35,7 @@ from kbroker.storage.record.batch import (
     increment_sequence,
 )
 from kbroker.storage.record.builder import NewRecord, build_batch
-from tests.sim.disk import SimDisk
+from tests.sim.simulator.disk import SimDisk
 
 INT32_MAX = 2**31 - 1
 EXPIRATION_MS = 1000

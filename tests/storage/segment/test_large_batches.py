@@ -7,7 +7,7 @@ from random import Random
 
 import pytest
 
-from tests.sim.disk import SimFile
+from tests.sim.simulator.disk import SimFile
 from tests.storage.logs import NOW_MS, SMALL, append_batch, batch_of, new_disk, open_at
 
 

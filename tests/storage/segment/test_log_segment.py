@@ -15,7 +15,7 @@ from kbroker.storage.segment.log_segment import LogSegment
 from tests.storage.logs import NOW_MS, batch_of, new_disk
 
 if TYPE_CHECKING:
-    from tests.sim.disk import SimDisk
+    from tests.sim.simulator.disk import SimDisk
 
 CONFIG = LogConfig(index_interval_bytes=300, segment_index_bytes=4096, segment_bytes=10_000)
 LARGE = 400  # records of a batch that exceeds walk.SCAN_BYTES

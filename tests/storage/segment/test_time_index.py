@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from kbroker.storage.errors import DiskFull
 from kbroker.storage.segment.time_index import TimeIndex
-from tests.sim.disk import SimDisk, WindowsDisk
+from tests.sim.simulator.disk import SimDisk, WindowsDisk
 from tests.storage.logs import new_disk
 
 PATH = "/data/00000000000000000100.timeindex"

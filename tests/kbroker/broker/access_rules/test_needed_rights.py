@@ -22,8 +22,8 @@ from tests.kbroker.security.authorization.authorizing_broker import (
 )
 from tests.kbroker.security.authorization.separate_controller import settings
 from tests.kit.messages import error_codes, filled
-from tests.sim.broker import Client, ConnectionEnded, Machine
-from tests.sim.cluster import simulate
+from tests.sim.simulator.broker import Client, ConnectionEnded, Machine
+from tests.sim.simulator.cluster import simulate
 
 from .needed_rights import OF_A_BROKER, OF_A_CONTROLLER
 

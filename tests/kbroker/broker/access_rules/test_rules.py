@@ -52,7 +52,7 @@ from tests.kbroker.security.authorization.authorizing_broker import (
     running,
     set_quota,
 )
-from tests.sim.broker import DATA, ConnectionEnded, Machine
+from tests.sim.simulator.broker import DATA, ConnectionEnded, Machine
 
 # Each Produce then waits for a flush, as it would for the replicas of a cluster.
 FLUSHING = {"log.flush.interval.messages": "1"}

@@ -38,7 +38,7 @@ from kbroker.wire.messages.offset_fetch import OffsetFetchRequestGroup, OffsetFe
 from kbroker.wire.records.partition_record import PartitionRecord
 from kbroker.wire.records.topic_record import TopicRecord
 from tests.kbroker.broker.context import NOW_MS, TrioClock
-from tests.sim.disk import SimDisk
+from tests.sim.simulator.disk import SimDisk
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

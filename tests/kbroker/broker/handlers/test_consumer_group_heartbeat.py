@@ -26,7 +26,7 @@ from kbroker.wire.messages.update_features import (
     UpdateFeaturesResponse,
 )
 from tests.kbroker.broker.context import TrioClock
-from tests.sim.broker import Machine
+from tests.sim.simulator.broker import Machine
 
 SAFE_DOWNGRADE = 2
 

@@ -20,7 +20,7 @@ from kbroker.wire.messages.describe_log_dirs import (
 )
 from tests.kbroker.broker.broker_parts import NOW_MS, Isrs, connection, new_directory, new_services
 from tests.kbroker.broker.cluster_image import ClusterImage
-from tests.sim.disk import SimDisk, reported_path
+from tests.sim.simulator.disk import SimDisk, reported_path
 
 from .data_path import batch, partition_state
 

@@ -19,7 +19,7 @@ from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.fetch import ForgottenTopic
 from tests.kbroker.broker.broker_parts import NOW_MS
 from tests.kbroker.broker.cluster_image import NODE_ID, topic_id
-from tests.sim.disk import SimDisk
+from tests.sim.simulator.disk import SimDisk
 
 from .data_path import DataPath, partition_state
 from .fetching import LATEST, content, fill, offsets, only, request, send, wanted

@@ -6,7 +6,7 @@ import pytest
 
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
-from tests.sim.broker import Machine
+from tests.sim.simulator.broker import Machine
 
 
 @pytest.mark.parametrize(

@@ -30,7 +30,7 @@ from kbroker.wire.messages.update_features import (
     UpdateFeaturesResponse,
 )
 from kbroker.wire.uuids import uuid_text
-from tests.sim.broker import DATA, Client, Machine
+from tests.sim.simulator.broker import DATA, Client, Machine
 
 if TYPE_CHECKING:
     from kbroker.wire.message import Message

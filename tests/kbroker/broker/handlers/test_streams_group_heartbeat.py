@@ -16,7 +16,7 @@ from tests.kbroker.broker.coordinators.group.streams.streams_group import (
     stateful,
     tasks,
 )
-from tests.sim.broker import Machine
+from tests.sim.simulator.broker import Machine
 
 SAFE_DOWNGRADE = 2
 

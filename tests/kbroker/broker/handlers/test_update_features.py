@@ -28,7 +28,7 @@ from kbroker.wire.messages.update_features import (
 )
 from kbroker.wire.records.partition_record import PartitionRecord
 from kbroker.wire.records.register_broker_record import RegisterBrokerRecord
-from tests.sim.broker import DATA, Client, Machine
+from tests.sim.simulator.broker import DATA, Client, Machine
 
 MV = "metadata.version"
 LEVELS = levels_of(DEFAULT)

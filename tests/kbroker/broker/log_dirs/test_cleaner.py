@@ -25,11 +25,11 @@ from kbroker.wire.messages.offset_commit import (
 )
 from tests.kbroker.broker.context import COMPACTED, NOW_MS, SETTINGS, TrioClock, pass_time
 from tests.kbroker.broker.partitions.topic_logs import new_topic_logs
-from tests.sim.broker import DATA, Machine
+from tests.sim.simulator.broker import DATA, Machine
 
 if TYPE_CHECKING:
     from kbroker.storage.log_dir.log_dir import LogDir
-    from tests.sim.broker import Client
+    from tests.sim.simulator.broker import Client
 
 EAGER = {**SETTINGS, **COMPACTED, "log.index.size.max.bytes": "4096"}
 CHECKPOINT = f"{DATA}/cleaner-offset-checkpoint"

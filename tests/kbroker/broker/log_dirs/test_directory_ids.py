@@ -30,12 +30,12 @@ from kbroker.wire.messages.update_features import (
     UpdateFeaturesResponse,
 )
 from tests.kbroker.broker.broker_requests import one
-from tests.sim.broker import DATA
+from tests.sim.simulator.broker import DATA
 
 from .two_dirs import OTHER, Admin, TwoDirs, elsewhere
 
 if TYPE_CHECKING:
-    from tests.sim.disk import SimDisk
+    from tests.sim.simulator.disk import SimDisk
 
 METADATA_VERSION_OF_3_9 = 21
 

@@ -13,7 +13,7 @@ from kbroker.compat.kit.waiting import until_async
 from kbroker.config.parsers.topic_spec import TopicSpec
 from kbroker.wire.errors import ErrorCode
 from tests.kbroker.broker.broker_requests import one
-from tests.sim.broker import DATA
+from tests.sim.simulator.broker import DATA
 
 from .two_dirs import OTHER, Admin, TwoDirs, create, is_leaderless, set_rate
 

@@ -21,7 +21,7 @@ from kbroker.storage.log_dir.startup import open_log_dir
 from tests.kbroker.broker.broker_parts import CLUSTER_ID, NOW_MS, NobodyThere, WallClock
 from tests.kbroker.broker.cluster_image import NODE_ID, ClusterImage
 from tests.kbroker.broker.partitions.topic_logs import let_time_pass_until
-from tests.sim.disk import SimDisk, reported_path
+from tests.sim.simulator.disk import SimDisk, reported_path
 
 POLL_S = 5.0  # replica.high.watermark.checkpoint.interval.ms
 

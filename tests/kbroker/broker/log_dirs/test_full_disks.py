@@ -24,7 +24,7 @@ from kbroker.wire.messages.offset_commit import (
 from kbroker.wire.messages.offset_fetch import (
     OffsetFetchResponse,
 )
-from tests.sim.broker import DATA
+from tests.sim.simulator.broker import DATA
 
 from .two_dirs import (
     OTHER,

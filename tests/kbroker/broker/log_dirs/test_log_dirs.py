@@ -9,7 +9,7 @@ from kbroker.config.parsers.topic_spec import TopicSpec
 from kbroker.storage.checkpoint.checkpoint_files import read_meta_properties
 from kbroker.wire.errors import ErrorCode
 from tests.kbroker.broker.broker_requests import one
-from tests.sim.broker import DATA
+from tests.sim.simulator.broker import DATA
 
 from .two_dirs import (
     OTHER,

@@ -40,7 +40,7 @@ from tests.kbroker.broker.partitions.topic_logs import (
     end_transaction,
     let_time_pass_until,
 )
-from tests.sim.disk import SimDisk, SimFile
+from tests.sim.simulator.disk import SimDisk, SimFile
 from tests.storage.logs import assigned, replicate
 
 if TYPE_CHECKING:

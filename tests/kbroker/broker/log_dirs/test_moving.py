@@ -18,8 +18,8 @@ from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
 from tests.kbroker.broker.broker_requests import one
 from tests.kbroker.broker.context import NOW_MS, TrioClock, pass_time
-from tests.sim.broker import DATA, ConnectionEnded
-from tests.sim.disk import PowerLoss
+from tests.sim.simulator.broker import DATA, ConnectionEnded
+from tests.sim.simulator.disk import PowerLoss
 
 from .two_dirs import (
     OTHER,

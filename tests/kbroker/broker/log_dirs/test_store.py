@@ -19,7 +19,7 @@ from kbroker.storage.log_dir.startup import open_log_dir
 from kbroker.wire.codes import ResourceType
 from tests.kbroker.broker.broker_parts import NOW_MS, WallClock, new_directory
 from tests.kbroker.broker.handlers.data_path import batch
-from tests.sim.disk import SimDisk
+from tests.sim.simulator.disk import SimDisk
 from tests.storage.logs import append_batch
 
 COUNT = 5 * LOGS_A_THREAD

@@ -43,8 +43,8 @@ from kbroker.wire.messages.metadata import (
     MetadataResponsePartition,
 )
 from tests.kbroker.broker.broker_requests import one
-from tests.sim.broker import DATA, Machine
-from tests.sim.disk import reported_path, simulated_path
+from tests.sim.simulator.broker import DATA, Machine
+from tests.sim.simulator.disk import reported_path, simulated_path
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Mapping
@@ -52,7 +52,7 @@ if TYPE_CHECKING:
     from kbroker.common.clock import Clock
     from kbroker.config.parsers.topic_spec import TopicSpec
     from kbroker.wire.messages.describe_log_dirs import DescribeLogDirsPartition
-    from tests.sim.broker import Client
+    from tests.sim.simulator.broker import Client
 
 RATE = "replica.alter.log.dirs.io.max.bytes.per.second"
 OTHER = "/other"

@@ -22,7 +22,7 @@ from tests.storage.kills import kill_at_each_call, lose_all_unsynced
 if TYPE_CHECKING:
     from kbroker.broker.metadata_log.log import MetadataLog
     from kbroker.controller.raft.log import ArrivingSnapshot
-    from tests.sim.disk import SimDisk
+    from tests.sim.simulator.disk import SimDisk
 
 METADATA = f"{DATA}/__cluster_metadata-0"
 ONE = VoterSet.of(ReplicaKey(1))

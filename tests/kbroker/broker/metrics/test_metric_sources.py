@@ -14,8 +14,8 @@ from kbroker.config import BrokerConfig
 from kbroker.controller.image.parts import EndpointImage
 from kbroker.storage.errors import DiskError
 from tests.kbroker.broker.cluster_image import ClusterImage
-from tests.sim.broker import Machine
-from tests.sim.disk import reported_path
+from tests.sim.simulator.broker import Machine
+from tests.sim.simulator.disk import reported_path
 
 
 @pytest.mark.parametrize(("node_id", "reports"), [(0, False), (1, False), (2, True), (3, False)])

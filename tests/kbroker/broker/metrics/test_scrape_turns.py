@@ -30,7 +30,7 @@ from kbroker.wire.messages.create_topics import (
 )
 from kbroker.wire.messages.delete_topics import DeleteTopicsRequest, DeleteTopicsResponse
 from tests.kbroker.broker.turn_probe import at_each_turn
-from tests.sim.broker import DATA, Client, Machine
+from tests.sim.simulator.broker import DATA, Client, Machine
 
 
 @asynccontextmanager

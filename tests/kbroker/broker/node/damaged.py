@@ -14,7 +14,7 @@ from kbroker.wire.messages.write_txn_markers import (
     WriteTxnMarkersRequest,
     WriteTxnMarkersResponse,
 )
-from tests.sim.cluster import DATA, simulate
+from tests.sim.simulator.cluster import DATA, simulate
 
 from .replicated import (
     CONTROLLER,

@@ -19,7 +19,7 @@ from kbroker.wire.messages.produce import ProduceResponse
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
-    from tests.sim.broker import Caller
+    from tests.sim.simulator.broker import Caller
 
     Connect = Callable[[int], Awaitable[Caller]]  # to the broker with this id
 

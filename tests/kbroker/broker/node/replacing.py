@@ -5,7 +5,7 @@ import trio
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.add_offsets_to_txn import AddOffsetsToTxnResponse
 from kbroker.wire.messages.add_partitions_to_txn import AddPartitionsToTxnResponse
-from tests.sim.cluster import simulate
+from tests.sim.simulator.cluster import simulate
 
 from .replicated import CONTROLLER, TOPIC, create_on
 from .transacting import LIMIT_S, calling, coordinator, settings

@@ -38,7 +38,7 @@ from kbroker.wire.messages.produce import (
     PartitionProduceResponse,
     ProduceResponse,
 )
-from tests.sim.cluster import DATA, PORT
+from tests.sim.simulator.cluster import DATA, PORT
 
 from .several import NODES, brokers_of
 
@@ -47,7 +47,7 @@ if TYPE_CHECKING:
 
     from kbroker.client.admin.cluster_state import ElectionType
     from kbroker.client.cluster import Partition
-    from tests.sim.cluster import Node, SimCluster
+    from tests.sim.simulator.cluster import Node, SimCluster
 
 ResponseT = TypeVar("ResponseT", bound=Message)
 

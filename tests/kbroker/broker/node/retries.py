@@ -12,9 +12,9 @@ from kbroker.wire.messages.produce import (
     ProduceRequest,
     ProduceResponse,
 )
-from tests.sim.broker import Caller
-from tests.sim.cluster import BEGAN_MS, PORT
-from tests.sim.transactions import TRANSACTION_KEY
+from tests.sim.clients.transactions import TRANSACTION_KEY
+from tests.sim.simulator.broker import Caller
+from tests.sim.simulator.cluster import BEGAN_MS, PORT
 
 from .replicated import TOPIC
 

@@ -10,7 +10,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from kbroker.client.cluster import Cluster
-    from tests.sim.cluster import Node, SimCluster
+    from tests.sim.simulator.cluster import Node, SimCluster
 
 NODES = 3
 

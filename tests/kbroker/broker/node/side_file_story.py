@@ -33,9 +33,9 @@ from kbroker.wire.messages.list_offsets import ListOffsetsResponse
 from kbroker.wire.messages.offset_commit import OffsetCommitResponse
 from kbroker.wire.messages.offset_fetch import OffsetFetchResponse
 from kbroker.wire.messages.produce import ProduceResponse
-from tests.sim.broker import Caller
-from tests.sim.cluster import BEGAN_MS, DATA, PORT, simulate
-from tests.sim.replicas import Replicas
+from tests.sim.checks.replicas import Replicas
+from tests.sim.simulator.broker import Caller
+from tests.sim.simulator.cluster import BEGAN_MS, DATA, PORT, simulate
 
 from . import several
 from .replicated import create_on

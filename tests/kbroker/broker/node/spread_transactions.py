@@ -8,8 +8,8 @@ import trio
 
 from kbroker.wire.errors import ErrorCode
 from tests.kbroker.broker.transactional import EXPLICIT, Producer, read_committed
-from tests.sim.broker import ConnectionEnded
-from tests.sim.cluster import simulate
+from tests.sim.simulator.broker import ConnectionEnded
+from tests.sim.simulator.cluster import simulate
 
 from .replicated import BROKERS, CONTROLLER, TOPIC, create_on, others
 from .transacting import LIMIT_S, NAME, calling, coordinator, settings
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from kbroker.wire.messages.fetch import PartitionData
-    from tests.sim.cluster import SimCluster
+    from tests.sim.simulator.cluster import SimCluster
 
 
 async def led_by_others(cluster: SimCluster, node_id: int) -> dict[int, int]:

@@ -41,8 +41,8 @@ from kbroker.wire.messages.offset_fetch import (
 )
 from tests.kbroker.broker.broker_requests import metadata, metadata_end, one, values
 from tests.kit.private import is_private
-from tests.sim.broker import DATA, Client, ConnectionEnded, Machine
-from tests.sim.disk import PowerLoss
+from tests.sim.simulator.broker import DATA, Client, ConnectionEnded, Machine
+from tests.sim.simulator.disk import PowerLoss
 from tests.storage.kills import lose_all_unsynced
 
 if TYPE_CHECKING:

@@ -4,7 +4,7 @@ import pytest
 import trio
 
 from kbroker.wire.errors import ErrorCode
-from tests.sim.cluster import simulate
+from tests.sim.simulator.cluster import simulate
 
 from .replicated import (
     TOPIC,

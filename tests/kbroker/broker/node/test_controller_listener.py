@@ -22,14 +22,14 @@ from kbroker.wire.messages.describe_log_dirs import DescribeLogDirsRequest
 from kbroker.wire.messages.describe_user_scram_credentials import (
     DescribeUserScramCredentialsRequest,
 )
-from tests.sim.broker import Caller
-from tests.sim.cluster import PORT, simulate
+from tests.sim.simulator.broker import Caller
+from tests.sim.simulator.cluster import PORT, simulate
 
 from .several import brokers_of
 
 if TYPE_CHECKING:
     from kbroker.wire.message import Message
-    from tests.sim.cluster import SimCluster
+    from tests.sim.simulator.cluster import SimCluster
 
 BROKER, CONTROLLER = 1, 2
 

@@ -8,8 +8,8 @@ from kbroker.controller.topic_names import TRANSACTION_STATE
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.delete_records import DeleteRecordsResponse
 from tests.kbroker.broker.transactional import Producer
-from tests.sim.cluster import simulate
-from tests.sim.replicas import Replicas
+from tests.sim.checks.replicas import Replicas
+from tests.sim.simulator.cluster import simulate
 
 from .replicated import CONTROLLER, TOPIC, ask, create_on, in_sync, led, produce
 from .transacting import LIMIT_S, NAME, calling, settings

@@ -17,7 +17,7 @@ from kbroker.wire.messages.describe_topic_partitions import (
     DescribeTopicPartitionsResponse,
     TopicRequest,
 )
-from tests.sim.cluster import simulate
+from tests.sim.simulator.cluster import simulate
 
 from .replicated import (
     LEADER,
@@ -38,7 +38,7 @@ if TYPE_CHECKING:
     from kbroker.wire.messages.describe_topic_partitions import (
         DescribeTopicPartitionsResponsePartition,
     )
-    from tests.sim.cluster import SimCluster
+    from tests.sim.simulator.cluster import SimCluster
 
 BALANCE_S = 20
 UNCLEAN_S = 5

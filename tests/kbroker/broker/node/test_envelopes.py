@@ -20,11 +20,11 @@ from kbroker.wire.messages.envelope import EnvelopeRequest, EnvelopeResponse
 from kbroker.wire.messages.metadata import MetadataRequest
 from tests.kbroker.broker.node.replicated import another
 from tests.kbroker.broker.node.several import NODES, leader, settings
-from tests.sim.cluster import simulate
+from tests.sim.simulator.cluster import simulate
 
 if TYPE_CHECKING:
     from kbroker.wire.message import Message
-    from tests.sim.cluster import Node, SimCluster
+    from tests.sim.simulator.cluster import Node, SimCluster
 
 
 async def send_enveloped(cluster: SimCluster, node: Node, request: Message) -> ErrorCode:

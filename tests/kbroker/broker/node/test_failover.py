@@ -16,7 +16,7 @@ import trio
 
 from kbroker.client.errors import ClientError
 from kbroker.wire.errors import ErrorCode
-from tests.sim.cluster import simulate
+from tests.sim.simulator.cluster import simulate
 
 from .replicated import (
     CONTROLLER,
@@ -40,7 +40,7 @@ from .replicated import (
 from .several import NODES
 
 if TYPE_CHECKING:
-    from tests.sim.cluster import SimCluster
+    from tests.sim.simulator.cluster import SimCluster
 
 SEEDS = range(1, 3)
 SESSION_S = 9.0

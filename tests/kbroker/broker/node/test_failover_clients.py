@@ -9,10 +9,10 @@ import trio
 
 from kbroker.client.admin.cluster_state import ElectionType
 from kbroker.wire.errors import ErrorCode
-from tests.sim.clients import Context, read
-from tests.sim.cluster import simulate
-from tests.sim.model import Model
-from tests.sim.producer import Producer
+from tests.sim.checks.model import Model
+from tests.sim.clients.common import Context, read
+from tests.sim.clients.producer import Producer
+from tests.sim.simulator.cluster import simulate
 
 from .replicated import (
     CONTROLLER,
@@ -32,7 +32,7 @@ from .replicated import (
 from .several import NODES, leader_of, settings
 
 if TYPE_CHECKING:
-    from tests.sim.cluster import SimCluster
+    from tests.sim.simulator.cluster import SimCluster
 
 SEEDS = range(1, 5)
 WHERE = (TOPIC, 0)

@@ -12,7 +12,7 @@ from kbroker.client.admin.topics import create_topic
 from kbroker.config import BrokerConfig
 from kbroker.controller.raft.voters import VoterSet
 from kbroker.wire.uuids import uuid_text
-from tests.sim.cluster import DATA, simulate
+from tests.sim.simulator.cluster import DATA, simulate
 
 from .several import settings
 

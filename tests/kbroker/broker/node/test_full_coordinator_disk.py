@@ -13,7 +13,7 @@ from kbroker.wire.messages.offset_commit import OffsetCommitResponse
 from kbroker.wire.messages.produce import ProduceResponse
 from kbroker.wire.response_errors import error_codes
 from tests.kbroker.broker.log_dirs.two_dirs import BOTH
-from tests.sim.cluster import DATA
+from tests.sim.simulator.cluster import DATA
 
 from .replacing import NEW, OLD, create, replica, run
 from .replicated import TOPIC, create_on

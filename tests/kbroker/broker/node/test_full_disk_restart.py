@@ -11,7 +11,7 @@ from kbroker.config.parsers.topic_spec import TopicSpec
 from kbroker.storage.disk.reserved_space import RESERVE_FILE, RESERVE_INODES
 from kbroker.wire.errors import ErrorCode
 from tests.kbroker.broker.log_dirs.two_dirs import OTHER, Admin, TwoDirs, create
-from tests.sim.broker import DATA
+from tests.sim.simulator.broker import DATA
 
 RESERVE_BYTES = 256 * 1024
 RESERVE = f"{DATA}/{RESERVE_FILE}"

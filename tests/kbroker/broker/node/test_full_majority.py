@@ -9,7 +9,7 @@ from kbroker.broker.node.settings import BrokerSettings
 from kbroker.client.admin import topics
 from kbroker.storage.disk.reserved_space import RESERVE_FILE
 from kbroker.wire.errors import ErrorCode
-from tests.sim.cluster import DATA, simulate
+from tests.sim.simulator.cluster import DATA, simulate
 
 from .replicated import TOPIC, create_on, in_sync, produce
 from .several import NODES, settings, start
@@ -22,7 +22,7 @@ FULL = (2, 3)
 @pytest.fixture(autouse=True)
 def _reserves(monkeypatch):
     with_reserve = partial(BrokerSettings, reserve_bytes=RESERVE_BYTES)
-    monkeypatch.setattr("tests.sim.cluster.BrokerSettings", with_reserve)
+    monkeypatch.setattr("tests.sim.simulator.cluster.BrokerSettings", with_reserve)
 
 
 def run(story, more=None):

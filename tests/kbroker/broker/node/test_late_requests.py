@@ -9,8 +9,8 @@ import pytest
 import trio
 
 from kbroker.wire.api_keys import ApiKey
-from tests.sim.cluster import DATA, PORT, simulate
-from tests.sim.replicas import Replicas
+from tests.sim.checks.replicas import Replicas
+from tests.sim.simulator.cluster import DATA, PORT, simulate
 
 from .replicated import (
     BROKERS,
@@ -28,7 +28,7 @@ from .replicated import (
 from .several import NODES, leader, settings
 
 if TYPE_CHECKING:
-    from tests.sim.cluster import SimCluster
+    from tests.sim.simulator.cluster import SimCluster
 
 LIMIT_S = 300.0
 SESSION_S = 9.0

@@ -15,7 +15,7 @@ from kbroker.controller.topic_names import TRANSACTION_STATE
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages import alter_partition_reassignments as moves
 from tests.kbroker.broker.transactional import EXPLICIT, Producer
-from tests.sim.cluster import simulate
+from tests.sim.simulator.cluster import simulate
 
 from .replicated import CONTROLLER, TOPIC, create_on, produce, reassign
 from .transacting import LIMIT_S, NAME, calling, coordinator, settings

@@ -5,7 +5,7 @@ import trio
 
 from kbroker.client.errors import ClientError
 from kbroker.wire.errors import ErrorCode
-from tests.sim.cluster import SYNC_S, simulate
+from tests.sim.simulator.cluster import SYNC_S, simulate
 
 from .replicated import apart, assert_same, create_on, led, partition, produce, whole
 from .several import settings

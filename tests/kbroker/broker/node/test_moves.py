@@ -10,8 +10,8 @@ import trio
 from kbroker.client.admin import cluster_state, log_dirs, topics
 from kbroker.client.errors import BrokerError
 from kbroker.wire.errors import ErrorCode
-from tests.sim.cluster import DATA, simulate
-from tests.sim.disk import reported_path
+from tests.sim.simulator.cluster import DATA, simulate
+from tests.sim.simulator.disk import reported_path
 
 from .replicated import (
     TOPIC,
@@ -33,7 +33,7 @@ from .several import brokers_of
 if TYPE_CHECKING:
     from kbroker.client.admin.cluster_state import Reassignment
     from kbroker.client.cluster import Cluster
-    from tests.sim.cluster import Node, SimCluster
+    from tests.sim.simulator.cluster import Node, SimCluster
 
 NODES = 5
 DELETED_AFTER_MS = 1000

@@ -34,10 +34,10 @@ from kbroker.wire.messages.sync_group import (
     SyncGroupRequestAssignment,
     SyncGroupResponse,
 )
-from tests.sim.clients import Context, commit_alone, consume
-from tests.sim.cluster import simulate
-from tests.sim.model import Model
-from tests.sim.producer import Producer
+from tests.sim.checks.model import Model
+from tests.sim.clients.common import Context, commit_alone, consume
+from tests.sim.clients.producer import Producer
+from tests.sim.simulator.cluster import simulate
 
 from .replicated import TOPIC, ask, create, others
 from .several import NODES, settings
@@ -45,7 +45,7 @@ from .several import NODES, settings
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
-    from tests.sim.cluster import SimCluster
+    from tests.sim.simulator.cluster import SimCluster
 
 SEEDS = range(1, 4)
 LIMIT_S = 300.0

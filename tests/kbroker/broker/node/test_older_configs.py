@@ -23,7 +23,7 @@ from kbroker.wire.messages.update_features import (
     UpdateFeaturesRequest,
     UpdateFeaturesResponse,
 )
-from tests.sim.broker import DATA, Machine
+from tests.sim.simulator.broker import DATA, Machine
 
 TOPIC, METRICS, GROUP = 2, 16, 32
 OLD = {"kbroker.release": "3.9"}

@@ -15,8 +15,8 @@ from kbroker.controller.releases import release_levels
 from kbroker.wire import frame
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.codes import UpgradeType
-from tests.sim.cluster import simulate
-from tests.sim.process import current
+from tests.sim.simulator.cluster import simulate
+from tests.sim.simulator.process import current
 
 from .several import few_logs, leader, start
 

@@ -19,7 +19,7 @@ from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.end_quorum_epoch import EndQuorumEpochResponse
 from tests.kbroker.client.peer import Peer, api_versions
-from tests.sim.network import MemoryNetwork
+from tests.sim.simulator.network import MemoryNetwork
 
 if TYPE_CHECKING:
     from kbroker.client.connection import Connect

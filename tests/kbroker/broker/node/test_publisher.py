@@ -31,7 +31,7 @@ from kbroker.wire.messages.offset_fetch import (
 from tests.kbroker.broker.cluster_image import NODE_ID, topic_id
 from tests.kbroker.broker.log_dirs.two_dirs import Admin
 from tests.kbroker.broker.partitions.topic_logs import TopicLogs
-from tests.sim.broker import Client, Machine
+from tests.sim.simulator.broker import Client, Machine
 
 
 async def test_groups_are_unloaded_only_when_the_offsets_topic_itself_is_deleted() -> None:

@@ -3,7 +3,7 @@
 import pytest
 import trio
 
-from tests.sim.cluster import simulate
+from tests.sim.simulator.cluster import simulate
 
 from .replicated import apart, create_on, in_sync, partition, produce
 

@@ -28,8 +28,8 @@ from kbroker.wire.messages.broker_registration import (
 )
 from tests.controller.parts import Cluster
 from tests.kbroker.broker.broker_requests import metadata, one
-from tests.sim.broker import Machine
-from tests.sim.disk import SimDisk
+from tests.sim.simulator.broker import Machine
+from tests.sim.simulator.disk import SimDisk
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -6,7 +6,7 @@ import trio
 from kbroker.controller.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
 from kbroker.wire.errors import ErrorCode
 from tests.kbroker.broker.transactional import EXPLICIT, Producer
-from tests.sim.cluster import simulate
+from tests.sim.simulator.cluster import simulate
 
 from .replacing import LEADER, NEW, OLD, add, add_offsets, replace_coordinator, until_done, verify
 from .replicated import CONTROLLER, TOPIC, create_on

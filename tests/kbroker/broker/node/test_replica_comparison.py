@@ -11,14 +11,14 @@ from kbroker.storage.append_origin import Origin
 from kbroker.storage.log.truncation import increment_log_start_offset, truncate_to
 from kbroker.storage.record.batch import BatchHeader
 from kbroker.storage.record.builder import NewRecord, build_batch, build_marker
-from tests.sim.aimed_storm import create_on as create_on_brokers
-from tests.sim.clients import Context
-from tests.sim.cluster import BEGAN_MS, DATA, simulate
-from tests.sim.history import Cause
-from tests.sim.model import Model, Violation
-from tests.sim.replicas import Replicas
-from tests.sim.stored import segments_of
-from tests.sim.table import Table
+from tests.sim.checks.history import Cause
+from tests.sim.checks.model import Model, Violation
+from tests.sim.checks.replicas import Replicas
+from tests.sim.checks.stored import segments_of
+from tests.sim.clients.common import Context
+from tests.sim.clients.table import Table
+from tests.sim.simulator.cluster import BEGAN_MS, DATA, simulate
+from tests.sim.storms.aimed_storm import create_on as create_on_brokers
 from tests.storage.logs import batch_of
 
 from .replicated import create, create_on, in_sync, led, reassign, whole

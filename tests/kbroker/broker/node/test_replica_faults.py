@@ -18,7 +18,7 @@ from kbroker.wire.messages.fetch import (
     FetchTopic,
     ReplicaState,
 )
-from tests.sim.cluster import DATA, simulate
+from tests.sim.simulator.cluster import DATA, simulate
 
 from .replicated import (
     BROKERS,
@@ -42,7 +42,7 @@ from .replicated import (
 from .several import NODES
 
 if TYPE_CHECKING:
-    from tests.sim.cluster import SimCluster
+    from tests.sim.simulator.cluster import SimCluster
 
 SEEDS = range(1, 3)
 LIMIT_S = 300.0

@@ -33,7 +33,7 @@ from kbroker.wire.messages.write_txn_markers import (
     WriteTxnMarkersRequest,
     WriteTxnMarkersResponse,
 )
-from tests.sim.cluster import simulate
+from tests.sim.simulator.cluster import simulate
 
 from .replicated import (
     TOPIC,
@@ -54,7 +54,7 @@ from .several import NODES, brokers_of, settings
 
 if TYPE_CHECKING:
     from kbroker.wire.messages.produce import ProduceResponse
-    from tests.sim.cluster import SimCluster
+    from tests.sim.simulator.cluster import SimCluster
 
 SEEDS = range(1, 3)
 LIMIT_S = 100.0

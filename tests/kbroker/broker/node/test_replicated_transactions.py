@@ -17,8 +17,8 @@ from kbroker.wire.messages.list_transactions import (
     ListTransactionsResponse,
 )
 from tests.kbroker.broker.transactional import EXPLICIT, Producer, read_committed
-from tests.sim.broker import Caller
-from tests.sim.cluster import DATA, PORT, simulate
+from tests.sim.simulator.broker import Caller
+from tests.sim.simulator.cluster import DATA, PORT, simulate
 
 from .fencing import fence_together
 from .replicated import BROKERS, CONTROLLER, TOPIC, create_on, in_sync, others, reassign
@@ -35,7 +35,7 @@ from .transacting import LIMIT_S, NAME, calling, coordinator, settings
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Awaitable, Callable
 
-    from tests.sim.cluster import SimCluster
+    from tests.sim.simulator.cluster import SimCluster
 
 
 @pytest.mark.parametrize("version", [11, 12])

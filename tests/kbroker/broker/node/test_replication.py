@@ -11,7 +11,7 @@ from kbroker.client.admin import configs, topics
 from kbroker.client.errors import BrokerError
 from kbroker.wire.codes import ConfigOperation, ResourceType
 from kbroker.wire.errors import ErrorCode
-from tests.sim.cluster import PORT, simulate
+from tests.sim.simulator.cluster import PORT, simulate
 
 from .replicated import (
     LEADER,
@@ -29,7 +29,7 @@ from .replicated import (
 from .several import NODES, settings
 
 if TYPE_CHECKING:
-    from tests.sim.cluster import SimCluster
+    from tests.sim.simulator.cluster import SimCluster
 
 SEEDS = range(1, 4)
 SETTLED_S = 2.0

@@ -5,7 +5,7 @@ from contextlib import aclosing
 import pytest
 import trio
 
-from tests.sim.cluster import SYNC_S, simulate
+from tests.sim.simulator.cluster import SYNC_S, simulate
 from tests.storage.kills import Unlucky
 
 from .replicated import create, create_on, led, values_of, whole

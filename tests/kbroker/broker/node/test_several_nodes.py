@@ -31,7 +31,7 @@ from kbroker.wire.messages.remove_raft_voter import (
 from kbroker.wire.response_errors import error_codes
 from tests.kbroker.broker.node.several import NODES, brokers_of, leader, leader_of, settings
 from tests.kbroker.broker.node.transacting import calling
-from tests.sim.cluster import DATA, HERE, Node, SimCluster, simulate
+from tests.sim.simulator.cluster import DATA, HERE, Node, SimCluster, simulate
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable

@@ -10,7 +10,7 @@ from functools import cache
 import pytest
 
 from kbroker.broker.node.errors import StartupError
-from tests.sim.cluster import DATA
+from tests.sim.simulator.cluster import DATA
 
 from .side_file_story import (
     DELETED_TO,

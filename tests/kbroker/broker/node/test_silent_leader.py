@@ -3,7 +3,7 @@
 import pytest
 import trio
 
-from tests.sim.cluster import simulate
+from tests.sim.simulator.cluster import simulate
 
 from .replicated import CONTROLLER, apart, create_on, led, values_of
 from .retries import connect, numbered_requests, results, send

@@ -4,7 +4,7 @@ import pytest
 import trio
 
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
-from tests.sim.cluster import simulate
+from tests.sim.simulator.cluster import simulate
 
 from .replicated import CONTROLLER, apart, ask, create_on
 

@@ -12,10 +12,10 @@ import trio
 
 from kbroker.client.admin import cluster_state
 from tests.kbroker.broker.node.several import NODES, brokers_of, leader, settings
-from tests.sim.cluster import simulate
+from tests.sim.simulator.cluster import simulate
 
 if TYPE_CHECKING:
-    from tests.sim.cluster import Node, SimCluster
+    from tests.sim.simulator.cluster import Node, SimCluster
 
 SEEDS = range(1, 6)
 

@@ -10,13 +10,13 @@ import trio
 from kbroker.client.admin import configs
 from kbroker.wire.codes import ConfigOperation, ResourceType
 from kbroker.wire.errors import ErrorCode
-from tests.sim.cluster import simulate
+from tests.sim.simulator.cluster import simulate
 
 from .replicated import TOPIC, create, in_sync, led, log_of, produce, produce_in_the_end
 from .several import NODES, settings
 
 if TYPE_CHECKING:
-    from tests.sim.cluster import SimCluster
+    from tests.sim.simulator.cluster import SimCluster
 
 SIDES = ("leader", "follower")
 RECORDS, RECORD_BYTES = 30, 200_000

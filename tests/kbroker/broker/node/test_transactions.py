@@ -17,10 +17,10 @@ from kbroker.wire.messages.list_transactions import (
 )
 from tests.kbroker.broker.context import TrioClock
 from tests.kbroker.broker.transactional import EXPLICIT, Producer, read_committed
-from tests.sim.broker import Machine
+from tests.sim.simulator.broker import Machine
 
 if TYPE_CHECKING:
-    from tests.sim.broker import Client
+    from tests.sim.simulator.broker import Client
 
 TOPIC = TopicSpec("t", partitions=2)
 MINUTE_S = 60

@@ -9,15 +9,15 @@ import trio
 
 from kbroker.compat.kit.producers import TransactionalState
 from kbroker.wire.messages.find_coordinator import FindCoordinatorResponse
-from tests.sim.broker import Caller
-from tests.sim.cluster import PORT
+from tests.sim.simulator.broker import Caller
+from tests.sim.simulator.cluster import PORT
 
 from .replicated import apart
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator
 
-    from tests.sim.cluster import SimCluster
+    from tests.sim.simulator.cluster import SimCluster
 
 LIMIT_S = 200.0
 NAME = "tx"

@@ -50,7 +50,7 @@ from kbroker.wire.messages.fetch import (
 )
 from tests.controller.parts import Cluster, topic
 from tests.kbroker.broker.broker_parts import NOW_MS, connection, new_services
-from tests.sim.disk import SimDisk
+from tests.sim.simulator.disk import SimDisk
 
 if TYPE_CHECKING:
     from kbroker.broker.partitions.commit_queue import CommitFuture

@@ -29,7 +29,7 @@ from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.produce import PartitionProduceData
 from tests.kbroker.broker.broker_parts import NOW_MS
 from tests.kbroker.broker.handlers.data_path import DataPath, batch, partition_state
-from tests.sim.disk import SimDisk
+from tests.sim.simulator.disk import SimDisk
 
 SEGMENT_MS = 1000
 EARLIER_MS = NOW_MS - 2 * SEGMENT_MS

@@ -27,7 +27,7 @@ from tests.kbroker.broker.broker_parts import (
 )
 from tests.kbroker.broker.cluster_image import NODE_ID, ClusterImage
 from tests.kbroker.broker.handlers.data_path import batch
-from tests.sim.disk import SimDisk
+from tests.sim.simulator.disk import SimDisk
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping

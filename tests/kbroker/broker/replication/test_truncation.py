@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from kbroker.broker.replication.truncation import Cut, truncation_offset
 from kbroker.storage.checkpoint.leader_epoch_cache import LeaderEpochCache
 from tests.kbroker.broker.partitions.topic_logs import new_topic_logs
-from tests.sim.disk import SimDisk
+from tests.sim.simulator.disk import SimDisk
 
 REPLICAS = 3
 ROUNDS_MAX = 10  # one round per election is more than enough

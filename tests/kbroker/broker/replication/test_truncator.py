@@ -25,7 +25,7 @@ from tests.storage.logs import batch_of
 from .follower import EPOCH, LEADER, Follower, asked_for, diverging, failed, following, some
 
 if TYPE_CHECKING:
-    from tests.sim.clock import BusyThreads
+    from tests.sim.simulator.clock import BusyThreads
 
     from .leader import Asked
 

@@ -27,7 +27,7 @@ from kbroker.wire.messages.produce import ProduceRequest, ProduceResponse, Topic
 from kbroker.wire.records.feature_level_record import FeatureLevelRecord
 from tests.kbroker.broker.broker_parts import connection, new_services
 from tests.kbroker.broker.cluster_image import ClusterImage
-from tests.sim.network import MemoryStream, link
+from tests.sim.simulator.network import MemoryStream, link
 
 if TYPE_CHECKING:
     from collections.abc import Coroutine

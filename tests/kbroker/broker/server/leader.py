@@ -15,7 +15,7 @@ from tests.kbroker.broker.broker_parts import connection
 from tests.kbroker.broker.cluster_image import NODE_ID
 from tests.kbroker.broker.handlers.data_path import DataPath, batch
 from tests.kbroker.broker.handlers.fetching import request, wanted
-from tests.sim.network import MemoryStream, link
+from tests.sim.simulator.network import MemoryStream, link
 
 from .harness import REQUEST_BYTES_MAX, framed, new_shared
 

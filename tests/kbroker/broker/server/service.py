@@ -12,14 +12,14 @@ from kbroker.broker.server.heap import HeapTrimmer
 from kbroker.broker.server.limits import ConnectionLimits
 from kbroker.broker.server.server import Server
 from kbroker.config import BrokerConfig
-from tests.sim.network import MemoryNetwork
+from tests.sim.simulator.network import MemoryNetwork
 
 from .harness import Harness, framed, produce
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator
 
-    from tests.sim.network import MemoryStream
+    from tests.sim.simulator.network import MemoryStream
 
 
 class Service:

@@ -27,7 +27,7 @@ from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from kbroker.wire.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
 from tests.kbroker.broker.broker_parts import connection
-from tests.sim.network import WINDOW_BYTES
+from tests.sim.simulator.network import WINDOW_BYTES
 
 from .harness import REQUEST_BYTES_MAX, Harness, framed, produce
 

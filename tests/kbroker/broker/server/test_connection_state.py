@@ -19,7 +19,7 @@ from kbroker.broker.server.connection_state import (
 )
 from kbroker.compat.kit.frames import next_frame
 from kbroker.wire.messages.fetch import FetchRequest
-from tests.sim.network import WINDOW_BYTES
+from tests.sim.simulator.network import WINDOW_BYTES
 
 from .harness import Harness, framed, produce
 

@@ -21,7 +21,7 @@ from kbroker.wire.messages.list_groups import ListedGroup, ListGroupsRequest, Li
 from kbroker.wire.messages.metadata import MetadataRequest
 from tests.kbroker.broker.broker_parts import connection, new_services
 from tests.kbroker.broker.turn_probe import at_each_turn
-from tests.sim.network import MemoryStream, link
+from tests.sim.simulator.network import MemoryStream, link
 
 from .harness import framed, new_shared
 from .metadata_broker import METADATA, three_brokers

@@ -15,13 +15,13 @@ from kbroker.compat.kit.waiting import TIMEOUT_S
 from .service import Service
 
 if TYPE_CHECKING:
-    from tests.sim.network import MemoryNetwork
+    from tests.sim.simulator.network import MemoryNetwork
 
 
 @pytest.fixture(autouse=True)
 def _endless_patience(monkeypatch: pytest.MonkeyPatch) -> None:
     """Fail a test, rather than slow it down, if the virtual clock takes a held lookup for work."""
-    monkeypatch.setattr("tests.sim.clock.PATIENCE_S", math.inf)
+    monkeypatch.setattr("tests.sim.simulator.clock.PATIENCE_S", math.inf)
 
 
 class SlowNames:

@@ -21,7 +21,7 @@ from kbroker.storage.disk.os_disk import OsDisk
 from kbroker.wire import codec
 from kbroker.wire.messages.fetch import FetchRequest, FetchResponse
 from tests.kbroker.broker.broker_parts import connection
-from tests.sim.disk import SimDisk, SimFile
+from tests.sim.simulator.disk import SimDisk, SimFile
 
 from .harness import Harness, framed, produce
 
@@ -69,7 +69,9 @@ async def test_fetched_records_are_sent_from_the_segment_file(
 async def test_sending_a_large_response_from_a_file_yields_to_other_tasks(
     harness: Harness, nursery: trio.Nursery, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("tests.sim.network.WINDOW_BYTES", 1 << 30)  # the socket accepts everything
+    monkeypatch.setattr(
+        "tests.sim.simulator.network.WINDOW_BYTES", 1 << 30
+    )  # the socket accepts everything
     pieces = 8
     size = pieces * FILE_SEND_BYTES_MAX
     file = OsDisk().open(str(tmp_path / "segment"), create=True)

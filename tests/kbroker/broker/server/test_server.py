@@ -20,7 +20,7 @@ from .service import Service
 
 if TYPE_CHECKING:
     from kbroker.wire.message import Message
-    from tests.sim.network import MemoryStream
+    from tests.sim.simulator.network import MemoryStream
 
 
 async def is_open(stream: MemoryStream) -> bool:

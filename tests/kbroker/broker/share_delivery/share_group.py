@@ -14,8 +14,8 @@ from kbroker.wire.messages import describe_share_group_offsets as offsets
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest
 from kbroker.wire.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
 from tests.kbroker.broker.context import TrioClock
-from tests.sim.broker import Caller, Machine
-from tests.sim.share_session import ShareSession
+from tests.sim.clients.share_session import ShareSession
+from tests.sim.simulator.broker import Caller, Machine
 
 SETTINGS = {
     "offsets.topic.num.partitions": "1",

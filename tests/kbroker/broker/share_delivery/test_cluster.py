@@ -23,8 +23,8 @@ from tests.kbroker.broker.node.replicated import (
     reassign,
 )
 from tests.kbroker.broker.node.transacting import calling
-from tests.sim.cluster import PORT, simulate
-from tests.sim.share_session import ACCEPT, REJECT
+from tests.sim.clients.share_session import ACCEPT, REJECT
+from tests.sim.simulator.cluster import PORT, simulate
 
 from .share_group import SETTINGS, ShareGroup
 

@@ -10,8 +10,8 @@ from kbroker.storage.record.compression import Codec
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.messages.update_features import FeatureUpdateKey, UpdateFeaturesRequest
 from tests.kbroker.broker.context import NOW_MS
-from tests.sim.broker import Machine
-from tests.sim.share_session import REJECT, RELEASE
+from tests.sim.clients.share_session import REJECT, RELEASE
+from tests.sim.simulator.broker import Machine
 
 from .share_group import running
 

@@ -12,8 +12,8 @@ from kbroker.wire.messages.delete_topics import DeleteTopicsRequest, DeleteTopic
 from kbroker.wire.messages.list_groups import ListGroupsRequest
 from kbroker.wire.messages.update_features import FeatureUpdateKey, UpdateFeaturesRequest
 from tests.kbroker.broker.transactional import Producer
-from tests.sim.broker import Machine
-from tests.sim.share_session import ACCEPT, RELEASE, RENEW
+from tests.sim.clients.share_session import ACCEPT, RELEASE, RENEW
+from tests.sim.simulator.broker import Machine
 
 from .share_group import running
 

@@ -9,7 +9,7 @@ from kbroker.broker.coordinators.share.shard import StateShard
 from kbroker.broker.share_delivery.partition import SharePartition
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.initialize_share_group_state import PartitionData
-from tests.sim.share_session import ACCEPT, REJECT, RENEW
+from tests.sim.clients.share_session import ACCEPT, REJECT, RENEW
 
 from .share_group import running
 

@@ -15,9 +15,9 @@ from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindC
 from kbroker.wire.messages.initialize_share_group_state import PartitionData
 from tests.kbroker.broker.node.replicated import CONTROLLER, TOPIC, apart, create_on
 from tests.kbroker.broker.node.transacting import calling
-from tests.sim.broker import Machine
-from tests.sim.cluster import simulate
-from tests.sim.share_session import ACCEPT
+from tests.sim.clients.share_session import ACCEPT
+from tests.sim.simulator.broker import Machine
+from tests.sim.simulator.cluster import simulate
 
 from .share_group import running
 

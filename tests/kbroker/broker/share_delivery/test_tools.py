@@ -10,8 +10,8 @@ import trio
 from kbroker import testing
 from kbroker.cli import main
 from kbroker.wire.errors import RequestError
-from tests.sim.broker import Caller
-from tests.sim.share_session import ACCEPT, RELEASE
+from tests.sim.clients.share_session import ACCEPT, RELEASE
+from tests.sim.simulator.broker import Caller
 
 from .share_group import ShareGroup
 

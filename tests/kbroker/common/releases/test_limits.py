@@ -10,7 +10,7 @@ from kbroker.wire import codec, frame
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.messages.list_config_resources import ListConfigResourcesRequest
 from kbroker.wire.varint import encode_unsigned
-from tests.sim.broker import Machine
+from tests.sim.simulator.broker import Machine
 
 GROUPS = 32
 

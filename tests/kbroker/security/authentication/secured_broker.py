@@ -21,7 +21,7 @@ from kbroker.wire.messages.create_delegation_token import (
     CreateDelegationTokenResponse,
 )
 from tests.kbroker.broker.context import TrioClock
-from tests.sim.broker import Caller, Machine
+from tests.sim.simulator.broker import Caller, Machine
 
 PASSWORD = "open sesame"
 SCRAM = "SCRAM-SHA-256"

@@ -19,7 +19,7 @@ from kbroker.wire.messages.create_delegation_token import (
     CreateDelegationTokenRequest,
     CreateDelegationTokenResponse,
 )
-from tests.sim.cluster import simulate
+from tests.sim.simulator.cluster import simulate
 
 from .secured_broker import (
     PASSWORD,

@@ -46,7 +46,7 @@ from kbroker.wire.messages.sasl_authenticate import (
 )
 from kbroker.wire.messages.sasl_handshake import SaslHandshakeRequest, SaslHandshakeResponse
 from tests.kit.messages import error_codes, filled
-from tests.sim.broker import ConnectionEnded
+from tests.sim.simulator.broker import ConnectionEnded
 
 from .secured_broker import MECHANISMS, PASSWORD, SCRAM, login, principal_name, running
 

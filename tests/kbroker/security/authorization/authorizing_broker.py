@@ -33,7 +33,7 @@ from kbroker.wire.messages.sasl_authenticate import (
     SaslAuthenticateResponse,
 )
 from kbroker.wire.messages.sasl_handshake import SaslHandshakeRequest, SaslHandshakeResponse
-from tests.sim.broker import Client, Machine
+from tests.sim.simulator.broker import Client, Machine
 
 JAAS = (
     "org.apache.kafka.common.security.plain.PlainLoginModule required "

@@ -21,8 +21,8 @@ from tests.kbroker.security.authorization.authorizing_broker import (
     set_quota,
 )
 from tests.kbroker.security.authorization.separate_controller import settings
-from tests.sim.broker import Client, ConnectionEnded
-from tests.sim.cluster import simulate
+from tests.sim.simulator.broker import Client, ConnectionEnded
+from tests.sim.simulator.cluster import simulate
 
 
 def test_the_controller_applies_the_clients_acls_and_quota_to_a_forwarded_request():

@@ -8,7 +8,7 @@ from kbroker.wire.api_keys import API_TABLE, ApiKey
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.errors import ErrorCode
 from tests.kit.messages import error_codes, filled
-from tests.sim.broker import Machine
+from tests.sim.simulator.broker import Machine
 
 from .authorizing_broker import LOGIN_PORT, acl, add, log_in, running
 

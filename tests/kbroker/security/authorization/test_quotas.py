@@ -26,7 +26,7 @@ from tests.kbroker.security.authorization.authorizing_broker import (
     running,
     set_quota,
 )
-from tests.sim.broker import ConnectionEnded, Machine
+from tests.sim.simulator.broker import ConnectionEnded, Machine
 
 WINDOWS = {"quota.window.num": "3"}
 CLIENT = {"client-id": "sim"}

@@ -7,7 +7,7 @@ from kbroker.config.broker_values import BROKER_KEYS
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.messages import incremental_alter_configs as configs
 from tests.kbroker.broker.context import TrioClock
-from tests.sim.broker import Machine
+from tests.sim.simulator.broker import Machine
 
 RANGES = {
     "assignment.interval.ms": (5, 2000),

@@ -62,7 +62,7 @@ from tests.kbroker.broker.coordinators.shards import (
     join_request,
     sync_request,
 )
-from tests.sim.clock import TickingClock
+from tests.sim.simulator.clock import TickingClock
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator

@@ -9,12 +9,12 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from .cluster import SYNC_S
+from tests.sim.simulator.cluster import SYNC_S
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from .cluster import Node, SimCluster
+    from tests.sim.simulator.cluster import Node, SimCluster
 
 STORM_S = 10.0
 # Matches a value or a topic record that a client wrote. A checksum detects a flipped bit in it.

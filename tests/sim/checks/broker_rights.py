@@ -27,7 +27,8 @@ from .model import Violation
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from .cluster import Node, SimCluster
+    from tests.sim.simulator.cluster import Node, SimCluster
+
     from .model import Model
 
 USER = "broker"

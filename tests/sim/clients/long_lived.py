@@ -22,22 +22,22 @@ from kbroker.wire.messages.write_txn_markers import (
     WriteTxnMarkersRequest,
     WriteTxnMarkersResponse,
 )
+from tests.sim.checks.model import Violation
+from tests.sim.faults.features import COMPACTED_TRANSACTIONS
+from tests.sim.simulator.cluster import BEGAN_MS, PORT
 
-from .clients import FETCH, MAY_PASS, TryAgain, new_producer
-from .cluster import BEGAN_MS, PORT
-from .features import COMPACTED_TRANSACTIONS
-from .model import Violation
+from .common import FETCH, MAY_PASS, TryAgain, new_producer
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from kbroker.storage.record.batch import BatchHeader
+    from tests.sim.checks.history import Replica
+    from tests.sim.checks.replicas import Replicas
+    from tests.sim.checks.stored import Record
+    from tests.sim.simulator.broker import Caller
 
-    from .broker import Caller
-    from .clients import Context
-    from .history import Replica
-    from .replicas import Replicas
-    from .stored import Record
+    from .common import Context
 
 PRODUCE = 11  # the last version that does not ask a transaction coordinator
 TIMEOUT_S = 2.0

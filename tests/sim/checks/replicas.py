@@ -16,11 +16,12 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from .cluster import DATA, Observer
+from tests.sim.simulator.cluster import DATA, Observer
+from tests.sim.simulator.jobs import at_work
+from tests.sim.simulator.process import current
+
 from .history import Cause, History
-from .jobs import at_work
 from .model import Model, Violation
-from .process import current
 from .quorum import LOG as METADATA_LOG
 from .stored import SEGMENT, SWAPPED
 
@@ -30,8 +31,8 @@ if TYPE_CHECKING:
 
     from kbroker.broker.partitions.partition import Partition
     from kbroker.controller.image.metadata_image import MetadataImage
+    from tests.sim.simulator.cluster import Node, SimCluster
 
-    from .cluster import Node, SimCluster
     from .history import Replica
     from .model import Where
 

@@ -10,7 +10,7 @@ from kbroker.wire.messages import share_acknowledge, share_fetch
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from .broker import Caller
+    from tests.sim.simulator.broker import Caller
 
 ACCEPT, RELEASE, REJECT, RENEW = 1, 2, 3, 4
 

@@ -30,22 +30,20 @@ from kbroker.wire.messages.remove_raft_voter import (
     RemoveRaftVoterRequest,
     RemoveRaftVoterResponse,
 )
-
-from . import audit
-from .faults import Fault, befall, faults_of, heal, started, syncs
-from .model import Violation
-from .quorum import Quorum
-from .storm import Storm
-from .topic_clients import create_at_once, delete_for_good, see_to
+from tests.sim.checks import audit
+from tests.sim.checks.model import Violation
+from tests.sim.checks.quorum import Quorum
+from tests.sim.clients.topics import create_at_once, delete_for_good, see_to
+from tests.sim.faults.drawn import Fault, befall, faults_of, heal, started, syncs
+from tests.sim.storm import Storm
 
 if TYPE_CHECKING:
     from contextlib import AbstractAsyncContextManager
 
     from kbroker.client.cluster import Cluster
-
-    from .audit import Expected
-    from .cluster import Node, SimCluster
-    from .model import Model
+    from tests.sim.checks.audit import Expected
+    from tests.sim.checks.model import Model
+    from tests.sim.simulator.cluster import Node, SimCluster
 
 STORM_S = 5.0
 AGAIN_S = 0.1

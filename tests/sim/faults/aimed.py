@@ -22,12 +22,12 @@ from kbroker.wire.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsResponse,
 )
 
-from .faults import Fault, befall, syncs
+from .drawn import Fault, befall, syncs
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-    from .cluster import SimCluster
+    from tests.sim.simulator.cluster import SimCluster
 
 CONTROLLER = 4  # the only voter, so that elections go on while the other nodes are stalled
 # The method with which each moment begins.

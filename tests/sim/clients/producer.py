@@ -27,21 +27,21 @@ from kbroker.compat.kit import request_for
 from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.produce import ProduceRequest, ProduceResponse
+from tests.sim.checks.model import Violation
+from tests.sim.simulator.broker import ConnectionEnded
+from tests.sim.simulator.cluster import BEGAN_MS
 
-from .broker import ConnectionEnded
-from .clients import AGAIN_S, ANSWER_S, MAY_PASS, new_producer
-from .cluster import BEGAN_MS
-from .model import Violation
+from .common import AGAIN_S, ANSWER_S, MAY_PASS, new_producer
 
 if TYPE_CHECKING:
     from collections.abc import Callable
     from random import Random
 
     from kbroker.wire.messages.produce import PartitionProduceResponse
+    from tests.sim.checks.model import Where
+    from tests.sim.simulator.broker import Caller
 
-    from .broker import Caller
-    from .clients import Context
-    from .model import Where
+    from .common import Context
 
 PRODUCE = 12
 IN_FLIGHT_MAX = 5  # to each broker

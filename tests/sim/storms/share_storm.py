@@ -28,14 +28,14 @@ from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest
 from kbroker.wire.messages.share_group_heartbeat import (
     ShareGroupHeartbeatRequest,
 )
+from tests.sim.checks.model import Violation
+from tests.sim.checks.stored import segments_of
+from tests.sim.clients.common import ANSWER_S, MAY_PASS, Context, TryAgain
+from tests.sim.clients.producer import Producer
+from tests.sim.clients.share_session import ACCEPT, REJECT, RELEASE, RENEW, ShareSession
+from tests.sim.simulator.cluster import BEGAN_MS
 
-from .clients import ANSWER_S, MAY_PASS, Context, TryAgain
-from .cluster import BEGAN_MS
 from .group_storm import RETENTION, GroupContext, GroupStorm, call
-from .model import Violation
-from .producer import Producer
-from .share_session import ACCEPT, REJECT, RELEASE, RENEW, ShareSession
-from .stored import segments_of
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Iterator

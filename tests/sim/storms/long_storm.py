@@ -19,29 +19,29 @@ from kbroker.common.releases.release import DEFAULT
 from kbroker.compat.kit import request_for
 from kbroker.config.keys.quotas import FOLLOWER_RATE, LEADER_RATE
 from kbroker.wire.messages.incremental_alter_configs import IncrementalAlterConfigsResponse
+from tests.sim.checks import audit
+from tests.sim.checks.model import Violation
+from tests.sim.checks.replicas import LOOK_S, Replicas
+from tests.sim.checks.stored import segment_names
+from tests.sim.clients.common import Context
+from tests.sim.clients.long_lived import Client
+from tests.sim.clients.topics import move_replicas
+from tests.sim.faults.aimed import CONTROLLER
+from tests.sim.faults.damage import DAMAGES, Damages
+from tests.sim.faults.drawn import SLOW_SYNC_S, Fault, befall, end_process
+from tests.sim.faults.features import AUTHORIZER, COMPACTED_TRANSACTIONS, FULL_DISK
+from tests.sim.simulator.cluster import DATA, SYNC_S
 
-from . import audit
-from .aimed_faults import CONTROLLER
 from .aimed_storm import AimedStorm, create_on
-from .clients import Context
-from .cluster import DATA, SYNC_S
-from .damage import DAMAGES, Damages
-from .faults import SLOW_SYNC_S, Fault, befall, end_process
-from .features import AUTHORIZER, COMPACTED_TRANSACTIONS, FULL_DISK
-from .long_clients import Client
-from .model import Violation
 from .record_storm import CALM_S, WHOLE_S, check_settled, until_none
-from .replicas import LOOK_S, Replicas
-from .stored import segment_names
-from .topic_clients import move_replicas
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from .audit import Expected
-    from .cluster import Node, SimCluster
-    from .history import History, Replica
-    from .model import Model
+    from tests.sim.checks.audit import Expected
+    from tests.sim.checks.history import History, Replica
+    from tests.sim.checks.model import Model
+    from tests.sim.simulator.cluster import Node, SimCluster
 
 LIFE_S = 75.0
 WARM_UP_S = 5.0  # in which the logs get their first segments

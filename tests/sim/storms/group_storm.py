@@ -18,24 +18,23 @@ from kbroker.compat.kit import request_for
 from kbroker.controller.topic_names import CONSUMER_OFFSETS
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.messages import elect_leaders
+from tests.sim.checks import audit
+from tests.sim.checks.model import Violation
+from tests.sim.checks.replicas import Replicas
+from tests.sim.clients.common import AGAIN_S, ANSWER_S, MAY_PASS, Context
+from tests.sim.faults.drawn import heal
+from tests.sim.simulator.broker import ConnectionEnded
 
-from . import audit
-from .broker import ConnectionEnded
-from .clients import AGAIN_S, ANSWER_S, MAY_PASS, Context
-from .faults import heal
-from .model import Violation
 from .record_storm import REPLICAS, WHOLE_S, RecordStorm
-from .replicas import Replicas
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Callable, Iterator, Sequence
 
     from kbroker.broker.partitions.partition import Partition
-
-    from .audit import Expected
-    from .broker import Caller
-    from .cluster import Node
-    from .model import Where
+    from tests.sim.checks.audit import Expected
+    from tests.sim.checks.model import Where
+    from tests.sim.simulator.broker import Caller
+    from tests.sim.simulator.cluster import Node
 
 RETENTION = {"internal.segment.bytes": "2000", "retention.bytes": "3000"}
 OPERATOR_PAUSE_S = 3.0  # at most, between two moves or two deletions

@@ -8,13 +8,11 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.storage.errors import CorruptBatch
 from kbroker.storage.record import any_format
-
-from .cluster import DATA
+from tests.sim.simulator.cluster import DATA
 
 if TYPE_CHECKING:
     from kbroker.broker.partitions.partition import Partition
-
-    from .cluster import Node
+    from tests.sim.simulator.cluster import Node
 
 SEGMENT = ".log"
 SWAPPED = ".log.swap"  # complete and synced: a start puts it in place

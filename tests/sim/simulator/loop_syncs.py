@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from types import FrameType
 
-ROOT = str(Path(__file__).parent.parent.parent)
+ROOT = str(Path(__file__).parents[3])
 OURS = tuple(f"{ROOT}/{folder}/" for folder in ("kbroker", "wire", "storage", "controller"))
 
 MAY_SYNC = frozenset(

@@ -15,19 +15,19 @@ import trio
 from kbroker.compat.kit import request_for
 from kbroker.controller.topic_names import CONSUMER_OFFSETS, TRANSACTION_STATE
 from kbroker.wire.messages.create_topics import CreatableReplicaAssignment, CreateTopicsResponse
+from tests.sim.checks import audit
+from tests.sim.clients.common import Context
+from tests.sim.clients.producer import Producer
+from tests.sim.faults.aimed import CONTROLLER, Moments, aimed_faults_of, strike
+from tests.sim.faults.features import AUTHORIZER
 
-from . import audit
-from .aimed_faults import CONTROLLER, Moments, aimed_faults_of, strike
-from .clients import Context
-from .features import AUTHORIZER
-from .producer import Producer
 from .record_storm import PARTITIONS, TRANSFERS, RecordStorm
 
 if TYPE_CHECKING:
-    from .audit import Expected
-    from .cluster import SimCluster
-    from .faults import Fault
-    from .model import Model
+    from tests.sim.checks.audit import Expected
+    from tests.sim.checks.model import Model
+    from tests.sim.faults.drawn import Fault
+    from tests.sim.simulator.cluster import SimCluster
 
 PLAIN_PAUSE_S = 1.0
 

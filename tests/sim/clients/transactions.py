@@ -41,18 +41,19 @@ from kbroker.wire.messages.txn_offset_commit import (
     TxnOffsetCommitRequestTopic,
     TxnOffsetCommitResponse,
 )
+from tests.sim.checks.model import Violation
+from tests.sim.checks.stored import segments_of
+from tests.sim.simulator.cluster import BEGAN_MS, PORT
 
-from .clients import AGAIN_S, ANSWER_S, MAY_PASS, TryAgain
-from .cluster import BEGAN_MS, PORT
-from .model import Violation
-from .stored import segments_of
+from .common import AGAIN_S, ANSWER_S, MAY_PASS, TryAgain
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Awaitable, Callable
 
-    from .broker import Caller
-    from .clients import Context
-    from .model import Where
+    from tests.sim.checks.model import Where
+    from tests.sim.simulator.broker import Caller
+
+    from .common import Context
 
 T = TypeVar("T")
 

@@ -28,16 +28,16 @@ from kbroker.wire.messages.offset_commit import (
     OffsetCommitRequestPartition,
     OffsetCommitRequestTopic,
 )
+from tests.sim.checks.model import Violation
+from tests.sim.clients.common import AGAIN_S, MAY_PASS, Context, TryAgain
+from tests.sim.clients.producer import Producer
 
-from .clients import AGAIN_S, MAY_PASS, Context, TryAgain
 from .group_storm import RETENTION, GroupContext, GroupStorm, call
-from .model import Violation
-from .producer import Producer
 
 if TYPE_CHECKING:
     from random import Random
 
-    from .broker import Caller
+    from tests.sim.simulator.broker import Caller
 
 GROUP = TOPIC = "shared"
 PARTITIONS = 6

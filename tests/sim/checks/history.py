@@ -24,8 +24,8 @@ from enum import Enum
 from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.controller.topic_names import SHARE_GROUP_STATE
+from tests.sim.simulator.cluster import DATA
 
-from .cluster import DATA
 from .held_epochs import HeldEpochs
 from .model import Violation
 from .read_committed import markers_of, misread, skipped
@@ -36,8 +36,8 @@ if TYPE_CHECKING:
 
     from kbroker.broker.partitions.partition import Partition
     from kbroker.controller.image.metadata_image import PartitionImage
+    from tests.sim.simulator.cluster import Node
 
-    from .cluster import Node
     from .model import Model
     from .stored import Record
 

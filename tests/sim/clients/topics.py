@@ -20,9 +20,9 @@ from kbroker.wire.messages.create_topics import (
     CreateTopicsResponse,
 )
 from kbroker.wire.messages.delete_topics import DeleteTopicsRequest, DeleteTopicsResponse
+from tests.sim.checks.model import Violation
 
-from .clients import AGAIN_S
-from .model import Violation
+from .common import AGAIN_S
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
@@ -30,10 +30,10 @@ if TYPE_CHECKING:
     from random import Random
 
     from kbroker.client.cluster import Cluster
+    from tests.sim.checks.model import Model, Where
+    from tests.sim.simulator.cluster import SimCluster
 
-    from .clients import Context
-    from .cluster import SimCluster
-    from .model import Model, Where
+    from .common import Context
 
     ClientOf = Callable[[], AbstractAsyncContextManager[Cluster]]
 

@@ -9,15 +9,15 @@ import trio
 from kbroker.client.records.reading import Reader
 from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.wire.errors import ErrorCode
+from tests.sim.checks.model import Violation
+from tests.sim.simulator.cluster import BEGAN_MS
 
-from .clients import AGAIN_S, ANSWER_S, MAY_PASS, new_producer
-from .cluster import BEGAN_MS
-from .model import Violation
+from .common import AGAIN_S, ANSWER_S, MAY_PASS, new_producer
 
 if TYPE_CHECKING:
     from random import Random
 
-    from .clients import Context
+    from .common import Context
 
 CONFIG: Final = {
     "cleanup.policy": "compact",

@@ -29,11 +29,11 @@ from kbroker.wire.messages.list_offsets import (
     ListOffsetsResponse,
 )
 from kbroker.wire.messages.metadata import MetadataResponse
+from tests.sim.checks.model import Violation
+from tests.sim.simulator.broker import Caller, ConnectionEnded
+from tests.sim.simulator.cluster import BEGAN_MS, PORT
 
-from .broker import Caller, ConnectionEnded
-from .cluster import BEGAN_MS, PORT
 from .lulls import Lulls
-from .model import Violation
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator
@@ -42,9 +42,8 @@ if TYPE_CHECKING:
 
     from kbroker.client.cluster import Cluster
     from kbroker.client.group_member import GroupConsumer
-
-    from .cluster import SimCluster
-    from .model import Model, Where
+    from tests.sim.checks.model import Model, Where
+    from tests.sim.simulator.cluster import SimCluster
 
 ANSWER_S = 10.0  # the request timeout
 AGAIN_S = 0.1

@@ -21,8 +21,8 @@ from kbroker.wire.messages.streams_group_heartbeat import (
 from .consumer_storm import GROUP, SESSION_MS, TOPIC, ConsumerStorm, Group, Member
 
 if TYPE_CHECKING:
-    from .broker import Caller
-    from .clients import Context
+    from tests.sim.clients.common import Context
+    from tests.sim.simulator.broker import Caller
 
 COUNTING = Subtopology(
     subtopology_id="0",

@@ -5,19 +5,18 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from tests.kbroker.broker.node import side_files
-
-from .cluster import DATA
-from .history import Cause
-from .model import Violation
-from .stored import BATCH, BEFORE_LENGTH, HEADER_BYTES, SEGMENT
+from tests.sim.checks.history import Cause
+from tests.sim.checks.model import Violation
+from tests.sim.checks.stored import BATCH, BEFORE_LENGTH, HEADER_BYTES, SEGMENT
+from tests.sim.simulator.cluster import DATA
 
 if TYPE_CHECKING:
     from random import Random
 
-    from .cluster import Node
-    from .history import Replica
-    from .model import Model
-    from .replicas import Replicas
+    from tests.sim.checks.history import Replica
+    from tests.sim.checks.model import Model
+    from tests.sim.checks.replicas import Replicas
+    from tests.sim.simulator.cluster import Node
 
 DAMAGES = ("side files", "lost segment", "shortened segment", "lost folder", "flipped bit")
 # An older copy makes a start skip the recovery after a crash, which docs/durability.md warns of.

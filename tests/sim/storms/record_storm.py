@@ -17,9 +17,11 @@ import trio
 from kbroker.client.admin.topics import create_topic
 from kbroker.client.errors import ClientError
 from kbroker.common.releases.release import RELEASES
-
-from . import audit, table
-from .clients import (
+from tests.sim.checks import audit
+from tests.sim.checks.model import Violation
+from tests.sim.checks.replicas import Replicas
+from tests.sim.clients import table
+from tests.sim.clients.common import (
     AGAIN_S,
     Context,
     commit_alone,
@@ -28,8 +30,11 @@ from .clients import (
     read_followers,
     write_carelessly,
 )
-from .cluster import DATA
-from .faults import (
+from tests.sim.clients.lulls import Lulls
+from tests.sim.clients.producer import Producer
+from tests.sim.clients.topics import change_topics, look_at_topics, move_replicas, renew_topics
+from tests.sim.clients.transactions import Transactor
+from tests.sim.faults.drawn import (
     STORM_S,
     Fault,
     befall,
@@ -40,21 +45,16 @@ from .faults import (
     overloads_of,
     syncs,
 )
-from .features import AUTHORIZER, COMPACTED_TRANSACTIONS
-from .lulls import Lulls
-from .model import Violation
-from .producer import Producer
-from .replicas import Replicas
-from .storm import Storm
-from .topic_clients import change_topics, look_at_topics, move_replicas, renew_topics
-from .transactions import Transactor
+from tests.sim.faults.features import AUTHORIZER, COMPACTED_TRANSACTIONS
+from tests.sim.simulator.cluster import DATA
+from tests.sim.storm import Storm
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from .audit import Expected
-    from .cluster import SimCluster
-    from .model import Model, Where
+    from tests.sim.checks.audit import Expected
+    from tests.sim.checks.model import Model, Where
+    from tests.sim.simulator.cluster import SimCluster
 
 TOPIC = "orders"
 TRANSFERS = "transfers"  # of transactional producers

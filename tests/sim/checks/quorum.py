@@ -15,8 +15,8 @@ import trio
 
 from kbroker.controller.records import encode_records
 from kbroker.controller.snapshot import snapshot_records
+from tests.sim.simulator.cluster import DATA
 
-from .cluster import DATA
 from .model import Model, Violation
 from .stored import BATCH, BEFORE_LENGTH, SEGMENT
 
@@ -25,9 +25,8 @@ if TYPE_CHECKING:
 
     from kbroker.controller.image.metadata_image import MetadataImage
     from kbroker.controller.raft.node import RaftNode
-
-    from .cluster import Node, SimCluster
-    from .process import Process
+    from tests.sim.simulator.cluster import Node, SimCluster
+    from tests.sim.simulator.process import Process
 
 LOOK_S = 0.1
 LOG = f"{DATA}/__cluster_metadata-0"

@@ -13,7 +13,7 @@ import trio
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from .faults import Fault
+    from tests.sim.faults.drawn import Fault
 
 BUSY_BEFORE_S = 0.2
 BUSY_AFTER_S = 0.4

@@ -1,0 +1,1 @@
+"""The invariants that a simulation checks, and the models behind them."""

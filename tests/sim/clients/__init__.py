@@ -1,0 +1,1 @@
+"""The clients of a simulated cluster, which report every response to the model."""

@@ -1,0 +1,1 @@
+"""The faults and the optional features that a seed draws."""

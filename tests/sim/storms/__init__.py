@@ -1,0 +1,1 @@
+"""The kinds of randomized simulation. `python -m tests.sim.storm` runs them."""
