@@ -3,7 +3,7 @@ timestamps, such as that of the end of the log.
 
 A new leader does not know at once how much of its log is committed. Until it does, consumers are
 not told where the log ends, for that could lie below what an earlier leader has told them.
-v0 is in `requests/segment_offsets.py` - v1 record timestamps (KIP-79) -
+v0 is in `requests/list_offsets_v0.py` - v1 record timestamps (KIP-79) -
 v2 isolation level - v4 leader epochs (KIP-320) - v5 offset not available (KIP-207) - v7 max
 timestamp (KIP-734) - v8 earliest local (KIP-405) - v9 latest tiered (KIP-1005) - v10 timeout
 (KIP-1075) - v11 earliest pending upload (KIP-1023)
@@ -55,7 +55,7 @@ def handle(
     request: ListOffsetsRequest, ctx: RequestContext
 ) -> ListOffsetsResponse | Coroutine[Any, Any, ListOffsetsResponse]:
     if ctx.api_version == 0:
-        from kbroker.broker.requests.segment_offsets import list_segment_offsets
+        from kbroker.broker.requests.list_offsets_v0 import list_segment_offsets
 
         return Turns().run(list_segment_offsets(request, ctx))
     return Turns().run(_respond(request, ctx))

@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from kbroker.broker.log_dirs.assignments import Assignments
     from kbroker.broker.log_dirs.moves import Moves
     from kbroker.broker.log_dirs.store import LogStore
-    from kbroker.broker.partitions.surroundings import IsrKeeper
+    from kbroker.broker.partitions.interfaces import IsrKeeper
     from kbroker.broker.partitions.table import PartitionTable
     from kbroker.broker.replication.fetchers import Fetchers
     from kbroker.config import DynamicConfigs

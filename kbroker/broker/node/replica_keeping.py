@@ -13,9 +13,9 @@ from kbroker.broker.log_dirs.moves import Moves
 from kbroker.broker.log_dirs.withdrawals import Withdrawals
 from kbroker.broker.partitions.flusher import Flusher
 from kbroker.broker.partitions.throttles import follower_throttle
+from kbroker.broker.replication.dependencies import Surroundings
 from kbroker.broker.replication.fetchers import Fetchers
 from kbroker.broker.replication.isr_changes import IsrChanges
-from kbroker.broker.replication.surroundings import Surroundings
 from kbroker.controller.topic_names import CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE
 
 from .publisher import Publisher

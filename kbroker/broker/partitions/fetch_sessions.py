@@ -31,8 +31,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
     from .followers import Follower
+    from .interfaces import PartitionListener
     from .partition import Partition
-    from .surroundings import PartitionListener
 
 SESSION_ID_NONE = 0
 EPOCH_INITIAL = 0

@@ -48,7 +48,7 @@ if TYPE_CHECKING:
 
     from .counts import TopicCounts
     from .followers import IsrChange
-    from .surroundings import IsrKeeper, PartitionListener, PartitionStore
+    from .interfaces import IsrKeeper, PartitionListener, PartitionStore
 
 ISOLATION_READ_COMMITTED = 1
 ACKS_ALL, ACKS_LEADER, ACKS_NONE = -1, 1, 0

@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from kbroker.broker.log_once import LogOnce
-from kbroker.broker.partitions.following import append_fetched, wait_flushed
+from kbroker.broker.partitions.follower_writes import append_fetched, wait_flushed
 from kbroker.broker.partitions.turns import Turns
 from kbroker.client.connection import NODE_CLIENT_ID, Connection, node_versions
 from kbroker.client.errors import ClientError, Disconnected, check, error_code
@@ -40,9 +40,9 @@ from kbroker.wire.messages.fetch import (
     ReplicaState,
 )
 
-from .following import RETRY_S, Following
+from .divergence import may_hide_divergence, truncation_offset
+from .followed_replica import RETRY_S, Following
 from .leader_offsets import EARLIEST, LATEST, leader_offset
-from .truncation import may_hide_divergence, truncation_offset
 from .truncator import Truncator
 
 if TYPE_CHECKING:
@@ -50,7 +50,7 @@ if TYPE_CHECKING:
 
     from kbroker.broker.partitions.partition import Partition
 
-    from .surroundings import Surroundings
+    from .dependencies import Surroundings
 
 # A fetch waiting at the leader is interrupted when partitions are added: after this delay, and at
 # most this often.

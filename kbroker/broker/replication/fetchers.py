@@ -16,8 +16,8 @@ if TYPE_CHECKING:
 
     from kbroker.broker.partitions.partition import Partition
 
+    from .dependencies import Surroundings
     from .fetcher import Fetcher
-    from .surroundings import Surroundings
 
 
 class Fetchers:

@@ -15,14 +15,14 @@ import trio
 from kbroker.common.containment import contain, contained
 from kbroker.storage.errors import DiskError, DiskFull, is_out_of_space
 
-from .truncation import start_over, truncate
+from .divergence import start_over, truncate
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
-    from .following import Following
-    from .surroundings import Surroundings
-    from .truncation import Cut
+    from .dependencies import Surroundings
+    from .divergence import Cut
+    from .followed_replica import Following
 
 log = logging.getLogger("kbroker.replication")
 

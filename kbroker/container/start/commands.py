@@ -19,8 +19,8 @@ from kbroker.local.variables.single_node import OFFSETS_REPLICAS, is_only_contro
 from . import mounted
 from .command_variables import run_command_variables
 from .log_levels import apply_log_levels
+from .mount_owners import check_log_directories
 from .settings import settings_of
-from .surroundings import check_log_directories
 from .unused_variables import drop_variables, report_unused_variables
 
 if TYPE_CHECKING:

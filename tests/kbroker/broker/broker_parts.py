@@ -20,8 +20,8 @@ from kbroker.broker.partitions.fetch_sessions import FetchSessionCache
 from kbroker.broker.partitions.producer_ids import ProducerIdPool
 from kbroker.broker.partitions.table import PartitionTable
 from kbroker.broker.partitions.throttles import follower_throttle, leader_throttle
+from kbroker.broker.replication.dependencies import Surroundings
 from kbroker.broker.replication.fetchers import Fetchers
-from kbroker.broker.replication.surroundings import Surroundings
 from kbroker.broker.requests.services import Services
 from kbroker.broker.share_delivery.host import ShareHost
 from kbroker.broker.telemetry import Telemetry

@@ -20,8 +20,8 @@ if TYPE_CHECKING:
     from kbroker.common.clock import Clock
     from kbroker.controller.image.metadata_image import MetadataImage
 
+    from .leadership_check import Proof
     from .partition import CoordinatedPartition, LeaderReplica
-    from .proof import Proof
     from .shard import CoordinatedTopic
 
 T = TypeVar("T")

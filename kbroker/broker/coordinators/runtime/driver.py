@@ -22,9 +22,9 @@ from kbroker.wire.errors import EncodeError, ErrorCode, RequestError
 
 from .batches import batch_of
 from .deadlines import NEVER, Deadlines
+from .leadership_check import Proof
 from .loader import Loader, is_small
 from .partition import CoordinatedPartition
-from .proof import Proof
 from .result import REST_AT_ONCE_MAX, Now, Parked, ResponseT, Result
 from .shard import ShardT
 

@@ -4,10 +4,10 @@ A method decides before it returns, which preserves the order of a connection's 
 a coroutine if the response must wait for the high watermark or for a new producer id. A refusal is
 a RequestError, or an error code in the response.
 
-A response from memory waits for a proof (`runtime/proof.py`) if it would do harm when stale: an
-error that a producer does not simply retry, the verification of a partition, and a success for a
-producer that keeps its epoch. Responses that follow a write, an epoch older than the stored one,
-descriptions, and partitions with one replica need none.
+A response from memory waits for a proof (`runtime/leadership_check.py`) if it would do harm when
+stale: an error that a producer does not simply retry, the verification of a partition, and a
+success for a producer that keeps its epoch. Responses that follow a write, an epoch older than the
+stored one, descriptions, and partitions with one replica need none.
 """
 
 from __future__ import annotations

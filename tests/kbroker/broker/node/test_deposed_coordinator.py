@@ -3,7 +3,7 @@
 import pytest
 import trio
 
-from kbroker.broker.coordinators.runtime.proof import UNCOMMITTED_PROOFS_MAX
+from kbroker.broker.coordinators.runtime.leadership_check import UNCOMMITTED_PROOFS_MAX
 from kbroker.controller.topic_names import TRANSACTION_STATE
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.init_producer_id import InitProducerIdResponse

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from kbroker.broker.partitions.deletion import delete_records
-from kbroker.broker.partitions.following import append_fetched
+from kbroker.broker.partitions.follower_writes import append_fetched
 from kbroker.broker.partitions.partition import Partition
 from kbroker.storage import file_names
 from kbroker.storage.append_origin import Origin

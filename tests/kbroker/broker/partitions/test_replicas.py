@@ -22,12 +22,12 @@ from hypothesis.stateful import (
 )
 
 from kbroker.broker.handlers import fetch
-from kbroker.broker.partitions.following import append_fetched
+from kbroker.broker.partitions.follower_writes import append_fetched
 from kbroker.broker.partitions.isr_upkeep import check_followers, isr_decided, isr_refused
 from kbroker.broker.partitions.partition import Partition
+from kbroker.broker.replication.divergence import truncation_offset
 from kbroker.broker.replication.fetcher import position
 from kbroker.broker.replication.isr_changes import FINAL, isr_request
-from kbroker.broker.replication.truncation import truncation_offset
 from kbroker.broker.requests.services import RequestContext
 from kbroker.controller.image.metadata_image import MetadataImage
 from kbroker.controller.state.alter_partition import decide_alter_partition

@@ -9,7 +9,7 @@ import pytest
 import trio
 
 from kbroker.broker.handlers import produce
-from kbroker.broker.partitions.following import append_fetched
+from kbroker.broker.partitions.follower_writes import append_fetched
 from kbroker.broker.requests.results import completed
 from kbroker.broker.requests.services import CloseConnection
 from kbroker.compat.kit import batches, request_for

@@ -10,7 +10,7 @@ import trio.testing
 
 from kbroker.broker.partitions.commit_queue import CommitFuture, CommitQueue
 from kbroker.broker.partitions.deletion import delete_records
-from kbroker.broker.partitions.following import append_fetched
+from kbroker.broker.partitions.follower_writes import append_fetched
 from kbroker.broker.partitions.isr_upkeep import check_followers, isr_decided, note_follower_fetch
 from kbroker.broker.partitions.partition import ACKS_ALL, ACKS_LEADER
 from kbroker.storage.append_origin import Origin

@@ -8,7 +8,7 @@ import trio.lowlevel
 import trio.testing
 
 from kbroker.broker.replication.fetcher import INTERRUPTED_AFTER_S, INTERRUPTED_EVERY_S
-from kbroker.broker.replication.following import RETRY_S
+from kbroker.broker.replication.followed_replica import RETRY_S
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.fetch import FetchResponse
 from tests.kbroker.broker.cluster_image import NODE_ID

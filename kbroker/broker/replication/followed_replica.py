@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final
 if TYPE_CHECKING:
     from kbroker.broker.partitions.partition import Partition
 
-    from .truncation import Cut
+    from .divergence import Cut
 
 # The first backoff after an error, long enough for metadata to reach both brokers. It doubles up to
 # replica.fetch.backoff.ms.

@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kbroker.broker.replication.truncation import Cut, truncation_offset
+from kbroker.broker.replication.divergence import Cut, truncation_offset
 from kbroker.storage.checkpoint.leader_epoch_cache import LeaderEpochCache
 from tests.kbroker.broker.partitions.topic_logs import new_topic_logs
 from tests.sim.simulator.disk import SimDisk
