@@ -15,7 +15,7 @@ from kbroker.config.unknown_keys import is_known, is_of_plugin
 from kbroker.drills.troubles.definitions import TROUBLES
 from kbroker.harness.check.rules import RULES
 from kbroker.harness.control.operations import OPERATIONS
-from kbroker.harness.control.schema import http_path
+from kbroker.harness.control.signatures import http_path
 from kbroker.local.variables.environment import _OF_BITNAMI
 from kbroker.testing.faults import Faults
 from tests.manual import PRODUCT, ROOT, blocks, found_in, source, spans, user_pages

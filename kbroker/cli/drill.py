@@ -57,7 +57,7 @@ if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Awaitable, Callable
     from contextlib import AbstractAsyncContextManager
 
-    from kbroker.drills.results import DrillReport, DrillResult
+    from kbroker.drills.report_types import DrillReport, DrillResult
     from kbroker.harness.control.hub import Hub
 
 _FILES: Final = {"report": html_text, "json": json_text, "junit": junit_text}

@@ -11,7 +11,7 @@ from kbroker.drills.wording import SUSPECTED
 
 if TYPE_CHECKING:
     from kbroker.drills.options import Options
-    from kbroker.drills.results import DrillResult
+    from kbroker.drills.report_types import DrillResult
 
     from .shared.streams.progress import Steps
 

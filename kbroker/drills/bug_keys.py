@@ -28,7 +28,7 @@ from .wording import OWN_HARMS
 
 if TYPE_CHECKING:
     from .events.observations import Observations
-    from .results import DrillFinding
+    from .report_types import DrillFinding
     from .troubles.cells import Cell
 
 BugKey: TypeAlias = tuple[str, ...]

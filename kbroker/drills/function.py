@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from kbroker.harness.control.hub import Hub
     from kbroker.testing.arguments import Settings, Topics
 
-    from .results import DrillReport
+    from .report_types import DrillReport
 
 
 def drill(

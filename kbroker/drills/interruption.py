@@ -10,7 +10,7 @@ import trio
 
 from .catalogue import CALM
 from .commands import repeat_command
-from .results import DrillResult
+from .report_types import DrillResult
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence

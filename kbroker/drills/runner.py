@@ -11,11 +11,11 @@ from kbroker.common.inputs import UserError
 from kbroker.harness.control.errors import InvalidArgument
 from kbroker.harness.control.link import plain_nursery
 
+from .bug_grouping import bugs_in
 from .catalogue import CALM, NAMED
 from .interruption import Interruption
-from .listing import bugs_in
+from .report_types import DrillReport
 from .reports.passwords import Passwords
-from .results import DrillReport
 from .suite.outcome import not_run, why_impossible
 from .suite.plans import DRILLS, find_drill
 from .suite.runs import Suite
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from .options import Options
-    from .results import DrillResult
+    from .report_types import DrillResult
     from .search.drilled import OnProgress
     from .suite.drilling import DrillAccount
     from .suite.plans import SuiteDrill

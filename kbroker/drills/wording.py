@@ -13,7 +13,7 @@ from .printed import without_colours
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from .results import DrillBug, DrillFinding, DrillReport, DrillResult
+    from .report_types import DrillBug, DrillFinding, DrillReport, DrillResult
 
 CALM: Final = "calm"
 COMMAND_FAILED: Final = "command-failed"

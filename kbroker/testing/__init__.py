@@ -40,7 +40,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from kbroker.drills.function import drill
-    from kbroker.drills.results import DrillBug, DrillReport, DrillResult
+    from kbroker.drills.report_types import DrillBug, DrillReport, DrillResult
 
     from .arguments import Settings, Topics
 else:
@@ -49,9 +49,9 @@ else:
         """Import the names of drills when they are used, so that other tests do not pay for it."""
         if name not in ("drill", "DrillBug", "DrillReport", "DrillResult"):
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-        from kbroker.drills import function, results
+        from kbroker.drills import function, report_types
 
-        return getattr(function if name == "drill" else results, name)
+        return getattr(function if name == "drill" else report_types, name)
 
 
 __all__ = [

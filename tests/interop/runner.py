@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import NamedTuple, get_args, get_origin, get_type_hints
 
 from kbroker.cli.shared.options.arguments import at_least
-from kbroker.drills.results import DrillReport
+from kbroker.drills.report_types import DrillReport
 
 
 class Run(NamedTuple):

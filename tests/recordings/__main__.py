@@ -10,15 +10,15 @@ from pathlib import Path
 
 import pytest
 
-from kbroker.drills.judge.compare.baseline import Baseline
+from kbroker.drills.judge.compare.expected_results import Baseline
 from kbroker.drills.judge.compare.ledger import Ledger
 from kbroker.drills.options import Options
-from kbroker.drills.search import calm, cell_runner, drilled
+from kbroker.drills.search import calm_run, cell_runner, drilled
 from kbroker.drills.search.confirmer import Confirmer
 from kbroker.testing import drill
 
+from .recorded_drills import SCENARIOS
 from .replay import Recording, save
-from .scenarios import SCENARIOS
 
 # The options that the judge and the reports read. Others name files or hold functions.
 KEPT_OPTIONS = (
@@ -72,8 +72,8 @@ def record(arguments):
         return None
 
     with pytest.MonkeyPatch.context() as patch:
-        spy(calm, "failed_round", note_calm)
-        spy(calm, "judge_calm", note_calm)
+        spy(calm_run, "failed_round", note_calm)
+        spy(calm_run, "judge_calm", note_calm)
         spy(Baseline, "learn", lambda _, page: learned.append(page))
         spy(cell_runner, "judge_start", note_start)
         patch.setattr(Confirmer, "time_s", lambda *_: 0.0)

@@ -8,18 +8,18 @@ from pathlib import Path
 from typing import NamedTuple
 
 from kbroker.drills.accepting.suggesting import with_advice
+from kbroker.drills.bug_grouping import bugs_in
 from kbroker.drills.catalogue import drill_of
 from kbroker.drills.judge.calm.run import judge_calm
 from kbroker.drills.judge.inputs import CalmRun, Reference
 from kbroker.drills.judge.rounds import judge_start
-from kbroker.drills.listing import bugs_in
 from kbroker.drills.options import Options
-from kbroker.drills.outcomes.bugs import with_bugs
-from kbroker.drills.outcomes.coverage import promise_results, promised_by, service_results
-from kbroker.drills.outcomes.drills import calm_result, drill_result
 from kbroker.drills.plan.planning import Planned
-from kbroker.drills.results import DrillReport
-from kbroker.drills.verdicts import FinalVerdicts, Verdict
+from kbroker.drills.report_building.bugs import with_bugs
+from kbroker.drills.report_building.coverage import promise_results, promised_by, service_results
+from kbroker.drills.report_building.drills import calm_result, drill_result
+from kbroker.drills.report_types import DrillReport
+from kbroker.drills.round_verdicts import FinalVerdicts, Verdict
 
 from .encoding import decode, encode
 

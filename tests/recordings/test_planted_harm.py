@@ -10,7 +10,7 @@ from kbroker.drills.judge.account import promised_places
 from kbroker.drills.judge.calm.planting import planted
 from kbroker.drills.judge.compare.outputs import fields_of, short_name
 from kbroker.drills.judge.rounds import judge_start
-from kbroker.drills.verdicts import HELD
+from kbroker.drills.round_verdicts import HELD
 
 from .replay import load, names, replay
 

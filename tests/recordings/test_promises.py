@@ -19,11 +19,11 @@ from kbroker.drills.judge.account import (
 from kbroker.drills.judge.attribute.blame import Blame
 from kbroker.drills.judge.compare.differences import Differences, Exemption
 from kbroker.drills.judge.topology import Connections, Topology
+from kbroker.drills.report_types import Accepted
 from kbroker.drills.reports import text
 from kbroker.drills.reports.files import junit_text
 from kbroker.drills.reports.page import html_text
-from kbroker.drills.results import Accepted
-from kbroker.drills.verdicts import HELD
+from kbroker.drills.round_verdicts import HELD
 from tests.kbroker.drills.reports.outcomes import unwrapped
 from tests.kbroker.drills.samples import Books, invoice
 

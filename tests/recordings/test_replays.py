@@ -10,12 +10,12 @@ import pytest
 
 from kbroker.drills.accepting.tables import REASON, read_accepted
 from kbroker.drills.options.services import UNNAMED
-from kbroker.drills.results import Accepted
+from kbroker.drills.report_types import Accepted
 from kbroker.drills.troubles.events import Fetched
 
 from .encoding import encode
+from .recorded_drills import CRASH, SCENARIOS
 from .replay import FOLDER, SUFFIX, load, names, replay, report_of
-from .scenarios import CRASH, SCENARIOS
 
 REPEATS = "note repeated: allowed-repeat"  # which at-least-once delivery allows
 SET_ASIDE = "note set-aside: gives-up"

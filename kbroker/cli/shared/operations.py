@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Final
 from kbroker.common.inputs import UserError, parse_address
 from kbroker.harness.control.messages import PATIENCE_S
 from kbroker.harness.control.operations import OPERATIONS
-from kbroker.harness.control.schema import http_path
+from kbroker.harness.control.signatures import http_path
 
 from .options.arguments import add_action, parse_settings, seconds
 from .options.http_options import TOKEN_VARIABLE, URL_VARIABLE
@@ -20,7 +20,7 @@ from .streams.output import print_json
 
 if TYPE_CHECKING:
     from kbroker.harness.control.messages import Fields
-    from kbroker.harness.control.schema import Parameter
+    from kbroker.harness.control.signatures import Parameter
 
     from .options.arguments import Actions
 

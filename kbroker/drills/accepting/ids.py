@@ -10,7 +10,7 @@ from kbroker.drills.troubles.moments import Site
 from kbroker.harness.check.libraries.known_bugs import KNOWN_BUGS
 from kbroker.harness.control.errors import InvalidArgument, unknown
 
-from .former import SENTENCES
+from .old_sentences import SENTENCES
 
 if TYPE_CHECKING:
     from collections.abc import Collection

@@ -16,19 +16,19 @@ from itertools import combinations
 from typing import TYPE_CHECKING, Final, TypeVar
 
 from kbroker.drills.bug_keys import fault_shown, symptom_of
-from kbroker.drills.results import Accepted, Diagnosis
+from kbroker.drills.report_types import Accepted, Diagnosis
 from kbroker.drills.troubles.moments import RESERVED_NAMES
 from kbroker.drills.troubles.names import parse_cell
 from kbroker.drills.wording import OWN_HARMS
 
-from .former import former_text
+from .old_sentences import former_text
 from .tables import HARMS, REASON
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
 
     from kbroker.drills.events.observations import Observations
-    from kbroker.drills.results import DrillFinding
+    from kbroker.drills.report_types import DrillFinding
     from kbroker.drills.troubles.cells import Cell
 
 

@@ -6,13 +6,13 @@ from typing import TYPE_CHECKING
 
 from kbroker.drills.wording import names_text
 
-from .former import former_text
 from .matching import has_cell_of, is_named
+from .old_sentences import former_text
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from kbroker.drills.results import Accepted
+    from kbroker.drills.report_types import Accepted
 
 
 def near_misses(entries: Sequence[Accepted], needed: Accepted) -> Iterator[str]:

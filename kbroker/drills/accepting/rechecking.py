@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.drills.plan.fixed import kept_cells
 from kbroker.drills.plan.ranking import is_long_wait
-from kbroker.drills.results import AcceptedResult
+from kbroker.drills.report_types import AcceptedResult
 from kbroker.drills.wording import COMMAND_FAILED
 
 from .matching import is_round_of, stands_for
@@ -22,9 +22,9 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from kbroker.drills.options import Options
-    from kbroker.drills.results import Accepted
+    from kbroker.drills.report_types import Accepted
+    from kbroker.drills.round_verdicts import FinalVerdicts, Verdict
     from kbroker.drills.troubles.cells import Cell
-    from kbroker.drills.verdicts import FinalVerdicts, Verdict
 
 LUCK_MAX: Final = 0.05  # the highest allowed chance of reporting an unfixed bug as fixed
 PASSES_MAX: Final = 5  # a failure that would need more passes is never reported as fixed

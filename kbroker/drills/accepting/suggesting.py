@@ -17,8 +17,8 @@ if TYPE_CHECKING:
 
     from kbroker.drills.events.observations import Observations
     from kbroker.drills.options import Options
-    from kbroker.drills.results import Accepted, DrillFinding, DrillResult
-    from kbroker.drills.verdicts import Verdict
+    from kbroker.drills.report_types import Accepted, DrillFinding, DrillResult
+    from kbroker.drills.round_verdicts import Verdict
 
 _WITHOUT_RESULTS: Final = (
     "A failure of --results cannot be accepted, since it would hide every harm. Fix that command, "

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Final, TypeVar
 from kbroker.common.text import suggestion
 from kbroker.config.parsers.allowances import RULE_NAMES
 from kbroker.drills.catalogue import drill_named
-from kbroker.drills.results import Accepted
+from kbroker.drills.report_types import Accepted
 from kbroker.drills.troubles.cells import why_illegal
 from kbroker.drills.troubles.names import parse_cell, why_misspelled, why_unknown_service
 from kbroker.drills.wording import OWN_HARMS

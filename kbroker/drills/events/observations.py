@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
 
     from kbroker.client.cluster import TopicPartition
-    from kbroker.drills.results import DrillFinding, Moment
+    from kbroker.drills.report_types import DrillFinding, Moment
 
 End: TypeAlias = Literal[
     "finished", "stuck", "exits", "evictions", "timeout", "uncommitted", "unrecovered"

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections import Counter
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from kbroker.drills.verdicts import BROKEN, HELD
+from kbroker.drills.round_verdicts import BROKEN, HELD
 from kbroker.drills.wording import NO_ACTION
 
 from .compare.differences import Differences, Exemption
@@ -23,8 +23,8 @@ if TYPE_CHECKING:
 
     from kbroker.drills.events.observations import Observations
     from kbroker.drills.options import Options
-    from kbroker.drills.results import PromiseName
-    from kbroker.drills.verdicts import Account
+    from kbroker.drills.report_types import PromiseName
+    from kbroker.drills.round_verdicts import Account
     from kbroker.harness.check.findings import Level
 
     from .compare.ledger import Page

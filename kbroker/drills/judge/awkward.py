@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
     from kbroker.drills.events.observations import Observations
-    from kbroker.drills.results import DrillFinding
+    from kbroker.drills.report_types import DrillFinding
 
     from .compare.ledger import Page
     from .compare.outputs import Output

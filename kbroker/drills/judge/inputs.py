@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from kbroker.drills.seed.ids import Ids
     from kbroker.drills.troubles.profile import Profile
 
-    from .compare.baseline import Baseline
+    from .compare.expected_results import Baseline
     from .compare.ledger import Page
     from .compare.outputs import Output
     from .topology import Topology

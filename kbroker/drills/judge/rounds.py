@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING
 from kbroker.drills.accepting.matching import divided_by_cause, entries_covering
 from kbroker.drills.bug_keys import with_id
 from kbroker.drills.events.proof import why_not_happened, why_not_recovered
-from kbroker.drills.findings import worst_first
-from kbroker.drills.verdicts import Verdict
+from kbroker.drills.own_findings import worst_first
+from kbroker.drills.round_verdicts import Verdict
 from kbroker.drills.wording import OWN_RULES
 
 from .account import Accountant, unreported_in
@@ -30,7 +30,7 @@ from .grade.levels import regraded
 if TYPE_CHECKING:
     from kbroker.drills.events.observations import Observations
     from kbroker.drills.options import Options
-    from kbroker.drills.results import DrillFinding
+    from kbroker.drills.report_types import DrillFinding
     from kbroker.harness.check.findings import Level
 
     from .attribute.part import Part

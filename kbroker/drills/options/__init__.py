@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from contextlib import AbstractAsyncContextManager
     from typing import TypeAlias
 
-    from kbroker.drills.results import Accepted
+    from kbroker.drills.report_types import Accepted
     from kbroker.harness.control.hub import Hub
 
     from .templates import FileTemplate

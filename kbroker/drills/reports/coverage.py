@@ -8,7 +8,12 @@ from kbroker.common.text import count_text
 from kbroker.drills.wording import CALM, names_text, of_service, one_line, subject_of
 
 if TYPE_CHECKING:
-    from kbroker.drills.results import AcceptedResult, DrillReport, DrillResult, EssentialResult
+    from kbroker.drills.report_types import (
+        AcceptedResult,
+        DrillReport,
+        DrillResult,
+        EssentialResult,
+    )
 
 SERVICES_MAX: Final = 12  # that are named
 SCENARIO: Final = "failure scenario"  # the summary's term for a cell, or for a drill of a suite

@@ -15,7 +15,7 @@ from .coverage import accepted_state_text, accepted_title, coverage, essential_t
 if TYPE_CHECKING:
     from xml.etree.ElementTree import Element
 
-    from kbroker.drills.results import AcceptedResult, DrillReport, DrillResult
+    from kbroker.drills.report_types import AcceptedResult, DrillReport, DrillResult
 
 SUITE: Final = "kbroker drill"
 OUTPUT_LINES_MAX: Final = 200

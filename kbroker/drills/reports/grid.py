@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
     from xml.etree.ElementTree import Element
 
-    from kbroker.drills.results import CellOutcome, DrillReport
+    from kbroker.drills.report_types import CellOutcome, DrillReport
 
 # Each outcome has a sign, so that it can be told without its colour. The worst comes first.
 # The style sheet draws a small ring for an untried cell.

@@ -9,7 +9,7 @@ from xml.etree import ElementTree
 from kbroker.common.markup import element
 from kbroker.common.text import printable, printable_lines
 from kbroker.drills import wording
-from kbroker.drills.listing import setup_problem
+from kbroker.drills.bug_grouping import setup_problem
 from kbroker.drills.wording import first_of, one_line
 from kbroker.system import commands
 
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
     from xml.etree.ElementTree import Element
 
-    from kbroker.drills.results import (
+    from kbroker.drills.report_types import (
         DrillBug,
         DrillFinding,
         DrillReport,

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
     from kbroker.drills.options import Options
     from kbroker.drills.options.services import ServiceOptions
-    from kbroker.drills.results import DrillReport, DrillResult
+    from kbroker.drills.report_types import DrillReport, DrillResult
 
 T = TypeVar("T")
 

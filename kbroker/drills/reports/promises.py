@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final, Literal, NamedTuple, TypeAlias, get_args
 
 from kbroker.common.text import count_text
+from kbroker.drills.bug_grouping import harm_of, setup_problem
 from kbroker.drills.judge.account import PROMISES
-from kbroker.drills.listing import harm_of, setup_problem
-from kbroker.drills.results import Harm, PromiseName
+from kbroker.drills.report_types import Harm, PromiseName
 from kbroker.drills.wording import CALM, OWN_RULES, errors_in, names_text
 
 from .coverage import SCENARIO, scenarios_tried
@@ -15,7 +15,7 @@ from .coverage import SCENARIO, scenarios_tried
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
 
-    from kbroker.drills.results import DrillFinding, DrillReport, DrillResult
+    from kbroker.drills.report_types import DrillFinding, DrillReport, DrillResult
 
 State: TypeAlias = Literal["held", "held so far", "not checked", "UNPROVEN", "BROKEN"]
 

@@ -6,13 +6,13 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Final, Literal, TypeAlias
 
 from kbroker.common.text import count_text
-from kbroker.drills.listing import RULES
+from kbroker.drills.bug_grouping import RULES
 from kbroker.drills.wording import CALM, OWN_RULES, errors_in, names_text
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from kbroker.drills.results import DrillFinding, DrillReport, DrillResult
+    from kbroker.drills.report_types import DrillFinding, DrillReport, DrillResult
     from kbroker.drills.troubles.trouble import Question
 
 Status: TypeAlias = Literal["failed", "unclear", "warning", "ok", "measured", "not tested"]

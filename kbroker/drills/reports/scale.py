@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Final
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from kbroker.drills.results import Moment
+    from kbroker.drills.report_types import Moment
 
 TROUBLES_MAX: Final = 4  # among the key moments
 PAUSES_MAX: Final = 5

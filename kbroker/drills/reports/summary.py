@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.common.text import count_text
 from kbroker.drills import wording
-from kbroker.drills.listing import setup_problem
+from kbroker.drills.bug_grouping import setup_problem
 from kbroker.drills.wording import names_text
 
 from .coverage import SCENARIO, scenarios_tried
@@ -20,7 +20,7 @@ from .untested import TITLE, untested
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from kbroker.drills.results import DrillReport
+    from kbroker.drills.report_types import DrillReport
 
 WIDTH: Final = 80
 LINES_MAX: Final = 15

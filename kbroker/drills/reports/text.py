@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Final
 from kbroker.common.text import count_text, printable
 from kbroker.drills import wording
 from kbroker.drills.accepting.tables import tables_in
-from kbroker.drills.listing import setup_problem
-from kbroker.drills.results import DrillReport
+from kbroker.drills.bug_grouping import setup_problem
+from kbroker.drills.report_types import DrillReport
 from kbroker.drills.wording import first_of, one_line
 
 from .coverage import accepted_state_text, accepted_title
@@ -18,7 +18,7 @@ from .summary import summary_lines
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
-    from kbroker.drills.results import DrillFinding, DrillResult, StoryLine
+    from kbroker.drills.report_types import DrillFinding, DrillResult, StoryLine
 
 NAME_WIDTH: Final = 19
 CELL_WIDTH: Final = 34  # for a service, whose cells have longer names

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
     from xml.etree.ElementTree import Element
 
-    from kbroker.drills.results import DrillResult, Moment
+    from kbroker.drills.report_types import DrillResult, Moment
 
 LANES: Final = {
     "fetch": "fetches",

@@ -15,7 +15,7 @@ from .promises import promises_in
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Sequence
 
-    from kbroker.drills.results import DrillReport, DrillResult
+    from kbroker.drills.report_types import DrillReport, DrillResult
 
 TITLE: Final = "Not tested"
 NAMES_MAX: Final = 3

@@ -11,8 +11,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from kbroker.drills.bug_keys import BugKey
+    from kbroker.drills.round_verdicts import Verdict
     from kbroker.drills.troubles.cells import Cell
-    from kbroker.drills.verdicts import Verdict
 
 
 class Announcer:

@@ -13,12 +13,12 @@ from kbroker.drills.judge.attribute.blame import Blame
 from kbroker.drills.judge.inputs import Start
 from kbroker.drills.judge.rounds import judge_round, judge_start
 from kbroker.drills.plan.waiting import Limits, limits_of
+from kbroker.drills.round_verdicts import Verdict
 from kbroker.drills.run.rounds.round_runner import conclude, is_fit_to_go_on, run_round
 from kbroker.drills.run.system.system_start import start_system
-from kbroker.drills.verdicts import Verdict
 from kbroker.harness.control.triggers.steps import CLUSTER_NODES_MIN
 
-from .calm import learn_varying_fields
+from .calm_run import learn_varying_fields
 from .reproducing import Rerun
 
 if TYPE_CHECKING:

@@ -41,10 +41,10 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
 
     from kbroker.drills.bug_keys import BugKey
-    from kbroker.drills.results import DrillFinding
+    from kbroker.drills.report_types import DrillFinding
+    from kbroker.drills.round_verdicts import Verdict
     from kbroker.drills.run.services.description import System
     from kbroker.drills.troubles.cells import Cell
-    from kbroker.drills.verdicts import Verdict
 
     from .budget import Budget
     from .cell_runner import CellRunner

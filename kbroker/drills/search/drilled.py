@@ -10,10 +10,13 @@ from typing import TYPE_CHECKING, Final, TypeAlias
 import trio
 
 from kbroker.drills.accepting.suggesting import with_advice
+from kbroker.drills.bug_grouping import bugs_in
 from kbroker.drills.catalogue import NAMED, drill_of
-from kbroker.drills.listing import bugs_in
-from kbroker.drills.outcomes.bugs import with_bugs
-from kbroker.drills.outcomes.coverage import (
+from kbroker.drills.plan.fixed import kept_cells
+from kbroker.drills.plan.planning import Planned, chosen_drills
+from kbroker.drills.plan.schedule import schedule_of
+from kbroker.drills.report_building.bugs import with_bugs
+from kbroker.drills.report_building.coverage import (
     essential_results,
     never_hit,
     part_results,
@@ -21,19 +24,16 @@ from kbroker.drills.outcomes.coverage import (
     promised_by,
     service_results,
 )
-from kbroker.drills.outcomes.drills import calm_result, drill_result
-from kbroker.drills.plan.fixed import kept_cells
-from kbroker.drills.plan.planning import Planned, chosen_drills
-from kbroker.drills.plan.schedule import schedule_of
-from kbroker.drills.results import DrillReport
+from kbroker.drills.report_building.drills import calm_result, drill_result
+from kbroker.drills.report_types import DrillReport
 from kbroker.drills.seed.inputs import Template
 from kbroker.harness.control.link import plain_nursery
 from kbroker.system.usage import slowdown_meter
 from kbroker.testing import launcher
 
-from .calm import calm_run
+from .calm_run import calm_run
+from .harm_without_faults import try_without_trouble
 from .search import Search
-from .untroubled import try_without_trouble
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -41,7 +41,7 @@ if TYPE_CHECKING:
     from kbroker.drills.interruption import Interruption
     from kbroker.drills.options import Options
     from kbroker.drills.plan.schedule import Schedule
-    from kbroker.drills.results import DrillResult
+    from kbroker.drills.report_types import DrillResult
     from kbroker.drills.troubles.cells import Cell
 
     # Is called with the unit of progress (such as "cells"), the number done, and the total.

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
     from kbroker.drills.options import Options
     from kbroker.drills.options.services import ServiceOptions
-    from kbroker.drills.results import DrillFinding
+    from kbroker.drills.report_types import DrillFinding
 
 _ADDRESS: Final = re.compile(r"(?<!\$)\{([\w-]+)(\.host|\.port)?\}")
 

@@ -23,8 +23,8 @@ from kbroker.drills.plan.ranking import is_long_wait
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Sequence
 
+    from kbroker.drills.round_verdicts import Verdict
     from kbroker.drills.troubles.cells import Cell
-    from kbroker.drills.verdicts import Verdict
 
     from .allowance import Allowance
 

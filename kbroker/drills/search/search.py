@@ -16,7 +16,7 @@ import trio
 
 from kbroker.drills.accepting.matching import spoils
 from kbroker.drills.accepting.rechecking import cells_to_recheck
-from kbroker.drills.verdicts import FinalVerdicts
+from kbroker.drills.round_verdicts import FinalVerdicts
 from kbroker.harness.control.link import plain_nursery
 
 from .agenda import Agenda
@@ -31,9 +31,9 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Sequence
 
     from kbroker.drills.plan.schedule import Schedule
+    from kbroker.drills.round_verdicts import Verdict
     from kbroker.drills.run.services.description import System
     from kbroker.drills.troubles.cells import Cell
-    from kbroker.drills.verdicts import Verdict
 
     from .cell_runner import Rounds
 

@@ -23,9 +23,9 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Mapping
 
     from kbroker.drills.bug_keys import BugKey
-    from kbroker.drills.results import DrillFinding
+    from kbroker.drills.report_types import DrillFinding
+    from kbroker.drills.round_verdicts import Verdict
     from kbroker.drills.troubles.cells import Cell
-    from kbroker.drills.verdicts import Verdict
 
 CONFIRMATIONS_MAX: Final = 8  # in the search; further suspicions stay warnings
 REDUCTION_S: Final = 60.0  # to find the first failure's smallest sizes, even beyond the budget

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.config.parsers.allowances import parse_allowance
 from kbroker.drills.commands import repeat_command
-from kbroker.drills.findings import clause_of
-from kbroker.drills.results import DrillFinding, DrillResult, Moment
+from kbroker.drills.own_findings import clause_of
+from kbroker.drills.report_types import DrillFinding, DrillResult, Moment
 from kbroker.drills.timeline import MOMENTS_MAX, Noted
 from kbroker.drills.wording import TROUBLES_MAX
 from kbroker.harness.check.checker import Tally

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
-from kbroker.drills.findings import own_finding
+from kbroker.drills.own_findings import own_finding
 from kbroker.drills.sandbox import open_sandbox
 from kbroker.harness.control.link import plain_nursery
 from kbroker.local.temporary import make_temporary_directory
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Callable, Sequence
 
     from kbroker.drills.options import Options
-    from kbroker.drills.results import DrillFinding, DrillResult
+    from kbroker.drills.report_types import DrillFinding, DrillResult
     from kbroker.drills.sandbox import Sandbox
 
     from .drilling import DrillAccount

@@ -21,7 +21,7 @@ from .results import PUBLISHED_NAMES
 
 if TYPE_CHECKING:
     from .messages import Fields
-    from .schema import Operation, Parameter
+    from .signatures import Operation, Parameter
 
 _TYPES: Final = {
     str: "string",

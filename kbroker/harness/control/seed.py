@@ -48,7 +48,7 @@ from kbroker.storage.record.batch import MAGIC
 from .batches import CODECS, RAW_SNAPPY, Batch
 from .entries import Entry, Gap, Transaction
 from .errors import InvalidArgument, unknown
-from .seed_schemas import SCHEMA_LINE_FIELDS, parse_schema_line, schema_path
+from .seed_registrations import SCHEMA_LINE_FIELDS, parse_schema_line, schema_path
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Sequence
@@ -56,7 +56,7 @@ if TYPE_CHECKING:
     from kbroker.client.cluster import Cluster
 
     from .messages import Fields
-    from .seed_schemas import SchemaLine
+    from .seed_registrations import SchemaLine
 
     # It gets a client, and `Hub.spread_metadata`.
     PlantSchemas: TypeAlias = Callable[

@@ -39,7 +39,7 @@ if TYPE_CHECKING:
     from kbroker.client.record_json.forms import GivenRecord
     from kbroker.harness.control.entries import Entry
     from kbroker.harness.control.seed import Seed
-    from kbroker.harness.control.seed_schemas import SchemaLine
+    from kbroker.harness.control.seed_registrations import SchemaLine
 
     from .api.app import Handler
     from .encoding import Found

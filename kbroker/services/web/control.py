@@ -24,7 +24,7 @@ from starlette.routing import Route
 from kbroker.client.record_json.forms import bytes_json
 from kbroker.harness.control.errors import ControlError, InvalidArgument, WaitTimeout, unknown
 from kbroker.harness.control.operations import OPERATIONS, perform
-from kbroker.harness.control.schema import http_path
+from kbroker.harness.control.signatures import http_path
 
 from .guards import error_response
 from .openapi import describe

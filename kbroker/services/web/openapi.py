@@ -5,13 +5,13 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from kbroker.harness.control.json_schemas import Schemas
-from kbroker.harness.control.schema import http_path
+from kbroker.harness.control.signatures import http_path
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
     from kbroker.harness.control.messages import Fields
-    from kbroker.harness.control.schema import Operation
+    from kbroker.harness.control.signatures import Operation
 
 _ERRORS: Final = {
     "400": "The arguments are wrong. Nothing has changed.",

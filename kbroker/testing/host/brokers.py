@@ -11,7 +11,7 @@ from typing import Annotated, Final, NamedTuple, TypeAlias
 
 from kbroker.harness.control.errors import ControlError, InvalidArgument
 from kbroker.harness.control.messages import Fields
-from kbroker.harness.control.schema import About, Operation
+from kbroker.harness.control.signatures import About, Operation
 from kbroker.local.cluster.layout import NODE_ID_MAX
 from kbroker.local.secure import USERS
 from kbroker.local.secure.clients import CA_FILE, MECHANISM

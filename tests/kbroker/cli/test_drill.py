@@ -18,7 +18,7 @@ from kbroker.cli.shared.streams.progress import steps
 from kbroker.compat.kit.waiting import comes_to, until
 from kbroker.drills.commands import repeat_command
 from kbroker.drills.example import FILES, write_example
-from kbroker.drills.results import DrillReport
+from kbroker.drills.report_types import DrillReport
 from kbroker.drills.suite.plans import DRILLS
 from kbroker.system.commands import quote
 from tests.kbroker.drills.reports import outcomes
@@ -321,7 +321,7 @@ def test_after_a_signal_the_reports_of_a_suite_have_what_is_known(tmp_path, runs
 LATE_SIGNAL = """
 import signal, sys
 from kbroker.cli import drill, main
-from kbroker.drills.results import DrillReport
+from kbroker.drills.report_types import DrillReport
 
 async def run_drills(options, show, interruption, **_):
     with interruption.scope():

@@ -7,7 +7,7 @@ from kbroker.cli.drill_file import with_file
 from kbroker.cli.shared.options.arguments import Parser
 from kbroker.common.inputs import UserError
 from kbroker.drills.accepting.tables import REASON, accept_text, keep_text
-from kbroker.drills.results import Accepted
+from kbroker.drills.report_types import Accepted
 
 FILE = """
 service = true

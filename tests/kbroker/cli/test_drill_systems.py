@@ -15,8 +15,8 @@ from kbroker.drills.commands import repeat_command
 from kbroker.drills.options.reading import SERVICES_MAX
 from kbroker.drills.options.services import ServiceOptions
 from kbroker.drills.options.templates import FileTemplate
+from kbroker.drills.report_types import DrillReport
 from kbroker.drills.reports.passwords import Passwords
-from kbroker.drills.results import DrillReport
 from kbroker.testing import InvalidArgument, drill
 from tests.kbroker.drills.reports import outcomes
 from tests.kit.tables import for_each_row

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from kbroker.drills.function import drill
-from kbroker.drills.results import DrillReport
+from kbroker.drills.report_types import DrillReport
 from tests.kit.processes import processes, processes_with
 
 

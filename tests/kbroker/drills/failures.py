@@ -3,13 +3,13 @@
 from dataclasses import replace
 
 from kbroker.drills.catalogue import drill_of
-from kbroker.drills.findings import own_finding
 from kbroker.drills.judge.rounds import _accepted
-from kbroker.drills.outcomes.bugs import with_bugs
-from kbroker.drills.outcomes.drills import calm_result, drill_result
+from kbroker.drills.own_findings import own_finding
 from kbroker.drills.plan.planning import Planned
-from kbroker.drills.results import Diagnosis, DrillReport
-from kbroker.drills.verdicts import FinalVerdicts, Verdict
+from kbroker.drills.report_building.bugs import with_bugs
+from kbroker.drills.report_building.drills import calm_result, drill_result
+from kbroker.drills.report_types import Diagnosis, DrillReport
+from kbroker.drills.round_verdicts import FinalVerdicts, Verdict
 from tests.kbroker.drills.samples import (
     baseline_of,
     observed,

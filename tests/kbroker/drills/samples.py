@@ -10,11 +10,10 @@ from kbroker.client.record_json.forms import GivenRecord
 from kbroker.drills.events.log import Steps
 from kbroker.drills.events.observations import Observations, ServiceRound, Transcript
 from kbroker.drills.events.summary import RoundSummary
-from kbroker.drills.findings import own_finding
 from kbroker.drills.judge.attribute.blame import Blame
-from kbroker.drills.judge.compare.baseline import Baseline
+from kbroker.drills.judge.compare.counting import Expected
 from kbroker.drills.judge.compare.differences import Differences
-from kbroker.drills.judge.compare.expected import Expected
+from kbroker.drills.judge.compare.expected_results import Baseline
 from kbroker.drills.judge.compare.ledger import Ledger, Page
 from kbroker.drills.judge.compare.outputs import LINES, Identifier, Output
 from kbroker.drills.judge.inputs import Reference, Start
@@ -22,6 +21,7 @@ from kbroker.drills.judge.rounds import judge_round
 from kbroker.drills.judge.topology import Topology
 from kbroker.drills.options import Options
 from kbroker.drills.options.services import UNNAMED, ServiceOptions
+from kbroker.drills.own_findings import own_finding
 from kbroker.drills.seed.ids import Ids
 from kbroker.drills.seed.inputs import Copy, Input
 from kbroker.drills.troubles.cells import Cell, why_illegal

@@ -4,10 +4,10 @@ from dataclasses import replace
 
 import pytest
 
-from kbroker.drills.accepting.former import former_text
+from kbroker.drills.accepting.old_sentences import former_text
 from kbroker.drills.bug_keys import bug_of, symptom_of
-from kbroker.drills.findings import own_finding
 from kbroker.drills.judge.compare.differences import Differences
+from kbroker.drills.own_findings import own_finding
 from tests.kbroker.drills.samples import (
     STALLED,
     checked,

@@ -11,7 +11,7 @@ from kbroker.broker.log_dirs import error_log
 from kbroker.drills import example
 from kbroker.drills.function import drill
 from kbroker.drills.options import DECLARED
-from kbroker.drills.results import Accepted
+from kbroker.drills.report_types import Accepted
 from kbroker.harness.control.agent.disk import ControlledDisk
 from kbroker.harness.control.errors import InvalidArgument
 from kbroker.storage.disk.interface import DiskFull, disk_error

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from kbroker.drills.judge.compare.expected import replaced_by, without
+from kbroker.drills.judge.compare.counting import replaced_by, without
 from kbroker.drills.judge.grade.cases import Case, Kind
 from kbroker.drills.judge.grade.facts import Fact
 from kbroker.drills.troubles.trouble import Exemption

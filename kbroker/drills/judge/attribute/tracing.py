@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
     from kbroker.client.cluster import TopicPartition
     from kbroker.drills.events.observations import Observations
-    from kbroker.drills.judge.compare.baseline import Baseline
+    from kbroker.drills.judge.compare.expected_results import Baseline
     from kbroker.drills.judge.compare.ledger import Page
     from kbroker.drills.judge.compare.outputs import Identifier, Output
     from kbroker.drills.judge.inputs import Start

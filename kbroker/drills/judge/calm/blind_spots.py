@@ -10,12 +10,12 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
 
 from kbroker.drills.events.observations import Observations, ServiceRound
-from kbroker.drills.findings import setup_error
 from kbroker.drills.judge.account import promised_places
 from kbroker.drills.judge.attribute.blame import Blame
 from kbroker.drills.judge.compare.outputs import place_name
 from kbroker.drills.judge.inputs import CalmRound
 from kbroker.drills.judge.rounds import judge_round
+from kbroker.drills.own_findings import setup_error
 from kbroker.drills.wording import names_text
 
 from .planting import planted
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from kbroker.drills.judge.compare.ledger import Page
     from kbroker.drills.judge.inputs import CalmRun, Reference
     from kbroker.drills.options import Options
-    from kbroker.drills.results import DrillFinding, PromiseName
+    from kbroker.drills.report_types import DrillFinding, PromiseName
 
     from .planting import Planted
 

@@ -8,7 +8,6 @@ from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from kbroker.common.text import count_text, suggestion
-from kbroker.drills.findings import command_error, own_finding, setup_error
 from kbroker.drills.judge.attribute.part import Part
 from kbroker.drills.judge.compare.outputs import (
     fields_of,
@@ -20,6 +19,7 @@ from kbroker.drills.judge.compare.outputs import (
 from kbroker.drills.judge.compare.varying import find_varying
 from kbroker.drills.judge.explain.findings import RESULTS_MAX, results_failed, stuck
 from kbroker.drills.judge.explain.invariant import violation_finding
+from kbroker.drills.own_findings import command_error, own_finding, setup_error
 
 from .services import absent_service, exit_finding, failed_start
 
@@ -27,12 +27,12 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from kbroker.drills.events.observations import Observations
-    from kbroker.drills.judge.compare.baseline import Baseline
+    from kbroker.drills.judge.compare.expected_results import Baseline
     from kbroker.drills.judge.compare.ledger import Page
     from kbroker.drills.judge.compare.outputs import Output
     from kbroker.drills.judge.inputs import CalmRound
     from kbroker.drills.options import Options
-    from kbroker.drills.results import DrillFinding
+    from kbroker.drills.report_types import DrillFinding
 
 OTHER_OUTCOMES: Final = "The outcome of a record depends on chance, on timing or on the run before."
 JOINS_LATE: Final = "A consumer starts at the latest offset, and joins after the input has begun."

@@ -7,21 +7,21 @@ from math import gcd
 from typing import TYPE_CHECKING, Final
 
 from kbroker.drills.judge.attribute.blame import Blame
+from kbroker.drills.judge.compare.counting import without
 from kbroker.drills.judge.compare.differences import Differences
-from kbroker.drills.judge.compare.expected import without
 from kbroker.drills.judge.explain.findings import explain, with_cause
 from kbroker.drills.judge.grade.cases import Case, Kind, graded
 from kbroker.drills.judge.grade.facts import Fact
-from kbroker.drills.verdicts import Verdict
+from kbroker.drills.round_verdicts import Verdict
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from kbroker.drills.judge.compare.baseline import Baseline
+    from kbroker.drills.judge.compare.expected_results import Baseline
     from kbroker.drills.judge.compare.outputs import Output
     from kbroker.drills.judge.inputs import CalmRound, CalmRun, Reference
     from kbroker.drills.options import Options
-    from kbroker.drills.results import DrillFinding
+    from kbroker.drills.report_types import DrillFinding
 
 # Each is a cause and its fix.
 _SKIPS: Final = (

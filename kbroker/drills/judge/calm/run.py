@@ -9,14 +9,14 @@ from typing import TYPE_CHECKING
 from kbroker.drills.judge.attribute.harms import checker_cases, disorder
 from kbroker.drills.judge.attribute.part import Part
 from kbroker.drills.judge.awkward import garbled_without_trouble
-from kbroker.drills.judge.compare.baseline import Baseline
 from kbroker.drills.judge.compare.differences import Differences
+from kbroker.drills.judge.compare.expected_results import Baseline
 from kbroker.drills.judge.compare.outputs import is_of_lines
 from kbroker.drills.judge.explain.findings import explain
 from kbroker.drills.judge.grade.cases import graded
 from kbroker.drills.judge.inputs import Reference
 from kbroker.drills.options.services import UNNAMED
-from kbroker.drills.verdicts import Verdict
+from kbroker.drills.round_verdicts import Verdict
 
 from .blind_spots import blind_spots, unnoticed_harm, unverifiable
 from .failures import calm_difference, calm_failure, lost_after_start
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from kbroker.drills.judge.inputs import CalmRound, CalmRun
     from kbroker.drills.judge.topology import Promise
     from kbroker.drills.options import Options
-    from kbroker.drills.results import DrillFinding
+    from kbroker.drills.report_types import DrillFinding
     from kbroker.drills.troubles.profile import Profile
 
 

@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.drills.findings import command_error
 from kbroker.drills.judge.grade.facts import Fact
 from kbroker.drills.judge.grade.levels import regraded
+from kbroker.drills.own_findings import command_error
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Sequence
 
     from kbroker.drills.events.observations import Observations, ServiceRound
-    from kbroker.drills.results import DrillFinding
+    from kbroker.drills.report_types import DrillFinding
 
 
 def exit_finding(message: str, service: ServiceRound, *, has_started: bool) -> DrillFinding:

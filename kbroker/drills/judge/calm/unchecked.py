@@ -6,19 +6,19 @@ from collections import Counter
 from typing import TYPE_CHECKING, Final
 
 from kbroker.common.text import count_text, printable, suggestion
-from kbroker.drills.findings import setup_error
 from kbroker.drills.judge.compare.outputs import fields_of, lines_of, short_name
 from kbroker.drills.judge.compare.varying import field_text
+from kbroker.drills.own_findings import setup_error
 from kbroker.drills.troubles.moments import Link, Phase, Site
 from kbroker.drills.wording import NAMES_MAX, names_text
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from kbroker.drills.judge.compare.expected import Expected
+    from kbroker.drills.judge.compare.counting import Expected
     from kbroker.drills.judge.inputs import Reference
     from kbroker.drills.options import Options
-    from kbroker.drills.results import DrillFinding
+    from kbroker.drills.report_types import DrillFinding
 
 MASKED_NAMES_MAX: Final = 6
 TIMED: Final = (

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import TYPE_CHECKING, NamedTuple
 
-from .expected import T, without
+from .counting import T, without
 
 if TYPE_CHECKING:
     from .ordering import Overtaking

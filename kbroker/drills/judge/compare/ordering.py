@@ -18,7 +18,7 @@ from .outputs import is_of_lines
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Iterator
 
-    from .expected import Expected
+    from .counting import Expected
     from .outputs import Identity, Output
 
 _WORDS: Final = (re.compile(rb"[^\s,;|\"'{}\[\]()=:]+"), re.compile(rb"[A-Za-z0-9]+"))

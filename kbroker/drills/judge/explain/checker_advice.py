@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
     from kbroker.drills.events.observations import ServiceRound
     from kbroker.drills.judge.grade.cases import Case
-    from kbroker.drills.results import DrillFinding
+    from kbroker.drills.report_types import DrillFinding
 
 # Rules of the checker, each with the finding of the drill that reports the same harm.
 _HARMS: Final = {

@@ -6,16 +6,16 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.common.text import count_text
-from kbroker.drills.accepting.former import former_text
+from kbroker.drills.accepting.old_sentences import former_text
 from kbroker.drills.bug_keys import with_id
 from kbroker.drills.events.observations import Waited
-from kbroker.drills.findings import command_error, own_finding
-from kbroker.drills.judge.compare.expected import replaced_by
+from kbroker.drills.judge.compare.counting import replaced_by
 from kbroker.drills.judge.compare.outputs import ARCHIVED, SHOWN_MAX, is_too_high, place_name
 from kbroker.drills.judge.compare.varying import difference_text
 from kbroker.drills.judge.grade.cases import Kind
 from kbroker.drills.judge.grade.facts import Fact
-from kbroker.drills.results import Diagnosis
+from kbroker.drills.own_findings import command_error, own_finding
+from kbroker.drills.report_types import Diagnosis
 
 from .diagnosis.losses import lost_on_the_way, why_lost
 from .diagnosis.mistakes import Mistake
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     from kbroker.drills.judge.attribute.part import Part
     from kbroker.drills.judge.compare.outputs import Output
     from kbroker.drills.judge.grade.cases import Case
-    from kbroker.drills.results import DrillFinding
+    from kbroker.drills.report_types import DrillFinding
     from kbroker.harness.check.findings import Level
 
 RESULTS_MAX: Final = 100  # how many results a finding lists

@@ -6,7 +6,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
 from kbroker.drills.bug_keys import with_id
-from kbroker.drills.results import StoryLine
+from kbroker.drills.report_types import StoryLine
 from kbroker.drills.wording import INVARIANT
 
 from .diagnosis.losses import why_lost
@@ -17,7 +17,7 @@ from .findings import finding_of, story_fields
 if TYPE_CHECKING:
     from kbroker.drills.events.observations import Violation
     from kbroker.drills.judge.attribute.invariant import Suspect
-    from kbroker.drills.results import DrillFinding
+    from kbroker.drills.report_types import DrillFinding
 
 TOLD_MAX: Final = 5  # lines of the command's output in a story
 

@@ -7,7 +7,7 @@ from itertools import groupby
 from typing import TYPE_CHECKING, Final
 
 from kbroker.common.text import count_text
-from kbroker.drills.results import StoryLine
+from kbroker.drills.report_types import StoryLine
 from kbroker.drills.troubles.events import (
     Aborted,
     Acknowledged,

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from kbroker.drills.events.observations import Waited
     from kbroker.drills.judge.compare.outputs import Output
     from kbroker.drills.options import Options
-    from kbroker.drills.results import DrillFinding
+    from kbroker.drills.report_types import DrillFinding
     from kbroker.harness.check.findings import Level
 
 

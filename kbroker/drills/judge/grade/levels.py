@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
     from kbroker.drills.options import Options
-    from kbroker.drills.results import DrillFinding
+    from kbroker.drills.report_types import DrillFinding
     from kbroker.harness.check.findings import Level
 
 

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 import trio
 
 from kbroker.common.text import split_byte_order_mark
-from kbroker.drills.judge.compare.expected import without
+from kbroker.drills.judge.compare.counting import without
 from kbroker.drills.judge.compare.outputs import parse_lines
 from kbroker.drills.processes import run_shell
 

@@ -9,7 +9,7 @@ import trio
 
 from kbroker.drills.events.observations import Observations, ServiceRound
 from kbroker.drills.plan.waiting import is_consumed, timeout_of
-from kbroker.drills.results import DrillFinding, Moment
+from kbroker.drills.report_types import DrillFinding, Moment
 from kbroker.drills.run.results.kafka_errors import errors_since, missing_topics
 from kbroker.drills.troubles.cells import Cell
 from kbroker.harness.check.incidents import EVICTION, NEW_START

@@ -24,11 +24,11 @@ from kbroker.drills.troubles.profile import TIMER_S
 from kbroker.drills.troubles.trouble import Does, Exemption
 from kbroker.harness.control.errors import ControlError
 
+from .continuous_input import streamed
 from .invariant import violation_of
 from .observation import end_round, new_round, with_end, with_processes, with_rate, with_stop
 from .quiet_topics import QuietTurns
 from .readiness import wait_ready_for_more
-from .streaming import streamed
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

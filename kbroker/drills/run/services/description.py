@@ -12,7 +12,7 @@ from kbroker.drills.troubles.profile import Profile
 from kbroker.drills.turns import Turns
 
 if TYPE_CHECKING:
-    from kbroker.drills.judge.compare.baseline import Baseline
+    from kbroker.drills.judge.compare.expected_results import Baseline
     from kbroker.drills.options import Options
     from kbroker.drills.seed.inputs import Template
 

@@ -33,8 +33,8 @@ if TYPE_CHECKING:
 
     from kbroker.client.cluster import TopicPartition
     from kbroker.drills.events.reading import Reading
-    from kbroker.drills.judge.compare.baseline import Baseline
     from kbroker.drills.judge.compare.differences import Differences
+    from kbroker.drills.judge.compare.expected_results import Baseline
     from kbroker.drills.plan.waiting import Limits
     from kbroker.drills.run.services.description import System
     from kbroker.drills.run.services.environment import Surroundings

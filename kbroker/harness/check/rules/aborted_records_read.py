@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
-from kbroker.harness.check.clients import advice, client_text
+from kbroker.harness.check.client_fixes import advice, client_text
 from kbroker.harness.check.libraries import LIBRARIES
 from kbroker.harness.check.logs import LogQuestion, Span
 from kbroker.harness.check.rule import CheckRule

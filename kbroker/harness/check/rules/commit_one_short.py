@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from kbroker.harness.check.clients import client_text
+from kbroker.harness.check.client_fixes import client_text
 from kbroker.harness.check.events import NO_OFFSET
 from kbroker.harness.check.logs import LogQuestion, Span
 from kbroker.harness.check.rule import CheckRule

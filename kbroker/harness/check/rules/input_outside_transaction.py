@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from kbroker.harness.check.clients import advice, client_text
+from kbroker.harness.check.client_fixes import advice, client_text
 from kbroker.harness.check.pipelines import LATE_S, PipelineRule
 
 if TYPE_CHECKING:

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from math import inf
 from typing import TYPE_CHECKING, Final
 
-from kbroker.harness.check.clients import advice, client_text
+from kbroker.harness.check.client_fixes import advice, client_text
 from kbroker.harness.check.group_users import GroupUsers
 from kbroker.harness.check.rereads import Rereads
 from kbroker.harness.check.rule import CheckRule

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.common.text import count_text
-from kbroker.harness.check.clients import client_text
+from kbroker.harness.check.client_fixes import client_text
 from kbroker.harness.check.events import Place
 from kbroker.harness.check.libraries import LIBRARIES
 from kbroker.harness.check.rule import CheckRule

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final
 
-from kbroker.harness.check.clients import client_text
+from kbroker.harness.check.client_fixes import client_text
 from kbroker.harness.check.rule import CheckRule
 
 if TYPE_CHECKING:

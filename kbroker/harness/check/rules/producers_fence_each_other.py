@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from math import inf
 from typing import TYPE_CHECKING, Final
 
-from kbroker.harness.check.clients import advice, client_text
+from kbroker.harness.check.client_fixes import advice, client_text
 from kbroker.harness.check.rule import CheckRule
 
 if TYPE_CHECKING:

@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
 from kbroker.client.records.schema_ids import schema_id_in
-from kbroker.harness.check.clients import client_text
+from kbroker.harness.check.client_fixes import client_text
 from kbroker.harness.check.libraries import FRAMEWORKS
 from kbroker.harness.check.rule import CheckRule
 

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from math import inf
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from kbroker.harness.check.clients import advice, client_text
+from kbroker.harness.check.client_fixes import advice, client_text
 from kbroker.harness.check.events import NO_OFFSET
 from kbroker.harness.check.libraries import LIBRARIES
 from kbroker.harness.check.logs import LogQuestion, Span

@@ -7,7 +7,7 @@ from functools import partial
 from math import inf
 from typing import TYPE_CHECKING, Final
 
-from kbroker.harness.check.clients import client_text
+from kbroker.harness.check.client_fixes import client_text
 from kbroker.harness.check.events import NO_OFFSET
 from kbroker.harness.check.logs import LogQuestion, Span
 from kbroker.harness.check.rule import CheckRule

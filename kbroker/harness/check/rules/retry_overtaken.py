@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from kbroker.harness.check.clients import client_text, idempotence_advice
+from kbroker.harness.check.client_fixes import client_text, idempotence_advice
 from kbroker.harness.check.events import LOST
 from kbroker.harness.check.libraries import LIBRARIES, RESTAMPED_RETRY_S, RETRY_S
 from kbroker.harness.check.recent import RecentWrites, writer_of

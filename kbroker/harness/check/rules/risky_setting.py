@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.harness.check.clients import client_text, idempotence_advice
+from kbroker.harness.check.client_fixes import client_text, idempotence_advice
 from kbroker.harness.check.rule import CheckRule
 
 if TYPE_CHECKING:

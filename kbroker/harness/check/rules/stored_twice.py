@@ -12,7 +12,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.common.text import count_text
-from kbroker.harness.check.clients import advice, client_text, idempotence_advice
+from kbroker.harness.check.client_fixes import advice, client_text, idempotence_advice
 from kbroker.harness.check.libraries import LIBRARIES, RESTAMPED_RETRY_S, RETRY_S
 from kbroker.harness.check.logs import LogQuestion, Span
 from kbroker.harness.check.recent import RecentWrites, failure_of, writer_of

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.common.text import count_text
-from kbroker.harness.check.clients import advice, client_text
+from kbroker.harness.check.client_fixes import advice, client_text
 from kbroker.harness.check.recent import RecentWrites
 from kbroker.harness.check.rule import CheckRule
 

@@ -14,7 +14,7 @@ from kbroker.harness.control import results
 from kbroker.harness.control.errors import ControlError, unknown
 from kbroker.harness.control.hub import Hub
 from kbroker.harness.control.messages import Fields
-from kbroker.harness.control.schema import Operation
+from kbroker.harness.control.signatures import Operation
 
 from . import (
     acls,

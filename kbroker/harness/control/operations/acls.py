@@ -17,7 +17,7 @@ from kbroker.common.security.principal import USER
 from kbroker.harness.control.errors import InvalidArgument, unknown
 from kbroker.harness.control.hub import Hub
 from kbroker.harness.control.messages import Fields
-from kbroker.harness.control.schema import About
+from kbroker.harness.control.signatures import About
 from kbroker.wire.messages.delete_acls import DeleteAclsFilter
 
 _OPERATIONS: Final = {code_text(each): each for each in AclOperation if each >= AclOperation.ALL}

@@ -8,7 +8,7 @@ from kbroker.harness.control.errors import ControlError
 from kbroker.harness.control.hub import Hub
 from kbroker.harness.control.messages import Fields
 from kbroker.harness.control.node import ask_all
-from kbroker.harness.control.schema import About
+from kbroker.harness.control.signatures import About
 
 from .parameters import Topic
 

@@ -7,7 +7,7 @@ from kbroker.client.admin.configs import Change, Resource, alter_configs, descri
 from kbroker.harness.control.errors import InvalidArgument, unknown
 from kbroker.harness.control.hub import Hub
 from kbroker.harness.control.messages import Fields
-from kbroker.harness.control.schema import About
+from kbroker.harness.control.signatures import About
 from kbroker.wire.codes import ConfigOperation, ResourceType
 
 OfTopic: TypeAlias = Annotated[str | None, About("the name of a topic")]

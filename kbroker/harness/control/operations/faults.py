@@ -17,7 +17,7 @@ from kbroker.harness.control.rules import (
     Effect,
     FaultRule,
 )
-from kbroker.harness.control.schema import About
+from kbroker.harness.control.signatures import About
 from kbroker.harness.control.targets import Filter
 from kbroker.wire.errors import ErrorCode
 

@@ -9,7 +9,7 @@ from kbroker.harness.control.errors import ControlError
 from kbroker.harness.control.hub import Hub
 from kbroker.harness.control.messages import Fields
 from kbroker.harness.control.reports import account_text, has_seen_nothing, seen_text
-from kbroker.harness.control.schema import About
+from kbroker.harness.control.signatures import About
 
 if TYPE_CHECKING:
     from kbroker.harness.check.checker import CheckOutcome

@@ -22,7 +22,7 @@ from kbroker.harness.control.agent.readers import Reading
 from kbroker.harness.control.calls import Calls
 from kbroker.harness.control.hub import Hub
 from kbroker.harness.control.node import ask_all
-from kbroker.harness.control.schema import About
+from kbroker.harness.control.signatures import About
 
 from .parameters import Group, Seconds
 from .records import partitions_of, why_undecided

@@ -22,7 +22,7 @@ from kbroker.harness.control.errors import InvalidArgument, unknown
 from kbroker.harness.control.hub import Hub
 from kbroker.harness.control.messages import Fields
 from kbroker.harness.control.rules import REQUEST, Effect, FaultRule
-from kbroker.harness.control.schema import About
+from kbroker.harness.control.signatures import About
 from kbroker.harness.control.targets import Filter
 from kbroker.wire.messages.leave_group import LeaveGroupRequest, LeaveGroupResponse, MemberIdentity
 from kbroker.wire.messages.share_group_heartbeat import (

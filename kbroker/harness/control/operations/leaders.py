@@ -11,7 +11,7 @@ from kbroker.harness.control.errors import ControlError, InvalidArgument
 from kbroker.harness.control.hub import Hub
 from kbroker.harness.control.messages import Fields
 from kbroker.harness.control.polling import SETTLE_S, wait_until
-from kbroker.harness.control.schema import About
+from kbroker.harness.control.signatures import About
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,

@@ -24,7 +24,7 @@ from kbroker.harness.control.errors import InvalidArgument
 from kbroker.harness.control.hub import Hub
 from kbroker.harness.control.messages import Fields
 from kbroker.harness.control.rules import OF_MEMBERS
-from kbroker.harness.control.schema import About
+from kbroker.harness.control.signatures import About
 from kbroker.wire.messages.consumer_group_heartbeat import (
     ConsumerGroupHeartbeatRequest,
     ConsumerGroupHeartbeatResponse,

@@ -4,7 +4,7 @@ from typing import Annotated, Final, TypeAlias
 
 from kbroker.harness.control.errors import InvalidArgument, unknown
 from kbroker.harness.control.hub import Hub
-from kbroker.harness.control.schema import About
+from kbroker.harness.control.signatures import About
 from kbroker.harness.control.targets import Filter, Target, named_kinds
 
 WAIT_MAX_S: Final = 3600

@@ -16,7 +16,7 @@ from kbroker.harness.control.errors import InvalidArgument, unknown
 from kbroker.harness.control.hub import Hub
 from kbroker.harness.control.messages import Fields
 from kbroker.harness.control.node import ask_all
-from kbroker.harness.control.schema import About
+from kbroker.harness.control.signatures import About
 
 from .parameters import WAIT_MAX_S
 

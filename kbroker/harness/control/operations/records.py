@@ -29,7 +29,6 @@ from kbroker.harness.control.interfaces import Registry
 from kbroker.harness.control.messages import Fields
 from kbroker.harness.control.polling import wait_until
 from kbroker.harness.control.results import NewBatch, NewGap, NewRecord, NewTransaction
-from kbroker.harness.control.schema import About
 from kbroker.harness.control.seed import (
     NEEDS_REGISTRY,
     named_partitions,
@@ -37,6 +36,7 @@ from kbroker.harness.control.seed import (
     records_of,
     with_records,
 )
+from kbroker.harness.control.signatures import About
 from kbroker.wire.errors import ErrorCode
 
 from .parameters import OnlyPartition, Topic

@@ -10,7 +10,7 @@ from kbroker.client.cluster import Cluster, TopicPartition
 from kbroker.client.records.reading import BEGINNING, Isolation, Reader, offsets_for
 from kbroker.harness.control.errors import ControlError
 from kbroker.harness.control.hub import Hub
-from kbroker.harness.control.schema import About
+from kbroker.harness.control.signatures import About
 
 from .groups import emptied
 from .parameters import Group, OnlyPartition, OnlyTopic

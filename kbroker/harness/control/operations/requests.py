@@ -8,7 +8,7 @@ from kbroker.harness.control.calls import Calls
 from kbroker.harness.control.hub import Hub
 from kbroker.harness.control.link import LinkClosed
 from kbroker.harness.control.messages import Fields
-from kbroker.harness.control.schema import About
+from kbroker.harness.control.signatures import About
 from kbroker.harness.control.targets import Filter
 
 from .parameters import (

@@ -15,7 +15,7 @@ from kbroker.harness.control.hub import Hub, Snapshot
 from kbroker.harness.control.messages import Fields
 from kbroker.harness.control.node import ask_all
 from kbroker.harness.control.polling import SETTLE_S
-from kbroker.harness.control.schema import About
+from kbroker.harness.control.signatures import About
 
 from .planting import plant_seed
 from .waits import for_isr

@@ -9,7 +9,7 @@ from kbroker.client.errors import BrokerError
 from kbroker.client.records.reading import END, offsets_for
 from kbroker.harness.control.errors import InvalidArgument
 from kbroker.harness.control.hub import Hub
-from kbroker.harness.control.schema import About
+from kbroker.harness.control.signatures import About
 from kbroker.wire.codes import ConfigOperation, ConfigSource, ResourceType
 from kbroker.wire.errors import ErrorCode
 

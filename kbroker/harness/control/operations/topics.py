@@ -12,7 +12,7 @@ from kbroker.common.text import count_text, suggestion
 from kbroker.harness.control.errors import InvalidArgument
 from kbroker.harness.control.hub import Hub
 from kbroker.harness.control.messages import Fields
-from kbroker.harness.control.schema import About
+from kbroker.harness.control.signatures import About
 from kbroker.local.cluster.topics import create_missing
 from kbroker.wire.errors import ErrorCode
 

@@ -13,7 +13,7 @@ from kbroker.harness.control.hub import Hub
 from kbroker.harness.control.messages import Fields
 from kbroker.harness.control.node import ask_all
 from kbroker.harness.control.polling import SETTLE_S, wait_until
-from kbroker.harness.control.schema import About
+from kbroker.harness.control.signatures import About
 from kbroker.wire.codes import UpgradeType
 
 from .nodes import start, stop

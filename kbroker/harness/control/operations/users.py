@@ -8,7 +8,7 @@ from kbroker.common.security.credentials import ITERATIONS_MIN, SCRAM_BY_NAME
 from kbroker.harness.control.errors import InvalidArgument, unknown
 from kbroker.harness.control.hub import Hub
 from kbroker.harness.control.messages import Fields
-from kbroker.harness.control.schema import About
+from kbroker.harness.control.signatures import About
 
 User: TypeAlias = Annotated[str, About("the name of the user")]
 

@@ -14,7 +14,7 @@ from kbroker.harness.control.hub import Hub
 from kbroker.harness.control.link import LinkClosed
 from kbroker.harness.control.messages import Fields
 from kbroker.harness.control.polling import wait_until
-from kbroker.harness.control.schema import About
+from kbroker.harness.control.signatures import About
 
 from .parameters import OnlyPartition, RuleId, Seconds, Topic
 from .records import partitions_of

@@ -19,7 +19,7 @@ from kbroker.client.record_json.forms import bytes_json
 from kbroker.common.inputs import UserError
 from kbroker.harness.control.errors import ControlError, InvalidArgument, unknown
 from kbroker.harness.control.operations import perform
-from kbroker.harness.control.schema import Operation
+from kbroker.harness.control.signatures import Operation
 from kbroker.services.web.control import parse_arguments
 from kbroker.services.web.guards import Guarded, error_response
 from kbroker.wire.errors import ErrorCode

@@ -11,7 +11,7 @@ from kbroker.client.cluster import Cluster
 from kbroker.client.errors import ClientError
 from kbroker.client.record_json.forms import GivenRecord
 from kbroker.harness.control.messages import Fields
-from kbroker.harness.control.schema import About
+from kbroker.harness.control.signatures import About
 
 T = TypeVar("T")
 

@@ -21,7 +21,7 @@ from kbroker.harness.control.errors import ControlError, InvalidArgument
 from kbroker.harness.control.messages import Fields
 from kbroker.harness.control.operations.parameters import Group, OnlyPartition, OnlyTopic, Topic
 from kbroker.harness.control.operations.records import partitions_of
-from kbroker.harness.control.schema import About
+from kbroker.harness.control.signatures import About
 
 from .context import Context, Page, Search, matches, paged
 from .lag import OutOfRange, describe_with_lag, readers

@@ -10,8 +10,8 @@ from kbroker.harness.control.messages import Fields
 from kbroker.harness.control.operations.parameters import OnlyPartition, Topic
 from kbroker.harness.control.operations.records import partitions_of
 from kbroker.harness.control.operations.writing import write_records
-from kbroker.harness.control.schema import About
 from kbroker.harness.control.seed import parse_given
+from kbroker.harness.control.signatures import About
 
 from .context import ROWS_MAX, Context, Search
 from .outcomes import add_outcomes

@@ -19,7 +19,7 @@ import trio
 
 from kbroker.harness.control.errors import ControlError, InvalidArgument
 from kbroker.harness.control.messages import Fields
-from kbroker.harness.control.schema import About
+from kbroker.harness.control.signatures import About
 
 from .context import Page, Search, matches, paged
 from .contracts import contract_lines, metadata_rows, rule_rows

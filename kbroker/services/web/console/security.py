@@ -9,7 +9,7 @@ from kbroker.common.security.acl import Acl, AclOperation, AclResource, PatternT
 from kbroker.common.security.credentials import ITERATIONS_MIN, SCRAM_BY_CODE, SCRAM_BY_NAME
 from kbroker.harness.control.errors import ControlError, InvalidArgument, unknown
 from kbroker.harness.control.messages import Fields
-from kbroker.harness.control.schema import About
+from kbroker.harness.control.signatures import About
 from kbroker.security.authentication.scram_users import upsertion
 from kbroker.wire.messages.delete_acls import DeleteAclsFilter
 

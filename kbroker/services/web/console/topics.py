@@ -17,7 +17,7 @@ from kbroker.common.inputs import PARTITION_COUNT_MAX
 from kbroker.harness.control.errors import InvalidArgument
 from kbroker.harness.control.messages import Fields
 from kbroker.harness.control.operations.parameters import Topic
-from kbroker.harness.control.schema import About
+from kbroker.harness.control.signatures import About
 from kbroker.wire.codes import ConfigOperation, ResourceType
 
 from .context import Context, Page, Search, matches, paged

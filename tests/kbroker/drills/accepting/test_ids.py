@@ -4,7 +4,7 @@ import pytest
 
 from kbroker.drills.accepting.ids import check_id
 from kbroker.drills.bug_keys import symptom_of
-from kbroker.drills.findings import own_finding
+from kbroker.drills.own_findings import own_finding
 from kbroker.harness.control.errors import InvalidArgument
 from tests.kbroker.drills.samples import legal_cells, round_with
 

@@ -6,18 +6,18 @@ from dataclasses import replace
 
 import pytest
 
-from kbroker.drills.accepting.former import SENTENCES, former_text
 from kbroker.drills.accepting.matching import entries_covering, entries_for
+from kbroker.drills.accepting.old_sentences import SENTENCES, former_text
 from kbroker.drills.accepting.tables import REASON, accept_text, read_accepted
 from kbroker.drills.events.observations import Observations
-from kbroker.drills.findings import own_finding
 from kbroker.drills.judge.attribute.part import Part
 from kbroker.drills.judge.compare.differences import Differences
 from kbroker.drills.judge.explain import findings
 from kbroker.drills.judge.explain.diagnosis.mistakes import Mistake
 from kbroker.drills.judge.explain.diagnosis.stalls import why_stuck
 from kbroker.drills.judge.rounds import _accepted
-from kbroker.drills.results import Accepted, Diagnosis
+from kbroker.drills.own_findings import own_finding
+from kbroker.drills.report_types import Accepted, Diagnosis
 from kbroker.harness.control.errors import InvalidArgument
 from tests.kbroker.drills.failures import EARLY_CAUSE, EARLY_ID
 from tests.kbroker.drills.samples import (

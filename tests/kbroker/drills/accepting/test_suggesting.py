@@ -8,14 +8,14 @@ import pytest
 
 from kbroker.drills.accepting.suggesting import with_advice
 from kbroker.drills.accepting.tables import REASON, read_accepted
-from kbroker.drills.listing import bugs_in
-from kbroker.drills.outcomes.bugs import with_bugs
-from kbroker.drills.outcomes.drills import calm_result
+from kbroker.drills.bug_grouping import bugs_in
+from kbroker.drills.report_building.bugs import with_bugs
+from kbroker.drills.report_building.drills import calm_result
+from kbroker.drills.report_types import Accepted, Diagnosis, DrillReport, EssentialResult
 from kbroker.drills.reports.files import json_text
 from kbroker.drills.reports.text import details, line
-from kbroker.drills.results import Accepted, Diagnosis, DrillReport, EssentialResult
+from kbroker.drills.round_verdicts import FinalVerdicts, Verdict
 from kbroker.drills.search.reproducing import unconfirmed
-from kbroker.drills.verdicts import FinalVerdicts, Verdict
 from tests.kbroker.drills.failures import EARLY, EARLY_CAUSE, EARLY_ID, LOST, failure, report_on
 from tests.kbroker.drills.reports.outcomes import cases, page_of, styled, words
 from tests.kbroker.drills.samples import cell, checked, observed, options

@@ -3,10 +3,8 @@
 from html.parser import HTMLParser
 from xml.etree import ElementTree
 
-from kbroker.drills.listing import bugs_in
-from kbroker.drills.reports.files import junit_text
-from kbroker.drills.reports.page import html_text
-from kbroker.drills.results import (
+from kbroker.drills.bug_grouping import bugs_in
+from kbroker.drills.report_types import (
     CellResult,
     DrillFinding,
     DrillReport,
@@ -14,6 +12,8 @@ from kbroker.drills.results import (
     Moment,
     StoryLine,
 )
+from kbroker.drills.reports.files import junit_text
+from kbroker.drills.reports.page import html_text
 from kbroker.drills.troubles.names import split_service
 
 AWKWARD = "<script>x</script>\"'&amp;]]>\x00\x1b[2J\r\n\u202e\udcff\uffff é"

@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from kbroker.drills.results import ServiceResult, StoryLine
+from kbroker.drills.report_types import ServiceResult, StoryLine
 
 from .outcomes import cells, drill, finding, moment, report
 

@@ -6,10 +6,10 @@ from xml.etree import ElementTree
 
 import pytest
 
+from kbroker.drills.report_types import EssentialResult
 from kbroker.drills.reports.coverage import coverage
 from kbroker.drills.reports.files import json_text, junit_text
 from kbroker.drills.reports.text import details
-from kbroker.drills.results import EssentialResult
 from kbroker.drills.wording import conclusion
 
 from .outcomes import cells, drill, finding, page_of, report, styled, unwrapped, words

@@ -2,8 +2,8 @@ import re
 
 import pytest
 
+from kbroker.drills.report_types import StoryLine
 from kbroker.drills.reports.page import html_text
-from kbroker.drills.results import StoryLine
 
 from .outcomes import (
     AWKWARD,

@@ -6,12 +6,12 @@ from dataclasses import replace
 
 import pytest
 
+from kbroker.drills.report_types import EssentialResult
 from kbroker.drills.reports.files import json_text, junit_text
 from kbroker.drills.reports.grid import CALLS, INCIDENTS
 from kbroker.drills.reports.page import html_text
 from kbroker.drills.reports.text import brief, details, line
 from kbroker.drills.reports.timeline import timeline
-from kbroker.drills.results import EssentialResult
 from kbroker.drills.wording import bug_title, is_success
 
 from .outcomes import cases, cells, drill, finding, moment, page_of, report, styled, words

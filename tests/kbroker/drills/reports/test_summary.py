@@ -6,13 +6,13 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from kbroker.drills.bug_grouping import RULES
 from kbroker.drills.judge import account
 from kbroker.drills.judge.account import EXPLANATIONS, HIDDEN, NO_NEIGHBOUR, NOT_COMPARED
 from kbroker.drills.judge.compare.differences import Exemption
-from kbroker.drills.listing import RULES
+from kbroker.drills.report_types import AcceptedResult, EssentialResult, PromiseResult
 from kbroker.drills.reports.summary import summary_lines
 from kbroker.drills.reports.untested import untested
-from kbroker.drills.results import AcceptedResult, EssentialResult, PromiseResult
 from kbroker.drills.suite.outcome import NO_LAST_ACCOUNT, NOTHING_SEEN
 from kbroker.drills.troubles.definitions.awkward import NO_SETUP
 from kbroker.drills.troubles.definitions.inputs import WITH_IDS

@@ -2,10 +2,10 @@ from dataclasses import replace
 
 import pytest
 
+from kbroker.drills.report_types import StoryLine
 from kbroker.drills.reports.files import junit_text
 from kbroker.drills.reports.page import html_text
 from kbroker.drills.reports.text import brief, details, line
-from kbroker.drills.results import StoryLine
 from kbroker.drills.suite.plans import DRILLS
 from kbroker.drills.wording import conclusion
 

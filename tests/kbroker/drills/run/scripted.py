@@ -5,7 +5,7 @@ from dataclasses import replace
 import trio
 
 from kbroker.drills.events.log import Steps
-from kbroker.drills.judge.compare.baseline import Baseline
+from kbroker.drills.judge.compare.expected_results import Baseline
 from kbroker.drills.judge.compare.ledger import Page
 from kbroker.drills.judge.inputs import Start
 from kbroker.drills.judge.rounds import judge_start

@@ -8,7 +8,7 @@ from kbroker.drills.events.log import EventLog
 from kbroker.drills.events.readings import Readings
 from kbroker.drills.judge.compare.ledger import Ledger
 from kbroker.drills.plan.schedule import Schedule
-from kbroker.drills.results import Accepted
+from kbroker.drills.report_types import Accepted
 from kbroker.drills.run.services.description import System
 from kbroker.drills.search import cell_runner
 from kbroker.drills.search.search import Search

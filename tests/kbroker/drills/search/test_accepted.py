@@ -8,17 +8,17 @@ import pytest
 from kbroker.drills.accepting.tables import REASON, read_accepted
 from kbroker.drills.catalogue import drill_of
 from kbroker.drills.events.proof import INHERITED
-from kbroker.drills.outcomes.bugs import with_bugs
-from kbroker.drills.outcomes.coverage import essential_results
-from kbroker.drills.outcomes.drills import calm_result, drill_result
 from kbroker.drills.plan.fixed import Fixed
 from kbroker.drills.plan.planning import Planned
 from kbroker.drills.plan.schedule import Schedule
+from kbroker.drills.report_building.bugs import with_bugs
+from kbroker.drills.report_building.coverage import essential_results
+from kbroker.drills.report_building.drills import calm_result, drill_result
+from kbroker.drills.report_types import Accepted, DrillReport
 from kbroker.drills.reports.text import brief, details
-from kbroker.drills.results import Accepted, DrillReport
+from kbroker.drills.round_verdicts import Verdict
 from kbroker.drills.run.services.description import System
 from kbroker.drills.search import cell_runner
-from kbroker.drills.verdicts import Verdict
 from tests.kbroker.drills.samples import STALLED, cell, checked, observed, options
 
 from .searches import World

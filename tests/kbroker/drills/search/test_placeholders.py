@@ -2,9 +2,9 @@
 
 import pytest
 
-from kbroker.drills.findings import own_finding
 from kbroker.drills.options import Options
 from kbroker.drills.options.services import ServiceOptions
+from kbroker.drills.own_findings import own_finding
 from kbroker.drills.search.placeholders import with_placeholders_left
 
 STUCK = own_finding("stuck", "It stands still.", fix="look at its output.")

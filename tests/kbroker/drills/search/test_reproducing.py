@@ -2,9 +2,9 @@ import math
 
 import pytest
 
+from kbroker.drills.round_verdicts import Verdict
 from kbroker.drills.search.allowance import Allowance
 from kbroker.drills.search.reproducing import Rerun, recurs, reproduce
-from kbroker.drills.verdicts import Verdict
 from tests.kbroker.drills.samples import cell, checked, observed
 
 PAIR, FAULT, KILL = "db.1+reset+sigkill", "db.1+reset", "db.1+sigkill"

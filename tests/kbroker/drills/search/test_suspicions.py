@@ -5,8 +5,8 @@ from dataclasses import replace
 
 import pytest
 
+from kbroker.drills.round_verdicts import Verdict
 from kbroker.drills.search.suspicions import CONFIRMATIONS_MAX, REDUCTION_S, Ruling, Suspicions
-from kbroker.drills.verdicts import Verdict
 from tests.kbroker.drills.samples import cell, checked, observed
 
 ESSENTIAL, OTHER, DRAWN = "db.1+reset", "db.2+reset", "write+down:lasts=48s"

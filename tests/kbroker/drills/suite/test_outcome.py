@@ -9,8 +9,8 @@ import trio
 
 from kbroker.drills import runner
 from kbroker.drills.commands import repeat_command
-from kbroker.drills.findings import own_finding
 from kbroker.drills.options import Options
+from kbroker.drills.own_findings import own_finding
 from kbroker.drills.runner import chosen_drills, run_drills
 from kbroker.drills.suite.outcome import (
     NO_LAST_ACCOUNT,

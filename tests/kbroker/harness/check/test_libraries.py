@@ -8,7 +8,7 @@ from typing import get_args
 import pytest
 
 from kbroker.harness import check
-from kbroker.harness.check.clients import advice
+from kbroker.harness.check.client_fixes import advice
 from kbroker.harness.check.events import Origin
 from kbroker.harness.check.libraries import FRAMEWORKS, LIBRARIES, Change, framework_of, spelled
 from kbroker.harness.check.libraries.changes import GENERAL

@@ -11,7 +11,7 @@ import pytest
 from kbroker.cli import control, wait
 from kbroker.cli.shared.operations import fields_of
 from kbroker.harness.control.operations import OPERATIONS
-from kbroker.harness.control.schema import http_path
+from kbroker.harness.control.signatures import http_path
 from kbroker.services.web.control import control_app
 from kbroker.services.web.openapi import describe
 from kbroker.testing import Kafka, KafkaCluster, KafkaNode, Rule

@@ -36,7 +36,7 @@ from kbroker.wire.messages.sync_group import SyncGroupRequest
 from kbroker.wire.messages.txn_offset_commit import TxnOffsetCommitRequest
 from kbroker.wire.records.consumer_protocol_subscription import ConsumerProtocolSubscription
 
-from .watch import Watch, place_of
+from .request_watch import Watch, place_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
@@ -45,7 +45,7 @@ if TYPE_CHECKING:
     from kbroker.broker.coordinators.group.shard import GroupShard
     from kbroker.harness.check.events import Place, Share
 
-    from .watch import Ended
+    from .request_watch import Ended
 
 # Kafka Streams assigns tasks, and its members subscribe to more than they read.
 STREAMS_ASSIGNOR: Final = "stream"

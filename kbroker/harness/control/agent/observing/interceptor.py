@@ -15,7 +15,7 @@ from kbroker.common.security.principal import CONTROL
 from kbroker.harness.check.events import Disturbed, Evicted, Origin
 
 from . import groups, records, shares
-from .watch import GreetingWatch, Watch, follow
+from .request_watch import GreetingWatch, Watch, follow
 
 if TYPE_CHECKING:
     from collections.abc import Callable

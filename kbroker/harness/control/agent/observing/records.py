@@ -33,7 +33,7 @@ from kbroker.wire.messages.list_offsets import ListOffsetsRequest
 from kbroker.wire.messages.metadata import MetadataRequest
 from kbroker.wire.messages.produce import ProduceRequest
 
-from .watch import Watch, place_of
+from .request_watch import Watch, place_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -41,7 +41,7 @@ if TYPE_CHECKING:
     from kbroker.broker.partitions.partition import Partition
     from kbroker.storage.record.batch import BatchHeader
 
-    from .watch import Ended
+    from .request_watch import Ended
 
 LATEST: Final = -1  # as the timestamp of ListOffsets
 READ_COMMITTED: Final = 1

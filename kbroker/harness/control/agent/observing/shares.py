@@ -25,12 +25,12 @@ from kbroker.wire.messages.share_acknowledge import ShareAcknowledgeRequest
 from kbroker.wire.messages.share_fetch import ShareFetchRequest
 from kbroker.wire.messages.share_group_heartbeat import ShareGroupHeartbeatRequest
 
-from .watch import Watch, place_of
+from .request_watch import Watch, place_of
 
 if TYPE_CHECKING:
     from kbroker.broker.share_delivery.delivery import Delivery
 
-    from .watch import Ended
+    from .request_watch import Ended
 
 Exchange = ShareFetchRequest | ShareAcknowledgeRequest
 

@@ -6,7 +6,7 @@ from kbroker.drills.events.log import EventLog, mark_of
 from kbroker.drills.events.observations import ServiceRound
 from kbroker.drills.events.trace import Location
 from kbroker.drills.judge.attribute.blame import Blame
-from kbroker.drills.judge.compare.baseline import Baseline
+from kbroker.drills.judge.compare.expected_results import Baseline
 from kbroker.drills.judge.compare.outputs import Output
 from kbroker.drills.judge.inputs import Start
 from kbroker.drills.judge.rounds import judge_round

@@ -8,8 +8,8 @@ from kbroker.drills.events.observations import Observations
 from kbroker.drills.events.trace import Location
 from kbroker.drills.judge.attribute.blame import Blame
 from kbroker.drills.judge.attribute.tracing import Traces
-from kbroker.drills.judge.compare.baseline import Baseline
 from kbroker.drills.judge.compare.differences import Differences
+from kbroker.drills.judge.compare.expected_results import Baseline
 from kbroker.drills.judge.compare.ledger import Ledger, Page
 from kbroker.drills.judge.inputs import Start
 from kbroker.drills.judge.rounds import judge_round

@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from kbroker.drills.accepting.former import former_text
 from kbroker.drills.accepting.ids import OWN_IDS, check_id
+from kbroker.drills.accepting.old_sentences import former_text
 from kbroker.drills.events.summary import RoundSummary
 from kbroker.drills.judge.explain import diagnosis
 from kbroker.drills.judge.explain.diagnosis.losses import why_lost

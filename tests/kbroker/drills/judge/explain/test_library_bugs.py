@@ -9,7 +9,7 @@ from kbroker.drills.judge.explain.diagnosis.libraries import FACTS
 from kbroker.drills.judge.explain.diagnosis.losses import why_lost
 from kbroker.drills.judge.explain.diagnosis.repeats import why_repeated
 from kbroker.drills.judge.explain.diagnosis.stalls import why_stuck
-from kbroker.drills.results import Accepted
+from kbroker.drills.report_types import Accepted
 from kbroker.drills.troubles.cells import why_illegal
 from kbroker.harness.check.libraries import FRAMEWORKS, LIBRARIES
 from kbroker.harness.check.libraries.known_bugs import KNOWN_BUGS

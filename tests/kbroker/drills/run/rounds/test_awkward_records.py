@@ -8,7 +8,7 @@ from dataclasses import replace
 import pytest
 
 from kbroker.drills.events.observations import Violation
-from kbroker.drills.judge.compare.baseline import Baseline
+from kbroker.drills.judge.compare.expected_results import Baseline
 from kbroker.drills.judge.compare.ledger import Page
 from kbroker.drills.judge.compare.outputs import LINES
 from kbroker.drills.plan.planning import plan

@@ -11,8 +11,8 @@ from itertools import chain, count, filterfalse
 import pytest
 
 from kbroker.drills.events.summary import RoundSummary
-from kbroker.drills.outcomes.drills import drill_result
 from kbroker.drills.plan.planning import plan, why_impossible
+from kbroker.drills.report_building.drills import drill_result
 from kbroker.drills.run.rounds import round_runner
 from kbroker.drills.troubles.definitions import TROUBLES, calls
 from kbroker.drills.troubles.events import (

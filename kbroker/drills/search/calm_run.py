@@ -44,10 +44,10 @@ if TYPE_CHECKING:
     from kbroker.drills.judge.compare.ledger import Page
     from kbroker.drills.options import Options
     from kbroker.drills.plan.waiting import Limits, State
+    from kbroker.drills.round_verdicts import Verdict
     from kbroker.drills.run.services.live_service import LiveService
     from kbroker.drills.run.system.live_system import LiveSystem
     from kbroker.drills.seed.inputs import Template
-    from kbroker.drills.verdicts import Verdict
 
 # Only this many results count as progress. Otherwise a service that writes in an endless loop would
 # never be found stuck.

@@ -5,13 +5,13 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Final, get_args
 
-from .results import DrillBug, Harm
+from .report_types import DrillBug, Harm
 from .wording import CALM, COMMAND_FAILED, OWN_RULES, errors_in, mistake_of
 
 if TYPE_CHECKING:
     from collections.abc import Hashable, Iterable, Iterator, Sequence
 
-    from .results import DrillFinding, DrillReport, DrillResult
+    from .report_types import DrillFinding, DrillReport, DrillResult
 
 # The rules of findings, by the harm that they stand for. Any other rule has the harm "other".
 RULES: Final[dict[Harm, tuple[str, ...]]] = {

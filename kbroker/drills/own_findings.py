@@ -6,8 +6,8 @@ from typing import Any, get_args
 
 from kbroker.harness.check.findings import LEVELS
 
-from .listing import harm_of
-from .results import DrillFinding, Harm
+from .bug_grouping import harm_of
+from .report_types import DrillFinding, Harm
 from .wording import COMMAND_FAILED, OWN_RULES
 
 

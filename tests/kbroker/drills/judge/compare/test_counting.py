@@ -1,4 +1,4 @@
-from kbroker.drills.judge.compare.expected import Comparison, without
+from kbroker.drills.judge.compare.counting import Comparison, without
 from tests.kbroker.drills.samples import expected, lines, record, records
 
 

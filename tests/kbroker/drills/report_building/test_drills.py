@@ -7,14 +7,14 @@ from xml.etree import ElementTree
 import pytest
 
 from kbroker.drills.catalogue import NAMED, drill_of
-from kbroker.drills.outcomes.drills import BACKLOG_RESULTS, calm_result, drill_result
 from kbroker.drills.plan.planning import Planned
+from kbroker.drills.report_building.drills import BACKLOG_RESULTS, calm_result, drill_result
+from kbroker.drills.report_types import StoryLine
 from kbroker.drills.reports.files import json_text, junit_text
 from kbroker.drills.reports.page import html_text
 from kbroker.drills.reports.text import details, line
-from kbroker.drills.results import StoryLine
+from kbroker.drills.round_verdicts import Verdict
 from kbroker.drills.troubles.definitions.changes import WAS_MET
-from kbroker.drills.verdicts import Verdict
 from tests.kbroker.drills.reports import outcomes
 from tests.kbroker.drills.samples import (
     baseline_of,

@@ -4,9 +4,9 @@ from dataclasses import replace
 
 import pytest
 
-from kbroker.drills.outcomes.coverage import essential_results, never_hit, part_results
-from kbroker.drills.results import DrillReport
-from kbroker.drills.verdicts import Verdict
+from kbroker.drills.report_building.coverage import essential_results, never_hit, part_results
+from kbroker.drills.report_types import DrillReport
+from kbroker.drills.round_verdicts import Verdict
 from kbroker.drills.wording import conclusion
 from tests.kbroker.drills.plan.schedules import (
     GROUPS,

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from kbroker.drills.verdicts import FinalVerdicts, Verdict
+from kbroker.drills.round_verdicts import FinalVerdicts, Verdict
 from tests.kbroker.drills.samples import (
     cell,
     checked,

@@ -10,13 +10,13 @@ from kbroker.common.text import count_text
 from kbroker.drills.catalogue import CALM, NamedDrill
 from kbroker.drills.commands import history_command, repeat_command
 from kbroker.drills.events.proof import why_not_happened, why_not_recovered
-from kbroker.drills.findings import clause_of, worst_first
 from kbroker.drills.judge.calm.unchecked import masked_fields, masked_text
 from kbroker.drills.judge.compare.outputs import LINES, is_of_lines
 from kbroker.drills.judge.compare.varying import field_text
 from kbroker.drills.judge.explain.story import after_rounds
 from kbroker.drills.judge.grade.levels import failing_warnings, new_warnings
-from kbroker.drills.results import CellResult, DrillResult
+from kbroker.drills.own_findings import clause_of, worst_first
+from kbroker.drills.report_types import CellResult, DrillResult
 from kbroker.drills.troubles.trouble import Target
 from kbroker.drills.wording import TROUBLES_MAX, mistake_of, names_text
 
@@ -26,9 +26,9 @@ if TYPE_CHECKING:
     from kbroker.drills.judge.inputs import Reference
     from kbroker.drills.options import Options
     from kbroker.drills.plan.planning import Planned
-    from kbroker.drills.results import CellOutcome, DrillFinding
+    from kbroker.drills.report_types import CellOutcome, DrillFinding
+    from kbroker.drills.round_verdicts import Verdict
     from kbroker.drills.troubles.cells import Cell
-    from kbroker.drills.verdicts import Verdict
 
 UNTRIED: Final = "the budget left no time for it"
 BACKLOG_RESULTS: Final = (

@@ -11,8 +11,8 @@ from weakref import WeakKeyDictionary
 
 from kbroker.drills.seed.inputs import ordered_keys
 
+from .counting import Expected, without
 from .differences import Differences, Exempt, Exemption
-from .expected import Expected, without
 from .last_values import LastValues
 from .ordering import Ordering, Origin, Overtaking
 from .outputs import Identifier, is_of_lines
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
     from kbroker.drills.seed.ids import Ids
 
-    from .expected import Comparison
+    from .counting import Comparison
     from .last_values import Marks
     from .ledger import Page
     from .outputs import Output

@@ -17,22 +17,22 @@ from kbroker.drills.commands import history_command
 from kbroker.drills.judge.explain.findings import with_cause
 from kbroker.drills.judge.grade.facts import Fact
 from kbroker.drills.judge.grade.levels import regraded
-from kbroker.drills.outcomes.drills import calm_result
 from kbroker.drills.plan.waiting import limits_of
+from kbroker.drills.report_building.drills import calm_result
+from kbroker.drills.round_verdicts import Verdict
 from kbroker.drills.run.system.system_start import start_system
 from kbroker.drills.troubles.cells import Cell
 from kbroker.drills.troubles.trouble import Exemption
-from kbroker.drills.verdicts import Verdict
 
 from .cell_runner import Rounds
 
 if TYPE_CHECKING:
     from kbroker.drills.events.observations import Observations
     from kbroker.drills.options import Options
-    from kbroker.drills.results import DrillFinding, DrillResult
+    from kbroker.drills.report_types import DrillFinding, DrillResult
+    from kbroker.drills.round_verdicts import FinalVerdicts
     from kbroker.drills.run.services.description import System
     from kbroker.drills.run.system.live_system import LiveSystem
-    from kbroker.drills.verdicts import FinalVerdicts
 
 UNTROUBLED_S_MAX: Final = 90.0  # enough for a timer of a minute
 MARGIN: Final = 1.25

@@ -10,8 +10,8 @@ from kbroker.drills.judge.compare.ledger import Ledger
 from kbroker.drills.run.context.feed import RoundFeed
 from kbroker.drills.run.context.load import RoundLoad
 from kbroker.drills.run.context.round_context import RoundContext
-from kbroker.drills.run.rounds import streaming
-from kbroker.drills.run.rounds.streaming import AHEAD_COPIES, STREAM_S, streamed
+from kbroker.drills.run.rounds import continuous_input
+from kbroker.drills.run.rounds.continuous_input import AHEAD_COPIES, STREAM_S, streamed
 from kbroker.drills.run.system.feeding import TopicFeeder
 from kbroker.drills.seed.inputs import Portions
 from tests.kbroker.drills.readers import FIRST, group
@@ -53,7 +53,7 @@ async def test_the_stream_ends_at_its_limit_although_the_trouble_goes_on(autojum
 
 
 async def test_the_stream_of_a_fast_service_has_a_limit_of_copies(autojump_clock, monkeypatch):
-    monkeypatch.setattr(streaming, "COPIES_MAX", 5)
+    monkeypatch.setattr(continuous_input, "COPIES_MAX", 5)
     assert len(await times_of_input(Scripted(), trouble_s=5)) == (1 + 5) * ORDERS
 
 

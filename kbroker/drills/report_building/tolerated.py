@@ -9,8 +9,8 @@ from kbroker.drills.troubles.trouble import Does, Exemption
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
 
-    from kbroker.drills.results import DrillResult
-    from kbroker.drills.verdicts import Verdict
+    from kbroker.drills.report_types import DrillResult
+    from kbroker.drills.round_verdicts import Verdict
 
 
 def tolerated_harms(drills: Sequence[DrillResult], verdicts: Mapping[str, Verdict]) -> list[str]:

@@ -6,9 +6,9 @@ from dataclasses import replace
 import pytest
 import trio
 
-from kbroker.drills.search import untroubled
-from kbroker.drills.search.untroubled import UNTROUBLED_S_MAX, try_without_trouble
-from kbroker.drills.verdicts import FinalVerdicts, Verdict
+from kbroker.drills.round_verdicts import FinalVerdicts, Verdict
+from kbroker.drills.search import harm_without_faults
+from kbroker.drills.search.harm_without_faults import UNTROUBLED_S_MAX, try_without_trouble
 from tests.kbroker.drills.run.worlds import World, nothing
 from tests.kbroker.drills.samples import cell, checked, observed, record
 
@@ -25,8 +25,8 @@ async def world(monkeypatch):
 
     made = World(monkeypatch)
     made.starts, made.live.watch.look_finally = 0, nothing
-    monkeypatch.setattr(untroubled, "start_system", start_system)
-    monkeypatch.setattr(untroubled, "ROUND_S_MIN", 2.0)
+    monkeypatch.setattr(harm_without_faults, "start_system", start_system)
+    monkeypatch.setattr(harm_without_faults, "ROUND_S_MIN", 2.0)
     return made
 
 

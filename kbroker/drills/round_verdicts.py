@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
 
     from .events.observations import Observations
-    from .results import DrillFinding, PromiseName
+    from .report_types import DrillFinding, PromiseName
 
 # Counts records by a promise, its state and a place. The state is HELD, BROKEN, or the reason why
 # the promise was not checked.

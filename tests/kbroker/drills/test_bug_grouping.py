@@ -5,13 +5,13 @@ from dataclasses import replace
 
 import pytest
 
-from kbroker.drills.findings import own_finding
+from kbroker.drills.bug_grouping import RULES, bugs_in
 from kbroker.drills.judge.compare.differences import Differences
-from kbroker.drills.listing import RULES, bugs_in
+from kbroker.drills.own_findings import own_finding
+from kbroker.drills.report_types import StoryLine
 from kbroker.drills.reports.questions import HARMS
 from kbroker.drills.reports.text import brief
-from kbroker.drills.results import StoryLine
-from kbroker.drills.verdicts import Verdict
+from kbroker.drills.round_verdicts import Verdict
 from kbroker.drills.wording import bug_title
 
 from .failures import EARLY, LOST, failure, report_on

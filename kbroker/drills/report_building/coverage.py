@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, get_args
 
 from kbroker.drills.judge.compare.differences import Exemption
 from kbroker.drills.options.services import UNNAMED
-from kbroker.drills.results import (
+from kbroker.drills.report_types import (
     EssentialResult,
     EssentialState,
     PartResult,
@@ -15,10 +15,10 @@ from kbroker.drills.results import (
     PromiseResult,
     ServiceResult,
 )
+from kbroker.drills.round_verdicts import BROKEN, HELD
 from kbroker.drills.troubles.moments import Party
 from kbroker.drills.troubles.profile import Profile
 from kbroker.drills.troubles.trouble import Does, Target
-from kbroker.drills.verdicts import BROKEN, HELD
 from kbroker.drills.wording import names_text
 
 if TYPE_CHECKING:
@@ -28,8 +28,8 @@ if TYPE_CHECKING:
     from kbroker.drills.options.services import ServiceOptions
     from kbroker.drills.plan.fixed import Fixed
     from kbroker.drills.plan.schedule import Schedule
+    from kbroker.drills.round_verdicts import Account, FinalVerdicts, Verdict
     from kbroker.drills.troubles.cells import Cell
-    from kbroker.drills.verdicts import Account, FinalVerdicts, Verdict
 
 
 def never_hit(profile: Profile, happened: Collection[Cell]) -> list[str]:

@@ -11,7 +11,7 @@ from kbroker.drills.events.summary import RoundSummary
 from kbroker.drills.judge.compare.ledger import Ledger, Page
 from kbroker.drills.judge.inputs import CalmRound
 from kbroker.drills.plan.fixed import fixed_part
-from kbroker.drills.search import calm
+from kbroker.drills.search import calm_run
 from kbroker.drills.seed.inputs import Template
 from kbroker.drills.troubles.moments import Site
 from kbroker.harness.control.seed import Seed
@@ -75,13 +75,13 @@ class Rounds:
 def rounds(monkeypatch):
     made = Rounds()
     for name in ("start_system", "_at_once", "_in_portions", "_stop"):
-        monkeypatch.setattr(calm, name, getattr(made, name))
+        monkeypatch.setattr(calm_run, name, getattr(made, name))
     return made
 
 
 async def run(value, **asked):
     template = Template(Seed([], {"in": [given(value=value)] * 3}), None)
-    return await calm.calm_run(replace(options(), **asked), template)
+    return await calm_run.calm_run(replace(options(), **asked), template)
 
 
 @pytest.mark.parametrize(("invariant", "count"), [(None, 0), ("true", 1)])
@@ -212,7 +212,7 @@ async def test_a_consumer_that_joins_late_is_awaited_or_fails_the_run(
         live.system = replace(live.system, profile=profile(awaited={("orders", 0)}))
         return replace(found, skipped_topics=["orders"])
 
-    monkeypatch.setattr(calm, "_at_once", at_once)
+    monkeypatch.setattr(calm_run, "_at_once", at_once)
     verdict, system = await run(value)
     assert system.profile.awaited == {("orders", 0)}
     messages = ["read orders at its end" in each.message for each in verdict.errors]
@@ -235,7 +235,7 @@ async def test_after_a_round_without_results_the_next_one_waits_for_results_beyo
                 add(late.pop())
 
     committed_s, system.on_look = [], show_results_a_second_after_the_last_commit
-    assert len((await calm._in_portions(live, first)).outputs) == ORDERS
+    assert len((await calm_run._in_portions(live, first)).outputs) == ORDERS
 
 
 async def test_a_failure_of_the_results_command_at_the_stop_is_given_to_both_rounds():
@@ -246,7 +246,7 @@ async def test_a_failure_of_the_results_command_at_the_stop_is_given_to_both_rou
     live = Scripted().live
     live.stop = stop
     both = [CalmRound(observed=Observations(), page=live.open_page()) for _ in range(2)]
-    stopped = await calm._stop(live, both)
+    stopped = await calm_run._stop(live, both)
     assert [each.observed.results_failures[""] for each in stopped] == ["exited with status 1"] * 2
 
 
@@ -258,7 +258,7 @@ async def test_a_commit_that_only_the_second_round_has_met_is_no_moment_for_a_tr
     live, summary = system.live, RoundSummary((), commits=first_commits)
     system.on_look = lambda: live.round.calls.update([Site.COMMIT])
     page = Page(live.system.template.copy({"in": 1}))
-    await calm._in_portions(live, CalmRound(observed=round_with(summary=summary), page=page))
+    await calm_run._in_portions(live, CalmRound(observed=round_with(summary=summary), page=page))
     essential = [
         e for each in fixed_part(live.profile, [], [], has_cluster=True) for e in each.cells
     ]
@@ -280,4 +280,4 @@ async def test_a_calm_round_ends_beside_a_busy_group_that_never_commits(autojump
 
     live.watch.look_at_brokers = look_beside_a_health_check
     with trio.fail_after(200):
-        assert (await calm._in_portions(live, first)).observed.end == "finished"
+        assert (await calm_run._in_portions(live, first)).observed.end == "finished"

@@ -14,7 +14,7 @@ from kbroker.drills.accepting.suggesting import (
     unconfirmed_errors,
 )
 from kbroker.drills.accepting.tables import accept_text, counts_in, keep_text
-from kbroker.drills.listing import bug_from, grouped
+from kbroker.drills.bug_grouping import bug_from, grouped
 from kbroker.drills.wording import reason_of
 
 from .occurrences import occurrences_of
@@ -23,10 +23,10 @@ from .tolerated import tolerated_harms
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from kbroker.drills.listing import Occurrence
+    from kbroker.drills.bug_grouping import Occurrence
     from kbroker.drills.options import Options
-    from kbroker.drills.results import Accepted, DrillBug, DrillReport, DrillResult
-    from kbroker.drills.verdicts import FinalVerdicts
+    from kbroker.drills.report_types import Accepted, DrillBug, DrillReport, DrillResult
+    from kbroker.drills.round_verdicts import FinalVerdicts
 
 
 def with_bugs(report: DrillReport, options: Options, verdicts: FinalVerdicts) -> DrillReport:

@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from kbroker.drills.bug_grouping import Occurrence, occurrences_in
 from kbroker.drills.bug_keys import as_standstill, bug_of
 from kbroker.drills.judge.grade.levels import failing_warnings
-from kbroker.drills.listing import Occurrence, occurrences_in
 
 from .drills import round_result
 
@@ -16,8 +16,8 @@ if TYPE_CHECKING:
 
     from kbroker.drills.bug_keys import BugKey
     from kbroker.drills.options import Options
-    from kbroker.drills.results import DrillFinding, DrillReport, DrillResult
-    from kbroker.drills.verdicts import Verdict
+    from kbroker.drills.report_types import DrillFinding, DrillReport, DrillResult
+    from kbroker.drills.round_verdicts import Verdict
 
 
 def occurrences_of(
