@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import logging
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 import trio
 
@@ -21,8 +21,11 @@ from kbroker.wire.messages.produce import PartitionProduceData, ProduceRequest, 
 if TYPE_CHECKING:
     from contextlib import AbstractContextManager
 
-    from .host import ShareHost
-    from .partition import SharePartition
+    from kbroker.broker.coordinators.share.records import ShareKey
+    from kbroker.broker.partitions.partition import Partition
+
+    from .context import ShareContext
+    from .settings import Settings, SettingsCache
     from .window import DeadLetters
 
     Contents = dict[int, tuple[bytes | None, bytes | None]]  # key and value by offset
@@ -38,8 +41,21 @@ QUEUE_CONFIG: Final = {
 log = logging.getLogger("kbroker.share")
 
 
+class Source(NamedTuple):
+    """The share partition whose records a group has given up on."""
+
+    key: ShareKey
+    replica: Partition
+    all_settings: SettingsCache
+
+    @property
+    def settings(self) -> Settings:
+        """The group's settings, which may change between two attempts."""
+        return self.all_settings.of(self.key.group_id)
+
+
 async def send_dead_letters(
-    host: ShareHost, source: SharePartition, ranges: list[DeadLetters]
+    context: ShareContext, source: Source, ranges: list[DeadLetters]
 ) -> None:
     """Write one record for each offset. Log a warning and return if the queue does not take them.
 
@@ -48,7 +64,7 @@ async def send_dead_letters(
     unsent = sorted(ranges, reverse=True)
     while unsent and (name := source.settings.dead_letter_topic):
         try:
-            unsent = await _send_to_leader(host, source, name, unsent)
+            unsent = await _send_to_leader(context, source, name, unsent)
         except RequestError as error:
             log.warning(
                 "share group %s: records of %s from offset %d are archived without a dead "
@@ -63,7 +79,7 @@ async def send_dead_letters(
 
 
 async def _send_to_leader(
-    host: ShareHost, source: SharePartition, name: str, unsent: list[DeadLetters]
+    context: ShareContext, source: Source, name: str, unsent: list[DeadLetters]
 ) -> list[DeadLetters]:
     """Write one batch and return what is left. Raises RequestError if all attempts fail.
 
@@ -72,53 +88,55 @@ async def _send_to_leader(
     index = source.key.partition
     backoffs_s = iter(BACKOFFS_S)
     while source.settings.dead_letter_topic == name:
-        leader = _queue_leader(host, name, index)
+        leader = _queue_leader(context, name, index)
         try:
-            await _ensure_queue(host, name)
-            leader = _queue_leader(host, name, index)
+            await _ensure_queue(context, name)
+            leader = _queue_leader(context, name, index)
             records, rest = _next_records(
-                host, source, unsent, host.configs.topic(name).max_message_bytes
+                context, source, unsent, context.configs.topic(name).max_message_bytes
             )
-            with _while_leading(host, name, index, leader):
-                await _produce(host, name, index, bytearray(build_batch(records)))
+            with _while_leading(context, name, index, leader):
+                await _produce(context, name, index, bytearray(build_batch(records)))
                 return rest
         except (RequestError, StorageError) as failure:
             error = refusal(failure, f"the dead letter queue {name}")
-            if _queue_leader(host, name, index) == leader:
+            if _queue_leader(context, name, index) == leader:
                 if not error.code.retriable or (backoff_s := next(backoffs_s, None)) is None:
                     raise error from None
-                with _while_leading(host, name, index, leader):
+                with _while_leading(context, name, index, leader):
                     await trio.sleep(backoff_s)
-        if _queue_leader(host, name, index) != leader:
+        if _queue_leader(context, name, index) != leader:
             break
     return unsent
 
 
-def _queue_leader(host: ShareHost, name: str, source_index: int) -> int:
-    topic = host.image.topics.get(name)
+def _queue_leader(context: ShareContext, name: str, source_index: int) -> int:
+    topic = context.image.topics.get(name)
     if topic is None:
         return NO_LEADER
     return topic.partitions[source_index % len(topic.partitions)].leader
 
 
 def _while_leading(
-    host: ShareHost, name: str, source_index: int, leader: int
+    context: ShareContext, name: str, source_index: int, leader: int
 ) -> AbstractContextManager[object]:
-    return until_replaced(host.peers, lambda: _queue_leader(host, name, source_index) != leader)
+    return until_replaced(
+        context.peers, lambda: _queue_leader(context, name, source_index) != leader
+    )
 
 
-async def _ensure_queue(host: ShareHost, name: str) -> None:
+async def _ensure_queue(context: ShareContext, name: str) -> None:
     """Create the topic if that is allowed. Raises RequestError if it may not serve as a queue."""
-    prefix = host.config.errors_deadletterqueue_topic_name_prefix
+    prefix = context.config.errors_deadletterqueue_topic_name_prefix
     if name.startswith("__") or not name.startswith(prefix):
         problem = f"must begin with {prefix!r} and not with '__'"
-    elif name in host.image.topics:
-        if host.configs.topic(name).errors_deadletterqueue_group_enable:
+    elif name in context.image.topics:
+        if context.configs.topic(name).errors_deadletterqueue_group_enable:
             return
         problem = "does not have errors.deadletterqueue.group.enable=true"
-    elif host.config.errors_deadletterqueue_auto_create_topics_enable:
+    elif context.config.errors_deadletterqueue_auto_create_topics_enable:
         configs = [CreatableTopicConfig(name=key, value=text) for key, text in QUEUE_CONFIG.items()]
-        await host.create_topic(
+        await context.create_topic(
             CreatableTopic(name=name, num_partitions=-1, replication_factor=-1, configs=configs)
         )
         return
@@ -128,11 +146,11 @@ async def _ensure_queue(host: ShareHost, name: str) -> None:
 
 
 def _next_records(
-    host: ShareHost, source: SharePartition, unsent: list[DeadLetters], bytes_max: int
+    context: ShareContext, source: Source, unsent: list[DeadLetters], bytes_max: int
 ) -> tuple[list[NewRecord], list[DeadLetters]]:
     """Return the records of one batch, and what is then left of `unsent`, which descends."""
     rest = list(unsent)
-    now_ms = host.clock.wall_ms()
+    now_ms = context.clock.wall_ms()
     contents, last = _contents(source, rest[-1].first, rest[0].last)
     records: list[NewRecord] = []
     size = HEADER
@@ -152,7 +170,7 @@ def _next_records(
     return records, rest
 
 
-def _contents(source: SharePartition, first: int, last: int) -> tuple[Contents, int]:
+def _contents(source: Source, first: int, last: int) -> tuple[Contents, int]:
     """Read some originals from `first` on. Return them and the last offset that was looked for."""
     contents: Contents = {}
     if not source.settings.copies_dead_letters:
@@ -175,7 +193,7 @@ def _contents(source: SharePartition, first: int, last: int) -> tuple[Contents, 
     return contents, last
 
 
-def _headers(source: SharePartition, letters: DeadLetters) -> list[tuple[str, bytes | None]]:
+def _headers(source: Source, letters: DeadLetters) -> list[tuple[str, bytes | None]]:
     cause = "rejected by client" if letters.is_rejected else "delivery count exceeded the threshold"
     fields = {
         "topic": source.replica.topic,
@@ -191,23 +209,23 @@ def _headers(source: SharePartition, letters: DeadLetters) -> list[tuple[str, by
     ]
 
 
-async def _produce(host: ShareHost, name: str, source_index: int, batch: bytearray) -> None:
+async def _produce(context: ShareContext, name: str, source_index: int, batch: bytearray) -> None:
     """Append a batch with acks=all. Raises RequestError or StorageError."""
-    topic = host.image.topics.get(name)
+    topic = context.image.topics.get(name)
     if topic is None:
         raise RequestError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
     index = source_index % len(topic.partitions)
     leader = topic.partitions[index].leader
-    timeout_ms = host.config.request_timeout_ms
-    if leader == host.config.node_id:
-        replica = host.table.leader(name, index)
+    timeout_ms = context.config.request_timeout_ms
+    if leader == context.config.node_id:
+        replica = context.table.leader(name, index)
         replica.check_min_isr()
-        written = replica.append_local(batch, host.clock.wall_ms())
+        written = replica.append_local(batch, context.clock.wall_ms())
         code = await written.result(trio.current_time() + timeout_ms / 1000)
     else:
         part = PartitionProduceData(index=index, records=bytes(batch))
         topics = [TopicProduceData(name=name, topic_id=topic.topic_id, partition_data=[part])]
-        response = await host.peers.ask(
+        response = await context.peers.ask(
             leader, ProduceRequest(acks=-1, timeout_ms=timeout_ms, topic_data=topics)
         )
         code = ErrorCode(response.responses[0].partition_responses[0].error_code)

@@ -7,14 +7,14 @@ from typing import TYPE_CHECKING
 from kbroker.broker.coordinators.share.records import ShareKey
 from kbroker.wire.errors import ErrorCode, RequestError
 
-from .partition import SharePartition
+from .partition import Dependencies, SharePartition
 from .sessions import Sessions
 from .settings import SettingsCache
 
 if TYPE_CHECKING:
     from kbroker.broker.coordinators.group.share.group import PartitionId
 
-    from .host import ShareHost
+    from .context import ShareContext
     from .persister import Persister
     from .sessions import Session
 
@@ -25,13 +25,15 @@ class Delivery:
     Dropping them is also what makes a reset of an empty group's offsets take effect.
     """
 
-    def __init__(self, host: ShareHost, persister: Persister) -> None:
-        self.host = host
-        self.persister = persister
-        self.settings = SettingsCache(host.config, host.configs, host.image)
-        self.sessions = Sessions(host.config.group_share_max_share_sessions)
+    def __init__(self, context: ShareContext, persister: Persister) -> None:
+        self._context = context
+        self.settings = SettingsCache(context.config, context.configs, context.image)
+        self.sessions = Sessions(context.config.group_share_max_share_sessions)
         self.is_stopping = False
         self._groups: dict[str, dict[PartitionId, SharePartition]] = {}
+        self._shared = Dependencies(
+            context, persister, self.settings, self.sessions, lambda: self.is_stopping, self.forget
+        )
 
     def partitions(self) -> list[SharePartition]:
         return [each for group in self._groups.values() for each in group.values()]
@@ -47,14 +49,14 @@ class Delivery:
         """
         partition = self.find(group_id, place)
         if partition is None:
-            replica = self.host.table.leader(topic, place[1])
+            replica = self._context.table.leader(topic, place[1])
             if replica.topic_id != place[0]:
                 raise RequestError(
                     ErrorCode.NOT_LEADER_OR_FOLLOWER
                 )  # the image is ahead of the logs
-            partition = SharePartition(ShareKey(group_id, *place), replica, self)
+            partition = SharePartition(ShareKey(group_id, *place), replica, self._shared)
             self._groups.setdefault(group_id, {})[place] = partition
-            self.host.spawn(partition.run)
+            self._context.spawn(partition.run)
         return partition
 
     def forget(self, partition: SharePartition) -> None:

@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     from kbroker.broker.coordinators.group.share.state_topics import Initialization
     from kbroker.broker.coordinators.runtime.result import Now
 
-    from .host import ShareHost
+    from .context import ShareContext
     from .persister import Persister
 
 T = TypeVar("T")
@@ -52,8 +52,8 @@ class _Outcome(NamedTuple):
 class GroupState:
     """The operations. They raise RequestError if the group coordinator refuses."""
 
-    def __init__(self, host: ShareHost, persister: Persister) -> None:
-        self._host = host
+    def __init__(self, context: ShareContext, persister: Persister) -> None:
+        self._context = context
         self._persister = persister
         self._busy: dict[str, trio.Event] = {}
         self._log_once = LogOnce(trio.current_time)
@@ -61,7 +61,7 @@ class GroupState:
     def initialize_soon(self, group_id: str) -> None:
         """Initialize subscribed partitions in the background. A later heartbeat retries."""
         if group_id not in self._busy:
-            self._host.spawn(self._initialize_subscribed, group_id)
+            self._context.spawn(self._initialize_subscribed, group_id)
 
     async def _initialize_subscribed(self, group_id: str) -> None:
         try:
@@ -151,7 +151,7 @@ class GroupState:
                         StateTopicsEditor(shard.dispatch.rules(SHARE), change).forget(topic_ids)
                     yield change.records
 
-        self._host.groups.get().runtime.decide_in_all(
+        self._context.groups.get().runtime.decide_in_all(
             lambda shard, now: Result(now, rest=records(shard, now))
         )
 
@@ -178,7 +178,7 @@ class GroupState:
                 change.response = _Outcome(edit(StateTopicsEditor(rules, change)))
             return change
 
-        pending = self._host.groups.get().decide_modern(SHARE, group_id, decide, _Outcome)
+        pending = self._context.groups.get().decide_modern(SHARE, group_id, decide, _Outcome)
         outcome = pending if isinstance(pending, _Outcome) else await pending
         if outcome.error_code:
             raise RequestError(outcome.error_code, outcome.error_message)

@@ -31,8 +31,8 @@ if TYPE_CHECKING:
         DescribeShareGroupOffsetsRequestGroup,
     )
 
+    from .context import ShareContext
     from .group_state import GroupState
-    from .host import ShareHost
     from .persister import Persister
 
     Ends = dict[PartitionId, int | RequestError]
@@ -43,14 +43,16 @@ LATEST_TIMESTAMP: Final = -1
 class ShareOffsets:
     """Joins the summaries of share coordinators with the end offsets of partition leaders."""
 
-    def __init__(self, host: ShareHost, persister: Persister, group_state: GroupState) -> None:
-        self._host = host
+    def __init__(
+        self, context: ShareContext, persister: Persister, group_state: GroupState
+    ) -> None:
+        self._context = context
         self._persister = persister
         self._group_state = group_state
 
     async def describe(self, group: DescribeShareGroupOffsetsRequestGroup) -> list[TopicResult]:
         """Describe the named partitions, or all that have state. Raises RequestError."""
-        image = self._host.image
+        image = self._context.image
         if group.topics is None:
             return await self._describe(
                 group.group_id, await self._group_state.initialized(group.group_id)
@@ -69,7 +71,7 @@ class ShareOffsets:
         return await self._describe(group.group_id, wanted) + unknown
 
     async def _describe(self, group_id: str, wanted: dict[bytes, list[int]]) -> list[TopicResult]:
-        known = self._host.image.topics_by_id
+        known = self._context.image.topics_by_id
         topics = {each: known[each] for each in wanted if each in known}
         parts = {
             (each, index): PartitionData(partition=index)
@@ -115,18 +117,18 @@ class ShareOffsets:
         ends |= dict.fromkeys(places, RequestError(ErrorCode.LEADER_NOT_AVAILABLE))
         remote: dict[int, list[PartitionId]] = {}
         for place in places:
-            replica = self._host.table.get_by_id(*place)
+            replica = self._context.table.get_by_id(*place)
             if replica is not None and replica.is_leader:
                 if not replica.is_behind:
                     ends[place] = replica.high_watermark
-            elif (leader := self._host.leader_of(place)) >= 0:
+            elif (leader := self._context.leader_of(place)) >= 0:
                 remote.setdefault(leader, []).append(place)
 
         async def ask(leader: int, led: list[PartitionId]) -> None:
             def is_replaced() -> bool:
-                return any(self._host.leader_of(each) != leader for each in led)
+                return any(self._context.leader_of(each) != leader for each in led)
 
-            with until_replaced(self._host.peers, is_replaced):
+            with until_replaced(self._context.peers, is_replaced):
                 try:
                     ends.update(await self._ask_leader(leader, topics, led))
                 except RequestError as error:
@@ -150,7 +152,7 @@ class ShareOffsets:
             request.topics.append(
                 ListOffsetsTopic(name=topics[topic_id].name, partitions=partitions)
             )
-        response = await self._host.peers.ask(leader, request)
+        response = await self._context.peers.ask(leader, request)
         ids = {topic.name: topic_id for topic_id, topic in topics.items()}
         return {
             (ids[topic.name], each.partition_index): (

@@ -9,7 +9,7 @@ and the next fetch loads it again.
 from __future__ import annotations
 
 import math
-from typing import TYPE_CHECKING, Any, Final, Protocol
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
 import trio
 
@@ -26,7 +26,7 @@ from kbroker.wire.messages import write_share_group_state as write
 
 from .acknowledgements import acknowledge
 from .acquisition import acquire
-from .dead_letters import send_dead_letters
+from .dead_letters import Source, send_dead_letters
 from .log_scan import LogScan
 from .persister import BACKOFF_MAX_S, UNAVAILABLE
 from .window import Window
@@ -42,8 +42,10 @@ if TYPE_CHECKING:
 
     from .acknowledgements import Acknowledgement
     from .acquisition import Demand
-    from .delivery import Delivery
-    from .settings import Settings
+    from .context import ShareContext
+    from .persister import Persister
+    from .sessions import Sessions
+    from .settings import Settings, SettingsCache
     from .window import DeadLetters
 
 _CLIENT_ERRORS: Final = {
@@ -61,6 +63,17 @@ class WaitingFetch(Protocol):
 
     def poll(self) -> None:
         """Try to acquire records now."""
+
+
+class Dependencies(NamedTuple):
+    """The parts that all share partitions of one broker use."""
+
+    context: ShareContext
+    persister: Persister
+    settings: SettingsCache
+    sessions: Sessions
+    is_stopping: Callable[[], bool]
+    forget: Callable[[SharePartition], None]  # called when one has closed
 
 
 class Save:
@@ -81,7 +94,7 @@ class Save:
 class SharePartition:
     """Loads and stores a window, expires its locks, and serves the fetches that wait for it."""
 
-    def __init__(self, key: ShareKey, replica: Partition, delivery: Delivery) -> None:
+    def __init__(self, key: ShareKey, replica: Partition, shared: Dependencies) -> None:
         self.key = key
         self.replica = replica
         # A reassignment raises the epoch of a leader that stays. The first epoch still fences all
@@ -91,7 +104,7 @@ class SharePartition:
         self.error: RequestError | None = None  # why it is closed
         self.is_loaded = False
         self.waiting: dict[WaitingFetch, None] = {}  # the oldest first
-        self._delivery = delivery
+        self._shared = shared
         self.window = Window(0, (), self.settings)
         self._state_epoch = 0
         self._next_save = Save()
@@ -106,7 +119,7 @@ class SharePartition:
 
     @property
     def settings(self) -> Settings:
-        return self._delivery.settings.of(self.key.group_id)
+        return self._shared.settings.of(self.key.group_id)
 
     @property
     def is_settled(self) -> bool:
@@ -182,7 +195,7 @@ class SharePartition:
 
     def retire(self) -> None:
         """Close once everything is stored, unless the group has a session again by then."""
-        self._is_retiring = not self._delivery.sessions.has_group(self.key.group_id)
+        self._is_retiring = not self._shared.sessions.has_group(self.key.group_id)
         if self._is_retiring and self.is_settled:
             self.close(RequestError(ErrorCode.NOT_LEADER_OR_FOLLOWER))
 
@@ -191,7 +204,7 @@ class SharePartition:
         if self.error is None:
             self.error = error
             self._scope.cancel()
-            self._delivery.forget(self)
+            self._shared.forget(self)
             self._next_save.finish(error)
             if self._running_save is not None:
                 self._running_save.finish(error)
@@ -246,7 +259,8 @@ class SharePartition:
             while not self._dead_letters:
                 await self._archiver.park()
             letters = list(self._dead_letters)
-            await send_dead_letters(self._delivery.host, self, letters)
+            source = Source(self.key, self.replica, self._shared.settings)
+            await send_dead_letters(self._shared.context, source, letters)
             del self._dead_letters[: len(letters)]
             for each in letters:
                 self.window.archive(each.first, each.last, ARCHIVING)
@@ -276,7 +290,7 @@ class SharePartition:
         if strategy == "earliest":
             return replica.log_start_offset
         if strategy == "by_duration":
-            since_ms = max(self._delivery.host.clock.wall_ms() - (duration_ms(duration) or 0), 0)
+            since_ms = max(self._shared.context.clock.wall_ms() - (duration_ms(duration) or 0), 0)
             return first_offset_since(replica.log, since_ms, replica.high_watermark)
         return replica.high_watermark
 
@@ -317,7 +331,7 @@ class SharePartition:
 
     async def _ask(self, api: StateApi, part: object) -> Any:
         place = self.key[1:]
-        result = (await self._delivery.persister.send(api, self.key.group_id, {place: part}))[place]
+        result = (await self._shared.persister.send(api, self.key.group_id, {place: part}))[place]
         if result.error_code:
             code = _CLIENT_ERRORS.get(result.error_code, ErrorCode.UNKNOWN_SERVER_ERROR)
             raise RequestError(code, result.error_message)
@@ -332,7 +346,7 @@ class SharePartition:
 
     def _poll_waiting(self) -> None:
         for fetch in list(self.waiting):
-            if self.next_offset() is None and not self._delivery.is_stopping:
+            if self.next_offset() is None and not self._shared.is_stopping():
                 return
             fetch.poll()
 

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from kbroker.broker.coordinators.share.apis import Parts, StateApi
     from kbroker.broker.coordinators.share.coordinator import ShareCoordinator
 
-    from .host import ShareHost
+    from .context import ShareContext
 
 BACKOFF_MIN_S: Final = 0.01
 BACKOFF_MAX_S: Final = 0.5
@@ -44,8 +44,8 @@ class _Outgoing:
 class Persister:
     """One broker's client of all share coordinators."""
 
-    def __init__(self, host: ShareHost, local: ShareCoordinator) -> None:
-        self._host = host
+    def __init__(self, context: ShareContext, local: ShareCoordinator) -> None:
+        self._context = context
         self._local = local
         self._turns: dict[tuple[int, StateApi], trio.Lock] = {}
         self._outgoing: dict[tuple[int, StateApi, str], _Outgoing] = {}
@@ -56,7 +56,7 @@ class Persister:
         deadline_s = trio.current_time() + RETRY_FOR_S
         backoff_s = BACKOFF_MIN_S
         while True:
-            if parts and SHARE_GROUP_STATE not in self._host.image.topics:
+            if parts and SHARE_GROUP_STATE not in self._context.image.topics:
                 await self._local.find(str(ShareKey(group_id, *next(iter(parts)))), deadline_s)
             by_broker: dict[int, Parts] = {}
             for place, part in parts.items():
@@ -84,7 +84,7 @@ class Persister:
 
     def _may_retry(self, api: StateApi, place: tuple[bytes, int], code: int) -> bool:
         if code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:  # the coordinator's metadata may lag
-            topic = self._host.image.topics_by_id.get(place[0])
+            topic = self._context.image.topics_by_id.get(place[0])
             return topic is not None and place[1] in topic.partitions
         if code == ErrorCode.NETWORK_EXCEPTION:
             # The unanswered request could arrive after its retry, and erase newer state.
@@ -100,7 +100,7 @@ class Persister:
         results |= await self._send_to(broker_id, api, group_id, parts)
 
     async def _send_to(self, broker_id: int, api: StateApi, group_id: str, parts: Parts) -> Parts:
-        if broker_id == self._host.config.node_id:
+        if broker_id == self._context.config.node_id:
             return await self._local.serve(api, group_id, parts)
         if broker_id < 0:
             return {
@@ -109,9 +109,11 @@ class Persister:
         outgoing = self._outgoing.get((broker_id, api, group_id))
         if outgoing is None or any(place in outgoing.parts for place in parts):
             outgoing = self._outgoing[broker_id, api, group_id] = _Outgoing({})
-            self._host.spawn(self._exchange, broker_id, api, group_id, outgoing)
+            self._context.spawn(self._exchange, broker_id, api, group_id, outgoing)
         outgoing.parts |= parts
-        with until_replaced(self._host.peers, lambda: self._has_moved(group_id, parts, broker_id)):
+        with until_replaced(
+            self._context.peers, lambda: self._has_moved(group_id, parts, broker_id)
+        ):
             await outgoing.answered.wait()
         if outgoing.answered.is_set():
             code = ErrorCode.INVALID_REQUEST  # of a response that lacks the partition
@@ -135,7 +137,7 @@ class Persister:
             try:
                 request = api.request(group_id, outgoing.parts)
                 outgoing.results = parts_of(
-                    (await self._host.peers.ask(broker_id, request)).results
+                    (await self._context.peers.ask(broker_id, request)).results
                 )
             except Exception as error:
                 code = refusal(error, f"a request for the state of share group {group_id!r}").code

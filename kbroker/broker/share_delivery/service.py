@@ -12,20 +12,20 @@ from .offsets import ShareOffsets
 from .persister import Persister
 
 if TYPE_CHECKING:
-    from .host import ShareHost
+    from .context import ShareContext
 
 
 class ShareService:
     """The parts that handlers use."""
 
-    def __init__(self, host: ShareHost) -> None:
+    def __init__(self, context: ShareContext) -> None:
         self.coordinator = ShareCoordinator(
-            host.config, host.image, host.clock, host.table, host.ensure_topic
+            context.config, context.image, context.clock, context.table, context.ensure_topic
         )
-        persister = Persister(host, self.coordinator)
-        self.group_state = GroupState(host, persister)
-        self.offsets = ShareOffsets(host, persister, self.group_state)
-        self.delivery = Delivery(host, persister)
+        persister = Persister(context, self.coordinator)
+        self.group_state = GroupState(context, persister)
+        self.offsets = ShareOffsets(context, persister, self.group_state)
+        self.delivery = Delivery(context, persister)
         self.coordinator.begin_large_loads()
-        host.spawn(self.coordinator.run)
-        host.spawn(self.coordinator.run_pruning)
+        context.spawn(self.coordinator.run)
+        context.spawn(self.coordinator.run_pruning)
