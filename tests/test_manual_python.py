@@ -40,7 +40,7 @@ def snippets():
 @cache
 def classes():
     names = ("admin", "faults", "kafka", "nodes", "operations", "results", "waits")
-    paths = (*(f"testing.{name}" for name in names), "drills.results")
+    paths = (*(f"testing.{name}" for name in names), "drills.report_types")
     modules = (import_module(f"kbroker.{path}") for path in paths)
     return {
         name: each

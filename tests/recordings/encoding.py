@@ -16,7 +16,7 @@ from kbroker.drills.troubles.trouble import Proof, Trouble
 
 MODULES = (
     *("client.json_records", "harness.control.batches", "harness.control.entries"),
-    *("drills.results", "drills.options", "drills.options.services"),
+    *("drills.report_types", "drills.options", "drills.options.services"),
     *("drills.seed.ids", "drills.seed.inputs", "drills.judge.inputs", "drills.judge.topology"),
     *("drills.judge.compare.ledger", "drills.judge.compare.outputs"),
     *(f"drills.events.{each}" for each in ("log", "observations", "summary", "survivors", "trace")),

@@ -13,7 +13,7 @@ from kbroker.broker.log_dirs.moves import Moves
 from kbroker.broker.log_dirs.withdrawals import Withdrawals
 from kbroker.broker.partitions.flusher import Flusher
 from kbroker.broker.partitions.throttles import follower_throttle
-from kbroker.broker.replication.dependencies import Surroundings
+from kbroker.broker.replication.dependencies import FetcherDependencies
 from kbroker.broker.replication.fetchers import Fetchers
 from kbroker.broker.replication.isr_changes import IsrChanges
 from kbroker.controller.topic_names import CONSUMER_OFFSETS, SHARE_GROUP_STATE, TRANSACTION_STATE
@@ -69,7 +69,7 @@ def create_replica_keeping(
     assignments = Assignments(channel, config.node_id, lambda: registration.broker_epoch)
     moves = Moves(store, assignments, config, configs, clock)
     fetchers = Fetchers(
-        Surroundings(
+        FetcherDependencies(
             config=config,
             clock=clock,
             connect=connect,

@@ -9,7 +9,7 @@ A Produce calls `validate`, `append_validated` and `acks_future`. The broker's o
 `append`. A write's future belongs to the leadership in which it was made (`commit_queue.py`).
 
 Three jobs are functions of modules above this one: `isr_upkeep` tracks a leader's followers,
-`following` writes a follower's log, and `deletion` serves DeleteRecords.
+`follower_writes` writes a follower's log, and `deletion` serves DeleteRecords.
 """
 
 from __future__ import annotations

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from kbroker.config import BrokerConfig
 
 
-class Surroundings(NamedTuple):
+class FetcherDependencies(NamedTuple):
     """A fetcher's dependencies. `address_of` returns a broker's host and port, or None."""
 
     config: BrokerConfig

@@ -50,7 +50,7 @@ if TYPE_CHECKING:
 
     from kbroker.broker.partitions.partition import Partition
 
-    from .dependencies import Surroundings
+    from .dependencies import FetcherDependencies
 
 # A fetch waiting at the leader is interrupted when partitions are added: after this delay, and at
 # most this often.
@@ -76,7 +76,7 @@ log = logging.getLogger("kbroker.replication")
 class Fetcher:
     """Fetches partitions from one leader broker."""
 
-    def __init__(self, leader_id: int, around: Surroundings) -> None:
+    def __init__(self, leader_id: int, around: FetcherDependencies) -> None:
         self.leader_id = leader_id
         self._around = around
         self._following: dict[Key, Following] = {}

@@ -16,14 +16,14 @@ if TYPE_CHECKING:
 
     from kbroker.broker.partitions.partition import Partition
 
-    from .dependencies import Surroundings
+    from .dependencies import FetcherDependencies
     from .fetcher import Fetcher
 
 
 class Fetchers:
     """A broker's fetchers. Those created before `run` start when it does."""
 
-    def __init__(self, around: Surroundings) -> None:
+    def __init__(self, around: FetcherDependencies) -> None:
         self._around = around
         self._fetchers: dict[tuple[int, int], Fetcher] = {}  # by leader and number
         self._of: dict[Partition, tuple[Fetcher, int]] = {}  # and the leader epoch

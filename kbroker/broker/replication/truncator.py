@@ -20,7 +20,7 @@ from .divergence import start_over, truncate
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
-    from .dependencies import Surroundings
+    from .dependencies import FetcherDependencies
     from .divergence import Cut
     from .followed_replica import Following
 
@@ -31,7 +31,10 @@ class Truncator:
     """Runs the truncations of the replicas that follow one leader."""
 
     def __init__(
-        self, leader_id: int, around: Surroundings, followed: Callable[[], Iterable[Following]]
+        self,
+        leader_id: int,
+        around: FetcherDependencies,
+        followed: Callable[[], Iterable[Following]],
     ) -> None:
         """Create the truncator of a fetcher. `followed` lists all of that fetcher's replicas."""
         self._followed = followed

@@ -31,7 +31,8 @@ from kbroker.common.text import cut, suggestion
 from kbroker.storage.record.batch import TimestampType
 
 from .exports import FORM_FIELDS, convert
-from .exports.source import PARTS, TOOL_FIELD, Tool
+from .exports.source import PARTS as PARTS
+from .exports.source import TOOL_FIELD, Tool
 from .text import json_bytes
 
 if TYPE_CHECKING:

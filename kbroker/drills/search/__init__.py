@@ -4,7 +4,7 @@ A *cell* is one trouble, or a few together, at one moment of the service's work.
 copy of the seed records and runs one cell. A *start* is one run of the service on fresh brokers,
 and can have many rounds. A *job* is one of the tasks that make starts side by side.
 
-`drilled.py` leads through the stages: the calm run without troubles (`calm.py`), the search over
-the cells (`search.py`), and a check whether any harm also comes without a trouble
-(`untroubled.py`).
+`drilled.py` leads through the stages: the calm run without troubles (`calm_run.py`), the search
+over the cells (`search.py`), and a check whether any harm also comes without a trouble
+(`harm_without_faults.py`).
 """

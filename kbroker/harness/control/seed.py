@@ -11,8 +11,8 @@ It can also be a gap in the offsets, a whole transaction, or a batch in a chosen
     {"topic": "orders", "transaction": "abort", "records": [{"value": "v"}]}
     {"topic": "orders", "batch": [{"value": "v"}], "compression": "gzip", "removed_last": 2}
 
-`seed_schemas.py` describes the lines that register schemas. The objects may also be indented, or be
-the items of an array. Records may be the exports of other tools, and those that name no topic
+`seed_registrations.py` describes the lines that register schemas. The objects may also be indented,
+or be the items of an array. Records may be the exports of other tools, and those that name no topic
 belong to the topic that was last described.
 
 If the default retention would delete a record of the seed within a day, the age of the oldest

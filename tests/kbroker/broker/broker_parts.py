@@ -20,7 +20,7 @@ from kbroker.broker.partitions.fetch_sessions import FetchSessionCache
 from kbroker.broker.partitions.producer_ids import ProducerIdPool
 from kbroker.broker.partitions.table import PartitionTable
 from kbroker.broker.partitions.throttles import follower_throttle, leader_throttle
-from kbroker.broker.replication.dependencies import Surroundings
+from kbroker.broker.replication.dependencies import FetcherDependencies
 from kbroker.broker.replication.fetchers import Fetchers
 from kbroker.broker.requests.services import Services
 from kbroker.broker.share_delivery.host import ShareHost
@@ -220,7 +220,7 @@ async def connect_nowhere(host: str, port: int) -> Any:
 def new_fetchers(services: Services, connect: Connect = connect_nowhere) -> Fetchers:
     """Create replica fetchers that reach other brokers through `connect`."""
     return Fetchers(
-        Surroundings(
+        FetcherDependencies(
             config=services.config,
             clock=services.clock,
             connect=connect,

@@ -1,4 +1,4 @@
-"""Transactions and offset commits under the faults of `aimed_faults.py`.
+"""Transactions and offset commits under the faults of `faults/aimed.py`.
 
 Most partitions begin on one leader with different followers. So one request often waits for several
 partitions, of which some change leader while the others stall.

@@ -114,7 +114,9 @@ class CoordinatedPartition(Generic[ShardT]):
         # Why it does not serve: it is being loaded, that has failed, or this broker has resigned.
         self.error = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
         self.last_written = replica.log_end_future()
-        self.proofs: list[CommitFuture] = []  # the latest records of `proof.py`, oldest first
+        self.proofs: list[
+            CommitFuture
+        ] = []  # the latest records of `leadership_check.py`, oldest first
         self.load_bytes = 0
         self.loading = trio.CancelScope()
         self.load_over = trio.Event()

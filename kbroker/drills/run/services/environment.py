@@ -56,7 +56,7 @@ def shared_by(options: Options) -> ServiceOptions:
     return ServiceOptions(directory=options.directory, links=clear)
 
 
-class Surroundings:
+class ServiceEnvironment:
     def __init__(
         self,
         options: Options,

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from kbroker.drills.troubles.moments import Callee
 
     from .description import System
-    from .environment import Surroundings
+    from .environment import ServiceEnvironment
     from .interceptor import Interceptor
 
 PROBE_S: Final = 0.05  # on loopback, a connection is accepted or refused at once
@@ -33,7 +33,7 @@ class LiveService:
         self,
         sandbox: Sandbox,
         interceptor: Interceptor,
-        surroundings: Surroundings,
+        surroundings: ServiceEnvironment,
         reading: Reading,
         nursery: trio.Nursery,
     ) -> None:

@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     from kbroker.drills.judge.compare.expected_results import Baseline
     from kbroker.drills.plan.waiting import Limits
     from kbroker.drills.run.services.description import System
-    from kbroker.drills.run.services.environment import Surroundings
+    from kbroker.drills.run.services.environment import ServiceEnvironment
     from kbroker.drills.run.services.instances import Instances
     from kbroker.drills.run.services.interceptor import Interceptor
     from kbroker.drills.run.services.live_service import LiveService
@@ -70,7 +70,7 @@ class LiveSystem:
         system: System,
         sandbox: Sandbox,
         services: Sequence[LiveService],
-        shared: Surroundings,
+        shared: ServiceEnvironment,
         partition_counts: dict[str, int],
         limits: Limits,
         nursery: trio.Nursery,
@@ -375,5 +375,5 @@ class LiveSystem:
             self.watch.note_giving_up(event, self.round.summary.troubles)
 
 
-def _script(surroundings: Surroundings, text: str) -> Script:
+def _script(surroundings: ServiceEnvironment, text: str) -> Script:
     return Script(surroundings.fill(text, FIRST), surroundings.for_scripts(FIRST))

@@ -14,7 +14,7 @@ from kbroker.common.inputs import UserError
 from kbroker.drills.events.log import EventLog
 from kbroker.drills.links.relay import open_relay
 from kbroker.drills.processes import shell_command
-from kbroker.drills.run.services.environment import Surroundings, shared_by
+from kbroker.drills.run.services.environment import ServiceEnvironment, shared_by
 from kbroker.drills.run.services.instances import FIRST, SECOND
 from kbroker.drills.run.services.interceptor import Interceptor
 from kbroker.drills.run.services.live_service import LiveService, reading_of
@@ -65,7 +65,7 @@ async def start_system(
             parts = []
             for each in options.services:
                 interceptor = await _open_links(stack, system, each, firsts)
-                surroundings = Surroundings(
+                surroundings = ServiceEnvironment(
                     options,
                     sandbox.environments.get(each.name, sandbox.environment),
                     {link.name: relay.address for link, relay in interceptor.relays.items()},
@@ -80,7 +80,9 @@ async def start_system(
             shared = parts[0][1]
             if options.named_services:
                 whole = shared_by(options)
-                shared = Surroundings(options, sandbox.environment, {}, {}, job, whole, firsts)
+                shared = ServiceEnvironment(
+                    options, sandbox.environment, {}, {}, job, whole, firsts
+                )
             await _set_up(stack, shared, options.setup, "--setup")
             for _, own in parts:
                 await _set_up(stack, own, own.service.setup, f"the setup of {own.service.name}")
@@ -131,7 +133,7 @@ async def _open_links(
 
 
 async def _set_up(
-    stack: AsyncExitStack, surroundings: Surroundings, script: str | None, name: str
+    stack: AsyncExitStack, surroundings: ServiceEnvironment, script: str | None, name: str
 ) -> None:
     """Run a setup script. Processes that it leaves in the background end when `stack` is closed."""
     if script is not None:

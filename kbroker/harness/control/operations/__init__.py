@@ -2,7 +2,7 @@
 
 To add one, write its function, add a row here, and add a typed method in `testing/operations.py`.
 `python packaging/generator` then adds it to the libraries for Java, Go and Node.
-The modules of this package evaluate their annotations, because `schema.py` reads them.
+The modules of this package evaluate their annotations, because `signatures.py` reads them.
 """
 
 from typing import Final

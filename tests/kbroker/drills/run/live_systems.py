@@ -5,7 +5,7 @@ import trio
 from kbroker.drills.events.log import EventLog
 from kbroker.drills.plan.waiting import Limits
 from kbroker.drills.run.services.description import System
-from kbroker.drills.run.services.environment import Surroundings
+from kbroker.drills.run.services.environment import ServiceEnvironment
 from kbroker.drills.run.services.interceptor import Interceptor
 from kbroker.drills.run.services.live_service import LiveService, reading_of
 from kbroker.drills.run.system.live_system import LiveSystem
@@ -58,7 +58,7 @@ def live_system_of(records, seen=None, **asked):
     ports = {each.name: 81 for each in chosen.named_services}
     for each in chosen.services:
         relays = dict.fromkeys(each.links, ("127.0.0.1", 7000))
-        around = Surroundings(
+        around = ServiceEnvironment(
             chosen, {BOOTSTRAP_VARIABLE: ""}, relays, {1: 81, 2: 82}, service=each, others=ports
         )
         reading = reading_of(system, each.name, counts)

@@ -3,7 +3,7 @@ from dataclasses import replace
 import pytest
 
 from kbroker.drills.options.templates import FileTemplate
-from kbroker.drills.run.services.environment import Surroundings, shared_by
+from kbroker.drills.run.services.environment import ServiceEnvironment, shared_by
 from kbroker.local.environment import BOOTSTRAP_VARIABLE
 from tests.kbroker.drills.samples import options, service, system_options
 
@@ -12,7 +12,9 @@ LINKED = options(links={"my_db": ("localhost", 5432)}, env={"URL": "pg://{my_db}
 
 def around(asked=LINKED):
     relays = dict.fromkeys(asked.links, ("127.0.0.1", 7000))
-    return Surroundings(asked, {BOOTSTRAP_VARIABLE: "b:9092", "URL": "old"}, relays, {1: 81, 2: 82})
+    return ServiceEnvironment(
+        asked, {BOOTSTRAP_VARIABLE: "b:9092", "URL": "old"}, relays, {1: 81, 2: 82}
+    )
 
 
 def test_an_instance_gets_its_own_port_and_the_address_of_the_relay():
@@ -65,7 +67,7 @@ def test_the_job_is_filled_in_wherever_placeholders_work():
         templates={"c{job}": FileTemplate("d{job}")},
         signal_command="kill {signal} e{job}-{instance} ${job}",
     )
-    third = Surroundings(asked, {BOOTSTRAP_VARIABLE: "b:9092"}, {}, {1: 81}, 3)
+    third = ServiceEnvironment(asked, {BOOTSTRAP_VARIABLE: "b:9092"}, {}, {1: 81}, 3)
     command, environment, files, _ = third.launch(1)
     assert (command, environment["B"], files) == (["a3"], "b3", [("c3", FileTemplate("d3"))])
     assert (third.fill("f{job}", 1), third.for_scripts(1)["KBROKER_DRILL_JOB"]) == ("f3", "3")
@@ -78,7 +80,7 @@ def test_a_link_with_the_name_job_keeps_its_placeholder():
 
 def in_system(own):
     asked = system_options([own, service("stock"), service("bank")], directory="/{service}")
-    return Surroundings(
+    return ServiceEnvironment(
         asked,
         {BOOTSTRAP_VARIABLE: "b:1"},
         dict.fromkeys(own.links, ("127.0.0.1", 7000)),

@@ -6,7 +6,7 @@ import pytest
 import trio
 
 from kbroker.drills.run.context.brokers import RoundBrokers
-from kbroker.drills.run.services.environment import Surroundings
+from kbroker.drills.run.services.environment import ServiceEnvironment
 from kbroker.drills.run.system.service_start import begin
 from kbroker.drills.troubles.context import Unreached
 from tests.kbroker.drills.readers import FIRST, group
@@ -31,7 +31,7 @@ class Starting(Instances):
         )
         asked = options(on_long_work=self.told.append)
         live.system = replace(live.system, options=asked)
-        live.target.surroundings = Surroundings(
+        live.target.surroundings = ServiceEnvironment(
             asked, {"KAFKA_BOOTSTRAP_SERVERS": LIST}, {}, {1: 81}
         )
         live.instances.supervisor, live.watch.look_at_brokers = self, self._look
@@ -96,7 +96,7 @@ async def test_the_node_of_the_only_address_is_not_taken_away(autojump_clock, mo
 
 def test_one_address_replaces_the_list_wherever_it_is_given():
     variables = {"KAFKA_BOOTSTRAP_SERVERS": LIST, "SPRING_KAFKA_BOOTSTRAP_SERVERS": LIST}
-    surroundings = Surroundings(options(env={"OWN": "{bootstrap}"}), variables, {}, {1: 81})
+    surroundings = ServiceEnvironment(options(env={"OWN": "{bootstrap}"}), variables, {}, {1: 81})
     surroundings.give_one_address()
     environment = surroundings.launch(1).environment
     assert [environment[each] for each in (*variables, "OWN")] == ["a:1"] * 3
