@@ -67,7 +67,7 @@ def _troubles(target: Target) -> str:
             text += f" Warns of {warned}."
         elif Exemption.EXITS in each.exemptions:
             text += " A service that keeps exiting gets only a warning."
-        for callee, exemption in each.fault.exemptions_at.items() if each.fault else ():
+        for callee, exemption in each.call_fault.exemptions_at.items() if each.call_fault else ():
             if Exemption.STALLS in exemption:
                 text += f" At `{callee}`, a service that stalls gets only a warning."
         row = f"{_moments(each)} | {text} | {_sizes(each).replace(_USUAL_RANGE, '')}"

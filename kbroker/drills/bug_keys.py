@@ -68,7 +68,7 @@ def symptom_of(observed: Observations, finding: DrillFinding) -> str:
     """Return the id of a finding's symptom, or an empty string for a rule of the checker."""
     if finding.rule not in OWN_HARMS:
         return ""
-    if shown := fault_shown(observed, finding):
+    if shown := own_symptom(observed, finding):
         return shown
     cell = observed.cell
     has_happened = observed.unreached in (None, why_not_recovered(observed))
@@ -81,7 +81,7 @@ def symptom_of(observed: Observations, finding: DrillFinding) -> str:
     return f"stands-still{'' if is_after else '-before'}:{_part_hit(cell)}"
 
 
-def fault_shown(observed: Observations, finding: DrillFinding) -> str:
+def own_symptom(observed: Observations, finding: DrillFinding) -> str:
     """Return the id of a symptom that does not depend on the round's trouble, if it has one."""
     if finding.rule != "stuck":
         return ""

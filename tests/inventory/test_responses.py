@@ -12,9 +12,9 @@ from kbroker.wire.api_keys import API_TABLE
 from . import responses
 
 CONDITIONS = {
-    name: each.fault.condition
+    name: each.call_fault.condition
     for name, each in TROUBLES.items()
-    if each.fault and each.fault.condition
+    if each.call_fault and each.call_fault.condition
 }
 PLACES = (("in", 0),)
 # The broker adds these to what a condition returns.

@@ -10,14 +10,14 @@ from pathlib import Path
 
 import pytest
 
-from kbroker.drills.judge.compare.expected_results import Baseline
+from kbroker.drills.judge.compare.expected_results import ExpectedResults
 from kbroker.drills.judge.compare.ledger import Ledger
 from kbroker.drills.options import Options
 from kbroker.drills.search import calm_run, cell_runner, drilled
 from kbroker.drills.search.confirmer import Confirmer
 from kbroker.testing import drill
 
-from .recorded_drills import SCENARIOS
+from .recorded_drills import RECIPES
 from .replay import Recording, save
 
 # The options that the judge and the reports read. Others name files or hold functions.
@@ -74,7 +74,7 @@ def record(arguments):
     with pytest.MonkeyPatch.context() as patch:
         spy(calm_run, "failed_round", note_calm)
         spy(calm_run, "judge_calm", note_calm)
-        spy(Baseline, "learn", lambda _, page: learned.append(page))
+        spy(ExpectedResults, "learn", lambda _, page: learned.append(page))
         spy(cell_runner, "judge_start", note_start)
         patch.setattr(Confirmer, "time_s", lambda *_: 0.0)
         patch.setattr(drilled, "try_without_trouble", no_further_rounds)
@@ -84,15 +84,15 @@ def record(arguments):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("names", nargs="*", metavar="NAME", help="a scenario (default: all)")
+    parser.add_argument("names", nargs="*", metavar="NAME", help="a recipe (default: all)")
     names = parser.parse_args().names
-    if unknown := set(names) - SCENARIOS.keys():
-        parser.error(f"there is no scenario {min(unknown)}")
-    for name in names or SCENARIOS:
+    if unknown := set(names) - RECIPES.keys():
+        parser.error(f"there is no recipe {min(unknown)}")
+    for name in names or RECIPES:
         with (
             tempfile.TemporaryDirectory() as folder,
             contextlib.chdir(folder),
-            SCENARIOS[name](Path(folder)) as arguments,
+            RECIPES[name](Path(folder)) as arguments,
         ):
             save(name, record(arguments), without_folders)
         print(name, file=sys.stderr)

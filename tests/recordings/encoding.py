@@ -15,7 +15,7 @@ from kbroker.drills.troubles.definitions import TROUBLES
 from kbroker.drills.troubles.trouble import Proof, Trouble
 
 MODULES = (
-    *("client.json_records", "harness.control.batches", "harness.control.entries"),
+    *("client.record_json.forms", "harness.control.batches", "harness.control.entries"),
     *("drills.report_types", "drills.options", "drills.options.services"),
     *("drills.seed.ids", "drills.seed.inputs", "drills.judge.inputs", "drills.judge.topology"),
     *("drills.judge.compare.ledger", "drills.judge.compare.outputs"),

@@ -1,6 +1,6 @@
 """The real drills from which the recordings are made.
 
-A scenario is called with an empty folder, which must be the current one. It returns a context
+A recipe is called with an empty folder, which must be the current one. It returns a context
 manager that prepares the folder, and yields the keyword arguments of `kbroker.testing.drill`.
 """
 
@@ -21,7 +21,7 @@ from tests.kbroker.drills import search
 from tests.kbroker.drills.samples import POST
 from tests.kbroker.drills.search.store import store
 
-Scenario = Callable[[Path], AbstractContextManager[dict]]
+Recipe = Callable[[Path], AbstractContextManager[dict]]
 
 PATIENCE_S = 6  # a recording needs no more to show that a service is stuck
 TOPICS = [{"topic": name, "partitions": 3} for name in ("orders", "invoices", "retries")]
@@ -86,7 +86,7 @@ def seeded(folder, lines):
     return {"seed": "seed.jsonl"}
 
 
-def scenario(prepared):
+def recipe(prepared):
     """Turn a generator of arguments into a function that makes a row of the table.
 
     A row has the generator's subject, the cells with spaces between them, and further arguments
@@ -101,14 +101,14 @@ def scenario(prepared):
     return lambda subject, cells, **options: partial(enter, subject, cells, options)
 
 
-@scenario
+@recipe
 def service(folder, command, seed=WITH_IDS, **options):
     """Drill a command, or a service of the search's tests."""
     words = program(command) if isinstance(command, str) else command
     yield {"command": words, "service": True, **seeded(folder, seed), **options}
 
 
-@scenario
+@recipe
 def shop(folder, words, seed=WITH_IDS, **options):
     """Drill a service of shop.py that has its results in the database behind the link `db`."""
     with store(folder / "rows") as address:
@@ -117,7 +117,7 @@ def shop(folder, words, seed=WITH_IDS, **options):
         yield {"command": command, "service": True, **seeded(folder, seed), **rows, **options}
 
 
-@scenario
+@recipe
 def mistake(folder, name, is_twin=False, **options):
     """Drill an application of the catalogue of mistakes, with the promises of its team."""
     found = next(each for each in MISTAKES if each.id == name)
@@ -133,20 +133,20 @@ def mistake(folder, name, is_twin=False, **options):
     }
 
 
-@scenario
+@recipe
 def system(_, name, bug="", **options):
     """Drill a system of the catalogue, in which the service `bug` has its planted bug."""
     yield prepare(name, bug) | {"patience": 2 * PATIENCE_S} | options
 
 
-@scenario
+@recipe
 def beside_billing(folder, command):
     """Drill a system of a correct service, and of `audit`, which has this command."""
     services = {"billing": {"command": program("billing")}, "audit": {"command": command}}
     yield {"services": services, **seeded(folder, WITH_IDS)}
 
 
-@scenario
+@recipe
 def side_by_side(folder, command):
     """Drill a system of two services of unhurried.py, which both read the orders."""
     topics = {"billing": "invoices", "audit": "retries"}
@@ -154,7 +154,7 @@ def side_by_side(folder, command):
     yield {"services": services, **seeded(folder, WITH_IDS)}
 
 
-@scenario
+@recipe
 def calling_stock(folder, words):
     """Drill a service of shop.py that calls a correct one by its port, and not through a link."""
     services = {
@@ -164,7 +164,7 @@ def calling_stock(folder, words):
     yield {"services": services, **seeded(folder, WITH_IDS)}
 
 
-@scenario
+@recipe
 def shipped(folder, which, fix=None):
     """Drill an example of `kbroker drill --example`. `fix` is a file, a text and its successor."""
     example.write_example(folder, which)
@@ -193,7 +193,7 @@ TWO_GROUPS = ["sh", "-c", '"$1" -c "$0" & exec "$@"', AUDIT, *program("billing")
 CHARGES_BY_ORDER = ("payments.py", 'placed["event"]', 'placed["order"]')
 CRASH = "commit+reset+sigkill"  # just before a commit is stored
 
-SCENARIOS: dict[str, Scenario] = {
+RECIPES: dict[str, Recipe] = {
     # The examples
     "example": shipped(example.SERVICE, "write+lost-response commit+sigkill"),
     "example-system": shipped(example.SYSTEM, f"orders:{CRASH}"),

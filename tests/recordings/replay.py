@@ -97,7 +97,7 @@ def replay(recording):
     verdicts = []
     for pages, start in [] if calm.errors else recording.starts:
         for page in pages:
-            reference.baseline.learn(page)
+            reference.expected_results.learn(page)
         verdicts += judge_start(options, reference, start)
     return Replay(options, calm, reference, verdicts)
 

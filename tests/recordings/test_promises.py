@@ -321,11 +321,14 @@ def test_another_outcome_in_an_earlier_service_does_not_count_as_a_repeat_there(
 
 def test_the_same_unusual_result_twice_is_a_repeat_although_an_invariant_allows_it_once():
     recording = load("transactions").with_options(invariant="true")
-    baseline, page = replay(recording).reference.baseline, recording.calm.rounds[0].page
+    expected_results, page = (
+        replay(recording).reference.expected_results,
+        recording.calm.rounds[0].page,
+    )
     usual, *others = page.outputs
     unusual = usual._replace(value=usual.value + b" declined")
 
-    once, twice = (baseline.differences_in(page, [*[unusual] * n, *others]) for n in (1, 2))
+    once, twice = (expected_results.differences_in(page, [*[unusual] * n, *others]) for n in (1, 2))
 
     assert (once.repeated, once.missing, once.other_extra) == ([], [], [unusual])
     assert (twice.repeated, twice.missing, twice.other_extra) == ([unusual], [], [unusual])
@@ -412,12 +415,14 @@ def test_another_outcome_with_two_equal_results_does_not_fail_the_calm_run():
 
 def test_another_outcome_may_have_as_many_equal_results_as_the_usual_one():
     books = Books(lambda orders: [invoice(each, item="reserved") for each in orders * 2])
-    books.baseline.may_differ = True
+    books.expected_results.may_differ = True
     page, (first, *others) = books.open()
     usual = [invoice(each, item="reserved") for each in others * 2]
     refused = invoice(first, item="refused")
 
-    twice, thrice = (books.baseline.differences_in(page, [refused] * n + usual) for n in (2, 3))
+    twice, thrice = (
+        books.expected_results.differences_in(page, [refused] * n + usual) for n in (2, 3)
+    )
 
     assert (twice.repeated, thrice.repeated) == ([], [refused])
 

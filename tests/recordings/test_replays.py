@@ -14,7 +14,7 @@ from kbroker.drills.report_types import Accepted
 from kbroker.drills.troubles.events import Fetched
 
 from .encoding import encode
-from .recorded_drills import CRASH, SCENARIOS
+from .recorded_drills import CRASH, RECIPES
 from .replay import FOLDER, SUFFIX, load, names, replay, report_of
 
 REPEATS = "note repeated: allowed-repeat"  # which at-least-once delivery allows
@@ -272,8 +272,8 @@ def drill_in(report, name):
     return next(each for each in report.drills if each.name == name)
 
 
-def test_each_recording_has_a_scenario_and_its_verdicts():
-    assert names() == sorted(SCENARIOS) == sorted(VERDICTS)
+def test_each_recording_has_a_recipe_and_its_verdicts():
+    assert names() == sorted(RECIPES) == sorted(VERDICTS)
 
 
 def test_a_new_recording_keeps_the_stored_names_of_renamed_classes_and_fields():

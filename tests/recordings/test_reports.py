@@ -59,7 +59,7 @@ def test_the_summary_names_no_tolerated_harm_for_another_warning():
 
 def test_many_masked_fields_are_summed_up_and_the_files_list_them_all():
     replayed = replay(load("example"))
-    masks = replayed.reference.baseline.expected.identify.masks
+    masks = replayed.reference.expected_results.expected.identify.masks
     masks.clear()
     masks.update({f"topic{n}": {"value.at", f"value.{n}"} for n in range(40)})
 

@@ -15,7 +15,7 @@ from functools import lru_cache
 from itertools import combinations
 from typing import TYPE_CHECKING, Final, TypeVar
 
-from kbroker.drills.bug_keys import fault_shown, symptom_of
+from kbroker.drills.bug_keys import own_symptom, symptom_of
 from kbroker.drills.report_types import Accepted, Diagnosis
 from kbroker.drills.troubles.moments import RESERVED_NAMES
 from kbroker.drills.troubles.names import parse_cell
@@ -95,7 +95,7 @@ def entries_for(
 
     def entry_for(diagnosis: Diagnosis) -> Accepted:
         # The last cell of a history only reveals earlier damage, so its trouble is no symptom.
-        name = fault_shown if history and not diagnosis.cause else symptom_of
+        name = own_symptom if history and not diagnosis.cause else symptom_of
         symptom = name(observed, finding)
         return Accepted(
             reason=REASON,

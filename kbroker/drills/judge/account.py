@@ -79,7 +79,7 @@ class _Entry(NamedTuple):
 
 def promised_places(options: Options, reference: Reference) -> dict[PromiseName, set[str]]:
     """Return the places with results to which each promise applies."""
-    topology, places = reference.topology, reference.baseline.sources
+    topology, places = reference.topology, reference.expected_results.sources
     written = [(each, writer) for each in places for writer in topology.writers_of(each)]
     once = {each for each, by in written if topology.is_once(options, each, by)}
     return {
@@ -93,7 +93,7 @@ class Accountant:
     """Makes the account of any round of one start."""
 
     def __init__(self, options: Options, reference: Reference, start: Start) -> None:
-        self._baseline, self._ledger = reference.baseline, start.ledger
+        self._expected_results, self._ledger = reference.expected_results, start.ledger
         self._places = promised_places(options, reference)
         self._orders: dict[object, set[tuple[int | None, str]]] = {}
         self._pages: dict[int, list[Page]] = {}  # by the round that has written their input
@@ -158,7 +158,7 @@ class Accountant:
         for each in case.outputs:
             page = self._ledger.page_of(each)
             right = replaced.get((page, each.source), [])
-            if page is not None and self._baseline.is_outdated(page, each):
+            if page is not None and self._expected_results.is_outdated(page, each):
                 yield "ordered", each
             elif each.source in self._places["exactly-once"]:
                 if is_too_high([each], right):
@@ -173,24 +173,24 @@ class Accountant:
     def _last_values_among(self, outputs: Iterable[Output]) -> Iterator[Output]:
         for each in outputs if self._places["ordered"] else ():
             if page := self._ledger.page_of(each):
-                yield from self._baseline.last_values_in(page, [each])
+                yield from self._expected_results.last_values_in(page, [each])
 
     def _entries_of(self, page: Page) -> Iterator[_Entry]:
         for promise, places in self._places.items():
-            for position, place in self._baseline.expected_places:
+            for position, place in self._expected_results.expected_places:
                 if place in places:
                     yield _Entry(promise, page.copy.number, position, place)
 
     def _without_harm(self, page: Page) -> Iterator[tuple[_Entry, str]]:
         """Yield each entry of a page with the state that it has unless its results differ."""
-        baseline = self._baseline
+        expected_results = self._expected_results
         has_order = self._with_order(page) if page.is_judged and self._places["ordered"] else ()
         for each in self._entries_of(page):
             if not page.is_judged:
                 yield each, NOT_COMPARED
             elif each.promise == "ordered" and (each.position, each.place) in has_order:
                 yield each, HELD
-            elif each.promise != "at-least-once" and each.place in baseline.expected.tables:
+            elif each.promise != "at-least-once" and each.place in expected_results.expected.tables:
                 yield each, IN_TABLE
             elif each.promise == "ordered":
                 yield each, NO_NEIGHBOUR
@@ -199,21 +199,23 @@ class Accountant:
 
     def _with_order(self, page: Page) -> Collection[tuple[int | None, str]]:
         """Return the positions and places of those results of a page whose order can be checked."""
-        baseline, outputs = self._baseline, page.outputs
+        expected_results, outputs = self._expected_results, page.outputs
         # The pages of a backlog have the same results in the same partitions, so one will do.
-        is_right = baseline.differences_in(page, outputs) == Differences()
+        is_right = expected_results.differences_in(page, outputs) == Differences()
         partitions = Counter((each.source, each.partition) for each in outputs)
         key = frozenset(partitions.items()) if is_right else page
         if key not in self._orders:
-            ordered = [each for pair in baseline.neighbours_in(page) for each in pair]
-            ordered += baseline.last_values_in(page, outputs)
-            self._orders[key] = {(baseline.owner_in(page, each), each.source) for each in ordered}
+            ordered = [each for pair in expected_results.neighbours_in(page) for each in pair]
+            ordered += expected_results.last_values_in(page, outputs)
+            self._orders[key] = {
+                (expected_results.owner_in(page, each), each.source) for each in ordered
+            }
         return self._orders[key]
 
     def _entries_for(self, promise: PromiseName, outputs: Iterable[Output]) -> Iterator[_Entry]:
         for each in outputs:
             if each.source in self._places[promise] and (page := self._ledger.page_of(each)):
-                position = self._baseline.owner_in(page, each)
+                position = self._expected_results.owner_in(page, each)
                 yield _Entry(promise, page.copy.number, position, each.source)
 
 

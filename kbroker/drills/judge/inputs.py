@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from kbroker.drills.seed.ids import Ids
     from kbroker.drills.troubles.profile import Profile
 
-    from .compare.expected_results import Baseline
+    from .compare.expected_results import ExpectedResults
     from .compare.ledger import Page
     from .compare.outputs import Output
     from .topology import Topology
@@ -71,7 +71,7 @@ class Reference:
     Every round with troubles is judged against this reference.
     """
 
-    baseline: Baseline
+    expected_results: ExpectedResults
     profile: Profile
     topology: Topology
     blind_spots: Sequence[str] = ()  # sentences on the harm that no round would show

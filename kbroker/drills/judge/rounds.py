@@ -41,7 +41,7 @@ if TYPE_CHECKING:
 def judge_start(options: Options, reference: Reference, start: Start) -> list[Verdict]:
     """Return a verdict for each round that was run since the services were started."""
     pages, blame = start.ledger.pages.values(), Blame(options, reference, start)
-    differences = reference.baseline.differences_by_round(pages, start.read_topics)
+    differences = reference.expected_results.differences_by_round(pages, start.read_topics)
     accountant, verdicts = Accountant(options, reference, start), []
     for observed in start.rounds:
         own = differences[observed.number]

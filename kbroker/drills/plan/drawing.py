@@ -70,6 +70,6 @@ def _resized(cell: Cell, target: Target | None = None) -> Iterator[list[Cell]]:
     """
     for trouble in cell.troubles:
         # A kill ends the fault of a call, however long that would last.
-        if target in (None, trouble.target) and not (cell.kills and trouble.fault):
+        if target in (None, trouble.target) and not (cell.kills and trouble.call_fault):
             for size in trouble.sizes:
                 yield [cell.resized(trouble, size, e) for e in size.steps if e != size.default]

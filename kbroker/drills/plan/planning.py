@@ -206,17 +206,22 @@ def _why_no_moment(moment: CallMoment, profile: Profile) -> str | None:
 
 
 def _why_no_fit_call(cell: Cell, profile: Profile) -> str | None:
-    callee, fault = cell.moment.callee, cell.fault
+    callee, call_fault = cell.moment.callee, cell.call_fault
     if callee is Site.WRITE and profile.acks == {0} and cell.needs_acks:
         return "no write waited for its acknowledgement"
     is_to_leader = profile.has_share_group and callee in (Site.FETCH, Site.COMMIT)
-    if is_to_leader and fault and fault.condition and "ShareFetch" not in fault.condition.errors:
+    if (
+        is_to_leader
+        and call_fault
+        and call_fault.condition
+        and "ShareFetch" not in call_fault.condition.errors
+    ):
         return "the fetches and acknowledgements of a share group do not get that error"
-    if fault is None or not isinstance(callee, Link):
+    if call_fault is None or not isinstance(callee, Link):
         return None
-    if fault.link_effect(is_http=callee in profile.http_links) is None:
+    if call_fault.link_effect(is_http=callee in profile.http_links) is None:
         return f"the calls to {callee} are not plain HTTP"
-    if fault.spread is Spread.RECORD and callee not in profile.links_with_ids:
+    if call_fault.spread is Spread.RECORD and callee not in profile.links_with_ids:
         return f"no call to {callee} shows an id of the seed file"
     return None
 

@@ -123,7 +123,9 @@ def _kind(cell: Cell) -> tuple[object, ...] | None:
         return cell.troubles
     trouble, *others = cell.troubles
     is_smaller = any(value < size.default for size, value in trouble.chosen.items())
-    link = cell.moment.callee if isinstance(cell.moment.callee, Link) and trouble.fault else None
+    link = (
+        cell.moment.callee if isinstance(cell.moment.callee, Link) and trouble.call_fault else None
+    )
     return None if others or is_smaller else (trouble.plain, link, *trouble.chosen)
 
 
@@ -179,7 +181,7 @@ def cost_s(cell: Cell, profile: Profile) -> float:
 
 
 def _trouble_s(cell: Cell) -> float:
-    is_cut_short = cell.kills and cell.fault is not None and cell.lasts_s <= OUTAGE_S
+    is_cut_short = cell.kills and cell.call_fault is not None and cell.lasts_s <= OUTAGE_S
     return min(cell.lasts_s, TIMER_S) if is_cut_short else cell.lasts_s
 
 

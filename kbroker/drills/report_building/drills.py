@@ -43,12 +43,12 @@ def calm_result(options: Options, reference: Reference | None, verdict: Verdict)
     if reference is None:
         return result
     # Further calm rounds during the search can add fields, so the verdict does not have them all.
-    if masked := masked_fields(reference.baseline.expected):
+    if masked := masked_fields(reference.expected_results.expected):
         unchecked = [*result.unchecked, masked_text(masked)]
         result = replace(result, masked=[field_text(*e) for e in masked], unchecked=unchecked)
     if result.reason:
         return result
-    counts = Counter(each.source for each in reference.baseline.expected.outputs)
+    counts = Counter(each.source for each in reference.expected_results.expected.outputs)
     seen = [
         f"{count_text(count, 'result')} {_place_text(source)}" for source, count in counts.items()
     ]
@@ -76,9 +76,9 @@ def drill_result(
     `known` are the findings of the calm run, whose warnings are not held against the drill.
     `interrupted` says why cells were not tried, and is empty if the budget ran out.
     """
-    drill, baseline = planned.drill, reference.baseline
+    drill, expected_results = planned.drill, reference.expected_results
     is_ordered = options.is_ordered or any(e.is_ordered for e in options.services)
-    if not (is_ordered and baseline.has_order):
+    if not (is_ordered and expected_results.has_order):
         drill = drill._replace(questions=tuple(q for q in drill.questions if q != "order"))
     found = [verdicts[each] for each in drill.cells if each in verdicts]
     result = _result(options, drill, found, known)

@@ -118,13 +118,13 @@ async def learn_varying_fields(system: System) -> None:
     A field such as the current minute is equal in the first two calm rounds. When it changes later,
     it would look like a wrong result.
     """
-    baseline = system.reference.baseline
+    expected_results = system.reference.expected_results
     limits = limits_of(system.profile.pace, system.options.patience_s, is_thorough=True)
     # No other job may run, or a field that it has corrupted would be ignored from now on.
     async with system.turns.alone(), start_system(system, limits) as live:
-        observed = await _at_once(live, len(baseline.expected.outputs))
+        observed = await _at_once(live, len(expected_results.expected.outputs))
         await live.stop(may_hurry=True)
-    baseline.learn(observed.page)
+    expected_results.learn(observed.page)
 
 
 async def _on_one_start(system: System, usage: Usage | None) -> _OneStart:
@@ -146,7 +146,7 @@ async def _on_one_start(system: System, usage: Usage | None) -> _OneStart:
     if len(rounds) == 1 or not results:
         return _OneStart(None, "its results could be read only when the service had stopped")
     calm = _judged(live, rounds)
-    if calm.system.baseline is None:
+    if calm.system.expected_results is None:
         differing = rounds if first.outputs == results else ()
         return _OneStart(None, "two rounds on one start had different results", differing)
     return _OneStart(calm)
@@ -194,7 +194,10 @@ def _judged(live: LiveSystem, rounds: Sequence[CalmRound]) -> Calm:
     for each in [] if verdict.errors else reference.blind_spots:  # before minutes are spent
         live.system.options.on_long_work(f"Not checked: {each}")
     return Calm(
-        verdict, replace(live.system, profile=reference.profile, baseline=reference.baseline)
+        verdict,
+        replace(
+            live.system, profile=reference.profile, expected_results=reference.expected_results
+        ),
     )
 
 

@@ -95,7 +95,9 @@ class Rounds:
         self.verdicts = judge_start(self._system.options, self._reference, start)
 
     def _differences(self, pages: Iterable[Page]) -> dict[int, Differences]:
-        return self._reference.baseline.differences_by_round(pages, self._live.readings.read_topics)
+        return self._reference.expected_results.differences_by_round(
+            pages, self._live.readings.read_topics
+        )
 
     def _observed(self, rounds: Sequence[Observations]) -> Start:
         """Collect the rounds, results and requests of this start as input for the judge."""

@@ -77,7 +77,7 @@ async def drill_service(
         calm = interruption.calm_result(options)
         return replace(report, drills=[calm], interrupted_by=interruption.by)
     system = replace(system, slowdown=slowdown())
-    reference = None if system.baseline is None else system.reference
+    reference = None if system.expected_results is None else system.reference
     calm = with_advice(calm_result(system.options, reference, verdict))
     on_result(calm)
     report = replace(report, drills=[calm], services=service_results(options, system.profile))

@@ -184,4 +184,4 @@ def _troubles_of(cell: Cell) -> object:
 
     It consists of the troubles without their sizes and, for a fault, the call that it hits.
     """
-    return cell.plain.troubles, cell.moment.callee if cell.fault else None
+    return cell.plain.troubles, cell.moment.callee if cell.call_fault else None

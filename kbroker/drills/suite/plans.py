@@ -108,13 +108,13 @@ def _with(
     trigger: Trigger, trouble: Trouble, moment: CallMoment, lasts_s: float
 ) -> Sequence[Trigger]:
     """Add a trouble's fault to a trigger, and then what its `in_suites` has beyond that."""
-    way, fault, api = trouble.in_suites, trouble.fault, trigger.apis[0]
+    way, call_fault, api = trouble.in_suites, trouble.call_fault, trigger.apis[0]
     assert way is not None, f"{trouble} is only for services"
     lasts_s = lasts_s or trouble.lasts_s
-    effect = Effect() if fault is None else fault.effect(Facts(api, "", [], []))
-    if fault is not None and fault.timing is Timing.HANG:
+    effect = Effect() if call_fault is None else call_fault.effect(Facts(api, "", [], []))
+    if call_fault is not None and call_fault.timing is Timing.HANG:
         effect = Effect(delay=lasts_s)
-    elif fault is not None and fault.timing is Timing.OUTAGE:
+    elif call_fault is not None and call_fault.timing is Timing.OUTAGE:
         trigger = replace(trigger, lasts_s=lasts_s)
     own = [Provocation(trouble.held.caution or Kind.HARSH, effect)]
     added = own if way.provocations is None else way.provocations(api, moment)

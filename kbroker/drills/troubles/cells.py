@@ -101,11 +101,11 @@ class Cell:
     @property
     def faulty(self) -> Trouble | None:
         """The trouble that makes the held call fail or hang, or None."""
-        return next((each for each in self.troubles if each.fault), None)
+        return next((each for each in self.troubles if each.call_fault), None)
 
     @property
-    def fault(self) -> CallFault | None:
-        return None if self.faulty is None else self.faulty.fault
+    def call_fault(self) -> CallFault | None:
+        return None if self.faulty is None else self.faulty.call_fault
 
     @property
     def parts(self) -> list[Cell]:
@@ -225,8 +225,10 @@ class Cell:
         return self.lasts_s + self.load.wait_s
 
     def exempts(self, harm: Exemption) -> bool:
-        fault, callee = self.fault, self.moment.callee
-        if fault is not None and harm in fault.exemptions_at.get(callee, Exemption.NOTHING):
+        call_fault, callee = self.call_fault, self.moment.callee
+        if call_fault is not None and harm in call_fault.exemptions_at.get(
+            callee, Exemption.NOTHING
+        ):
             return True
         return any(harm in each.exemptions for each in self.troubles)
 

@@ -180,7 +180,7 @@ class CellView(Protocol):
     def troubles(self) -> tuple[Trouble, ...]: ...
 
     @property
-    def fault(self) -> CallFault | None: ...
+    def call_fault(self) -> CallFault | None: ...
 
     @property
     def has_action(self) -> bool: ...
@@ -264,12 +264,12 @@ class CallFault:
 class InSuites:
     """Says how a broker causes the trouble by itself, in the drill of a test suite.
 
-    The requests that the drill chooses get the effect and the timing of the trouble's `fault`, as
-    far as `held.caution` allows. An `action` cannot be used: it feeds and watches a service,
+    The requests that the drill chooses get the effect and the timing of the trouble's `call_fault`,
+    as far as `held.caution` allows. An `action` cannot be used: it feeds and watches a service,
     whereas a suite brings its own input.
     """
 
-    # For an API, in place of the effect of `fault`. Hits take them in turn.
+    # For an API, in place of the effect of `call_fault`. Hits take them in turn.
     provocations: Callable[[str, CallMoment], Sequence[Provocation]] | None = None
     arm: Callable[[Trigger], Sequence[Trigger]] = lambda trigger: [trigger]  # adds steps
     opening: tuple[Do, ...] = ()
@@ -306,7 +306,7 @@ class Trouble:
     target: Target
 
     # Its words
-    clause: str  # for a cell's sentence; that of a `fault` has the call as its subject
+    clause: str  # for a cell's sentence; that of a `call_fault` has the call as its subject
     manual: str  # its row in the reference
     past: str = ""  # the clause for a story, unless its action makes remarks of its own
     # Its cause, as a clause after "In production, this happens when". A failure is printed with it.
@@ -334,7 +334,7 @@ class Trouble:
     load: Load = field(default_factory=Load)
     prepare: Action | None = None  # changes the input before the moment
     backlog_copies_max: int = 10  # of a backlog, which `prepare` changes too
-    fault: CallFault | None = None
+    call_fault: CallFault | None = None
     request_filter: Callable[[Cautions], RequestFilter] | None = None  # from the moment on
     action: Action | None = None  # calls `reach` and `release`, and does its work around them
     does: Does = Does.NOTHING
@@ -374,7 +374,7 @@ class Trouble:
     def hits_one_service(self) -> bool:
         """False for a trouble of the brokers or the input, which all services of a system meet."""
         has_process = self.does & (Does.RESTART | Does.STOP_GRACEFULLY | Does.START_SECOND)
-        return bool(self.singles_out or has_process or self.fault or self.request_filter)
+        return bool(self.singles_out or has_process or self.call_fault or self.request_filter)
 
     @property
     def story_clause(self) -> str:

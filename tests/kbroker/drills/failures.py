@@ -11,7 +11,7 @@ from kbroker.drills.report_building.drills import calm_result, drill_result
 from kbroker.drills.report_types import Diagnosis, DrillReport
 from kbroker.drills.round_verdicts import FinalVerdicts, Verdict
 from tests.kbroker.drills.samples import (
-    baseline_of,
+    expected_results_of,
     observed,
     options,
     records,
@@ -41,7 +41,7 @@ def report_on(verdicts, essential=(), rounds=1, **asked):
         by_cell.add(each.observed.cell, [*each.observed.earlier, *each.history], judged(each), 1)
         for _ in range(rounds - 1):
             by_cell.add_repeat(each.observed.cell, judged(each), 1)
-    reference = reference_with(baseline_of(records("1")))
+    reference = reference_with(expected_results_of(records("1")))
     calm = calm_result(given, None, Verdict(observed()))
     drills = [
         calm,

@@ -11,9 +11,9 @@ from kbroker.drills.events.log import Steps
 from kbroker.drills.events.observations import Observations, ServiceRound, Transcript
 from kbroker.drills.events.summary import RoundSummary
 from kbroker.drills.judge.attribute.blame import Blame
-from kbroker.drills.judge.compare.counting import Expected
+from kbroker.drills.judge.compare.counting import ExpectedCounts
 from kbroker.drills.judge.compare.differences import Differences
-from kbroker.drills.judge.compare.expected_results import Baseline
+from kbroker.drills.judge.compare.expected_results import ExpectedResults
 from kbroker.drills.judge.compare.ledger import Ledger, Page
 from kbroker.drills.judge.compare.outputs import LINES, Identifier, Output
 from kbroker.drills.judge.inputs import Reference, Start
@@ -59,7 +59,7 @@ def lines(*texts):
 
 
 def expected(outputs, *names, tables=()):
-    return Expected(outputs, Identifier(names), tables)
+    return ExpectedCounts(outputs, Identifier(names), tables)
 
 
 def options(topics=(), **fields):
@@ -103,16 +103,18 @@ def round_with(**fields):
     )
 
 
-def reference_with(baseline, its_profile=None, topology=None):
+def reference_with(expected_results, its_profile=None, topology=None):
     return Reference(
-        baseline=baseline, profile=its_profile or profile(), topology=topology or Topology()
+        expected_results=expected_results,
+        profile=its_profile or profile(),
+        topology=topology or Topology(),
     )
 
 
 def verdict_on(asked, round_, differences=None, its_profile=None, books=None, steps=()):
     """Judge a round of a single service. Its findings have a story only if there are `steps`."""
     books = books or Books()
-    reference = reference_with(books.baseline, its_profile)
+    reference = reference_with(books.expected_results, its_profile)
     start = Start(rounds=[round_], ledger=books.ledger, steps={UNNAMED: Steps(steps)})
     return judge_round(asked, round_, differences or Differences(), Blame(asked, reference, start))
 
@@ -162,8 +164,8 @@ def page_with(outputs):
     return Page(copy_of([1, 2, 3]), records=list(outputs))
 
 
-def baseline_of(outputs, *names):
-    return Baseline(page_with(outputs), Ids(FIRST_ID, 3), names, ())
+def expected_results_of(outputs, *names):
+    return ExpectedResults(page_with(outputs), Ids(FIRST_ID, 3), names, ())
 
 
 def invoice(order, **fields):
@@ -179,7 +181,7 @@ class Books:
         page, orders = self.open()
         self.add(*results_of(orders))
         self.ledger.end_round(0)
-        self.baseline = Baseline(page, self.ids, (), tables)
+        self.expected_results = ExpectedResults(page, self.ids, (), tables)
 
     def open(self, **fields):
         """Return the page of a new copy, and the ids of its orders."""

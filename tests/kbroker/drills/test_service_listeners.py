@@ -138,8 +138,8 @@ async def test_faults_of_logins_and_certificates_reach_a_services_secure_listene
         servers = sandbox.environments["payments"][BOOTSTRAP]
         settings = client_settings(servers, str(tmp_path), "librdkafka", "admin")
         await write_as_payments(sandbox, settings)
-        for fault in ("faults.refuse_logins", "faults.untrusted_certificate"):
-            rule = {"rule": (await perform(sandbox.hub, fault, {}))["id"]}
+        for call_fault in ("faults.refuse_logins", "faults.untrusted_certificate"):
+            rule = {"rule": (await perform(sandbox.hub, call_fault, {}))["id"]}
             while not (await perform(sandbox.hub, "faults.get", rule))["hits"]:
                 with pytest.raises(KafkaException):
                     await trio.to_thread.run_sync(look_up, settings)

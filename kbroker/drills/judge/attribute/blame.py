@@ -38,12 +38,12 @@ class Blame:
 
     def __init__(self, options: Options, reference: Reference, start: Start) -> None:
         self._options, self._reference, self.ledger = options, reference, start.ledger
-        self._topology, self._baseline = reference.topology, reference.baseline
+        self._topology, self._expected_results = reference.topology, reference.expected_results
         self.handovers = Handovers(reference, start)
         self._traces = {
             name: SystemTraces(self.handovers, start, name)
             if self._topology.is_system
-            else Traces(reference.baseline, start, name)
+            else Traces(reference.expected_results, start, name)
             for name in self._topology.services
         }
 
@@ -81,7 +81,9 @@ class Blame:
             profile=self._reference.profile.of(service),
             differences=own,
             traces=self._traces[service],
-            repeated_in=[each for each in dict.fromkeys(topics) if each in self._baseline.sources],
+            repeated_in=[
+                each for each in dict.fromkeys(topics) if each in self._expected_results.sources
+            ],
         )
 
     def _part(
@@ -94,7 +96,7 @@ class Blame:
             *(repeated := written(whole.repeated)),
             *(additional := written(whole.additional)),
         ]
-        sources = self._topology.sources_of(service, self._baseline.sources)
+        sources = self._topology.sources_of(service, self._expected_results.sources)
         promise = self._topology.promise_of(
             self._options, service, sources | {each.source for each in surplus}
         )
@@ -128,7 +130,9 @@ class Blame:
         profile = self._reference.profile.of(service)
         if not (missing and profile.is_downstream and profile.listens):
             return set()
-        has_input_topic = not self._baseline.sources.isdisjoint(topology.services[service].reads)
+        has_input_topic = not self._expected_results.sources.isdisjoint(
+            topology.services[service].reads
+        )
         if has_input_topic or topology.callers_of(service):
             return set()
         shown, records = handovers.marks_shown_by(service), map(handovers.record_of, missing)

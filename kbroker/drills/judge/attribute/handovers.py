@@ -38,7 +38,11 @@ class Handovers:
     """Finds the service that wrote a result, and the way by which a record reached a service."""
 
     def __init__(self, reference: Reference, start: Start) -> None:
-        self.topology, self.baseline, self._start = reference.topology, reference.baseline, start
+        self.topology, self.expected_results, self._start = (
+            reference.topology,
+            reference.expected_results,
+            start,
+        )
         self._results: dict[int, dict[int | None, list[Output]]] = {}  # by copy and position
 
     @cached_property
@@ -60,7 +64,7 @@ class Handovers:
         """Return the input record that a result was made from, or None if that is unclear."""
         if (page := self._start.ledger.page_of(output)) is None:
             return None
-        position = self.baseline.owner_in(page, output)
+        position = self.expected_results.owner_in(page, output)
         return None if position is None else Record(page.copy.number, position)
 
     def results_of(self, record: Record) -> Sequence[Output]:
@@ -68,13 +72,15 @@ class Handovers:
         if record.copy not in self._results:
             page, found = self._start.ledger.pages[record.copy], dict[int | None, "list[Output]"]()
             for each in page.outputs:
-                found.setdefault(self.baseline.owner_in(page, each), []).append(each)
+                found.setdefault(self.expected_results.owner_in(page, each), []).append(each)
             self._results[record.copy] = found
         return self._results[record.copy].get(record.position, ())
 
     def marks_of(self, record: Record) -> set[int]:
         """Return the marks by which an input record and its results are recognized in steps."""
-        ids, _ = self.baseline.marks_in(self._start.ledger.pages[record.copy], record.position)
+        ids, _ = self.expected_results.marks_in(
+            self._start.ledger.pages[record.copy], record.position
+        )
         written = (each for each in self.results_of(record) if not is_of_lines(each.source))
         return {*ids, *(mark_of(each.key, each.value) for each in written)}
 
@@ -88,7 +94,7 @@ class Handovers:
     def is_usual(self, output: Output) -> bool:
         """Return True if the calm run has this result too."""
         return (calm := self._in_calm_run(output)) is not None and not (
-            self.baseline.expected.compare([calm]).unexpected
+            self.expected_results.expected.compare([calm]).unexpected
         )
 
     def write_of(self, output: Output) -> Write | None:
@@ -123,7 +129,7 @@ class Handovers:
     def _in_calm_run(self, output: Output) -> Output | None:
         """Return a result with the ids that it would have had in the calm run."""
         page = self._start.ledger.page_of(output)
-        return None if page is None else self.baseline.translated(page, [output])[0]
+        return None if page is None else self.expected_results.translated(page, [output])[0]
 
     def _calm_write(self, output: Output) -> Write | None:
         calm = self._in_calm_run(output)
@@ -162,7 +168,7 @@ class Handovers:
 
     def upstream_repeat(self, service: str, record: Record) -> UpstreamRepeat | None:
         """Return the service that sent a record to `service` more often than in the calm run."""
-        usual = Counter(each.source for each in self.baseline.results_of(record.position))
+        usual = Counter(each.source for each in self.expected_results.results_of(record.position))
         writers: dict[str, list[str]] = {}
         for location, writer in self.arrivals(service, record):
             if writer is not None:

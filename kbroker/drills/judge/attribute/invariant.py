@@ -104,7 +104,7 @@ def _is_surplus(handovers: Handovers, output: Output) -> bool:
         sum(each.source == output.source for each in results)
         for results in (
             handovers.results_of(record),
-            handovers.baseline.results_of(record.position),
+            handovers.expected_results.results_of(record.position),
         )
     )
     return now > usual > 0

@@ -28,7 +28,7 @@ class SystemTraces(Traces):
     """Builds traces for a service of a system, whose input may come from another service."""
 
     def __init__(self, handovers: Handovers, start: Start, service: str) -> None:
-        super().__init__(handovers.baseline, start, service)
+        super().__init__(handovers.expected_results, start, service)
         self._handovers, self._service = handovers, service
 
     def at(self, observed: Observations, where: TopicPartition, offset: int) -> Trace:
@@ -53,7 +53,7 @@ class SystemTraces(Traces):
             yield from () if arrivals else [subject._replace(location=None)]
 
     def _location_of(self, page: Page, output: Output) -> Location | None:
-        if (position := self._baseline.owner_in(page, output)) is None:
+        if (position := self._expected_results.owner_in(page, output)) is None:
             return None
         found = self._handovers.arrivals(self._service, Record(page.copy.number, position))
         return found[0].location if found else None

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
     from kbroker.client.cluster import TopicPartition
     from kbroker.drills.events.observations import Observations
-    from kbroker.drills.judge.compare.expected_results import Baseline
+    from kbroker.drills.judge.compare.expected_results import ExpectedResults
     from kbroker.drills.judge.compare.ledger import Page
     from kbroker.drills.judge.compare.outputs import Identifier, Output
     from kbroker.drills.judge.inputs import Start
@@ -41,15 +41,15 @@ _WORD: Final = re.compile(rb"[\w-]+")
 class Traces:
     """Builds and caches the traces of one service's input records, from a snapshot of its log."""
 
-    def __init__(self, baseline: Baseline, start: Start, service: str) -> None:
-        self._baseline, self._start, self._ledger = baseline, start, start.ledger
+    def __init__(self, expected_results: ExpectedResults, start: Start, service: str) -> None:
+        self._expected_results, self._start, self._ledger = expected_results, start, start.ledger
         self._steps, self._forgotten_s = start.steps[service]
         self._round_count = max((each.number for each in start.rounds), default=0)
         self._known: dict[tuple[int, Subject, float], Trace] = {}
 
     @property
     def identify(self) -> Identifier:
-        return self._baseline.expected.identify
+        return self._expected_results.expected.identify
 
     def behind(
         self, observed: Observations, outputs: Sequence[Output], until_s: float = EVER
@@ -84,7 +84,7 @@ class Traces:
         """Return (copy, position) for each input record that a result may have come from."""
         if (page := self._ledger.page_of(output)) is None or page.is_aborted:
             return []
-        position = self._baseline.owner_in(page, output)
+        position = self._expected_results.owner_in(page, output)
         positions = _with_key_of(page, output) if position is None else [position]
         return [(page.copy.number, each) for each in positions]
 
@@ -101,15 +101,15 @@ class Traces:
 
     def is_outdated(self, output: Output) -> bool:
         page = self._ledger.page_of(output)
-        return page is not None and self._baseline.is_outdated(page, output)
+        return page is not None and self._expected_results.is_outdated(page, output)
 
     def has_line(self, output: Output, service: str) -> bool:
         """Return True if the input of a result also has a line in a service's --results."""
         page = self._ledger.page_of(output)
-        if page is None or (position := self._baseline.owner_in(page, output)) is None:
+        if page is None or (position := self._expected_results.owner_in(page, output)) is None:
             return False
         own = (each for each in page.lines if each.source == lines_of(service))
-        return any(self._baseline.owner_in(page, each) == position for each in own)
+        return any(self._expected_results.owner_in(page, each) == position for each in own)
 
     def is_left_over(self, observed: Observations, output: Output) -> bool:
         """Return True if a repeat may be late work of an earlier round that excuses repeats.
@@ -126,7 +126,7 @@ class Traces:
         )
 
     def _location_of(self, page: Page, output: Output) -> Location | None:
-        position = self._baseline.owner_in(page, output)
+        position = self._expected_results.owner_in(page, output)
         return None if position is None else page.locations.get(position)
 
     @cached_property
@@ -186,14 +186,14 @@ class Traces:
         if page.is_aborted:  # it has no records that a consumer should see
             yield Subject(is_aborted=True)
             return
-        if (position := self._baseline.owner_in(page, output)) is not None:
+        if (position := self._expected_results.owner_in(page, output)) is not None:
             yield self._subject(page, position, output)
             return
         for position in _with_key_of(page, output):
             yield self._subject(page, position, None)._replace(is_exact=False)
 
     def _subject(self, page: Page, position: int, output: Output | None) -> Subject:
-        ids, words = self._baseline.marks_in(page, position)
+        ids, words = self._expected_results.marks_in(page, position)
         record = page.copy.records[position]
         content = b" ".join([record.value or b"", record.key or b""])
         texts = [b"%d" % each for each in ids]

@@ -73,13 +73,13 @@ def _fails(options: Options, run: CalmRun, reference: Reference, page: Page) -> 
     services = {name: ServiceRound(name=name) for name in first.services}
     observed = Observations(services=services, target=first.target)
     blame = Blame(options, reference, CalmRound(observed=observed, page=page).as_start())
-    differences = reference.baseline.differences_in(page, page.outputs)
+    differences = reference.expected_results.differences_in(page, page.outputs)
     return bool(judge_round(options, observed, differences, blame).errors)
 
 
 def blind_spots(options: Options, reference: Reference, unnoticed: Unnoticed) -> Iterator[str]:
     """Yield a sentence on each harm that would go unnoticed, with what the user can change."""
-    tables = reference.baseline.expected.tables
+    tables = reference.expected_results.expected.tables
     for harm, places in unnoticed.items():
         in_tables = places.intersection(tables) if harm in ("duplicate", "swap") else set()
         if rest := places - in_tables:
@@ -111,7 +111,9 @@ def unverifiable(
 ) -> Iterator[DrillFinding]:
     """Yield an error for each stated promise whose breach would show in none of its places."""
     # In a table a repeat is harmless in itself. It matters, and shows, if it changes a last value.
-    tables = reference.baseline.sources.intersection(reference.baseline.expected.tables)
+    tables = reference.expected_results.sources.intersection(
+        reference.expected_results.expected.tables
+    )
     hides_repeats = unnoticed["duplicate"] - (tables - unnoticed["changed value"])
     for promise, places, service in _stated(options, reference):
         if promise == "ordered" and unnoticed["swap"].issuperset(places):
@@ -142,7 +144,7 @@ def _stated(options: Options, reference: Reference) -> Iterator[_Stated]:
         yield _Stated("ordered", places["ordered"])
     yield from (_Stated("exactly-once", [each]) for each in options.exactly_once)
     for each in options.named_services:
-        own = topology.sources_of(each.name, reference.baseline.sources)
+        own = topology.sources_of(each.name, reference.expected_results.sources)
         if each.expect == "exactly-once":
             yield _Stated("exactly-once", own, each.name)
         if each.is_ordered:

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from kbroker.drills.events.observations import Observations
-    from kbroker.drills.judge.compare.expected_results import Baseline
+    from kbroker.drills.judge.compare.expected_results import ExpectedResults
     from kbroker.drills.judge.compare.ledger import Page
     from kbroker.drills.judge.compare.outputs import Output
     from kbroker.drills.judge.inputs import CalmRound
@@ -160,15 +160,18 @@ def lost_after_start(first: CalmRound, second: CalmRound) -> DrillFinding | None
     )
 
 
-def calm_difference(baseline: Baseline, second: CalmRound) -> DrillFinding | None:
+def calm_difference(expected_results: ExpectedResults, second: CalmRound) -> DrillFinding | None:
     """Return an error if the two calm rounds have different results, or else None.
 
-    Fields that the baseline ignores, such as timestamps, do not count.
+    Fields that are not compared, such as timestamps, do not count.
     """
-    expected, outputs = baseline.expected, baseline.translated(second.page, second.outputs)
+    expected, outputs = (
+        expected_results.expected,
+        expected_results.translated(second.page, second.outputs),
+    )
     difference = expected.compare(outputs)
     odd = [*difference.missing, *difference.unexpected, *difference.repeated]
-    if not odd or (baseline.may_differ and not _has_harm(baseline, second.page)):
+    if not odd or (expected_results.may_differ and not _has_harm(expected_results, second.page)):
         return None
     sources = {each.source for each in odd}
     ones, others = (
@@ -187,7 +190,7 @@ def calm_difference(baseline: Baseline, second: CalmRound) -> DrillFinding | Non
             "put {{id}} into the seed where it reaches the results, or name another field with "
             "--identify",
         )
-    elif not baseline.may_differ and _has_other_outcomes(baseline, second):
+    elif not expected_results.may_differ and _has_other_outcomes(expected_results, second):
         found = command_error(
             "Two calm runs had different results: each record has a result in both, but some have "
             f"another one, such as {odd[0]}.",
@@ -207,18 +210,20 @@ def calm_difference(baseline: Baseline, second: CalmRound) -> DrillFinding | Non
     return replace(found, results=listed, count=len(odd))
 
 
-def _has_other_outcomes(baseline: Baseline, second: CalmRound) -> bool:
+def _has_other_outcomes(expected_results: ExpectedResults, second: CalmRound) -> bool:
     """Return True if both rounds have results for the same records, and some are not the same."""
-    owners = {baseline.owner_in(second.page, each) for each in second.outputs}
-    same = owners == {position for position, _ in baseline.expected_places}
-    return same and None not in owners and bool(baseline.compare(second.page).missing)
+    owners = {expected_results.owner_in(second.page, each) for each in second.outputs}
+    same = owners == {position for position, _ in expected_results.expected_places}
+    return same and None not in owners and bool(expected_results.compare(second.page).missing)
 
 
-def _has_harm(baseline: Baseline, page: Page) -> bool:
-    differences = baseline.differences_in(page, page.outputs)
+def _has_harm(expected_results: ExpectedResults, page: Page) -> bool:
+    differences = expected_results.differences_in(page, page.outputs)
     # Without any trouble, equal results of a record with another outcome belong to that outcome.
-    unusual = {baseline.owner_in(page, each) for each in differences.other_extra}
-    repeated = [e for e in differences.repeated if baseline.owner_in(page, e) not in unusual]
+    unusual = {expected_results.owner_in(page, each) for each in differences.other_extra}
+    repeated = [
+        e for e in differences.repeated if expected_results.owner_in(page, e) not in unusual
+    ]
     return bool(differences.missing or repeated)
 
 

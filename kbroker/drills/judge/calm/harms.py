@@ -17,7 +17,7 @@ from kbroker.drills.round_verdicts import Verdict
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from kbroker.drills.judge.compare.expected_results import Baseline
+    from kbroker.drills.judge.compare.expected_results import ExpectedResults
     from kbroker.drills.judge.compare.outputs import Output
     from kbroker.drills.judge.inputs import CalmRound, CalmRun, Reference
     from kbroker.drills.options import Options
@@ -43,21 +43,24 @@ _MULTIPLIES: Final = (
 
 def losses(options: Options, run: CalmRun, reference: Reference) -> Verdict | None:
     """Return the verdict on a calm round in which records lack the results of the other round."""
-    baseline, (first, second) = reference.baseline, run.rounds
-    expected = baseline.expected
+    expected_results, (first, second) = reference.expected_results, run.rounds
+    expected = expected_results.expected
     for one, other in ((first, second), (second, first)):
-        own, usual = (expected.judged(baseline.translated(e.page, e.outputs)) for e in (one, other))
-        present = {baseline.owner_in(one.page, each) for each in one.outputs} | {None}
+        own, usual = (
+            expected.judged(expected_results.translated(e.page, e.outputs)) for e in (one, other)
+        )
+        present = {expected_results.owner_in(one.page, each) for each in one.outputs} | {None}
         distinct = dict.fromkeys(each._replace(partition=0) for each in usual)
-        lost = [each for each in distinct if baseline.owner(each) not in present]
-        named = [each for each in own if baseline.owner(each) is not None]
+        lost = [each for each in distinct if expected_results.owner(each) not in present]
+        named = [each for each in own if expected_results.owner(each) is not None]
         repeated = without(expected.repeats_among(named), expected.repeats_among(usual))
         # A record may be part of a batch's result, or be known to the service from the run before.
         may_be_merged = {e.source for e in lost} <= {e.source for e in without(own, named)}
         may_be_known = one.lines_before > other.lines_before
         if lost and (repeated or (one.is_committed and not (may_be_merged or may_be_known))):
             harm = Differences(
-                missing=baseline.as_in(one.page, lost), repeated=baseline.as_in(one.page, repeated)
+                missing=expected_results.as_in(one.page, lost),
+                repeated=expected_results.as_in(one.page, repeated),
             )
             why = _OVERWRITES if repeated else _SKIPS
             return Verdict(one.observed, [*_findings(options, reference, one, harm, why)])
@@ -66,16 +69,16 @@ def losses(options: Options, run: CalmRun, reference: Reference) -> Verdict | No
 
 def duplicates(options: Options, run: CalmRun, reference: Reference) -> list[DrillFinding]:
     """Return findings for the places in which two equal calm rounds have each result repeatedly."""
-    harm = Differences(repeated=[*_copies(reference.baseline, run)])
+    harm = Differences(repeated=[*_copies(reference.expected_results, run)])
     return [*_findings(options, reference, run.rounds[0], harm, _MULTIPLIES)]
 
 
-def _copies(baseline: Baseline, run: CalmRun) -> Iterator[Output]:
+def _copies(expected_results: ExpectedResults, run: CalmRun) -> Iterator[Output]:
     """Yield the surplus copies, comparing all fields: a random id may tell two results apart."""
     header_counts = Counter(run.rounds[0].page.with_headers)
-    for source in sorted(baseline.sources):
+    for source in sorted(expected_results.sources):
         first, second = (
-            baseline.expected.judged(e for e in each.outputs if e.source == source)
+            expected_results.expected.judged(e for e in each.outputs if e.source == source)
             for each in run.rounds
         )
         counts = Counter(each._replace(partition=0) for each in first)
@@ -83,8 +86,8 @@ def _copies(baseline: Baseline, run: CalmRun) -> Iterator[Output]:
             gcd(*counts.values()) > 1  # not just some records, such as orders with two equal items
             # A header may name the event, so all copies must have the same ones.
             and all(count >= counts[each] for (each, _), count in header_counts.items())
-            and None not in map(baseline.owner, counts)
-            and len(first) > len(baseline.copy.records)  # no aggregate that stays the same
+            and None not in map(expected_results.owner, counts)
+            and len(first) > len(expected_results.copy.records)  # no aggregate that stays the same
             and any(len({*e}) < len(e) for e in (first, second))  # no broadcast to all partitions
         ):
             yield from without(counts.elements(), counts.keys())

@@ -28,24 +28,26 @@ def planted(harm: Planted, reference: Reference, page: Page, place: str) -> Iter
     The harm is planted for each service that writes there, and a changed value in each field in
     turn. Yields nothing if the harm cannot happen, as with a swap where no key has two results.
     """
-    baseline, outputs = reference.baseline, page.outputs
+    expected_results, outputs = reference.expected_results, page.outputs
 
     def writer_of(output: Output) -> str | None:
         write = reference.topology.writes.get(output)
         return None if write is None else write.service
 
     if harm == "swap":
-        pairs = (each for each in baseline.neighbours_in(page) if each[0].source == place)
+        pairs = (each for each in expected_results.neighbours_in(page) if each[0].source == place)
         for first, second in {writer_of(each[0]): each for each in pairs}.values():
             swapped = {first: second, second: first}
             yield _with_outputs(page, [swapped.get(each, each) for each in outputs])
         # In a table of upserts, a swap leaves another last value.
-        last = baseline.last_values_in(page, (each for each in outputs if each.source == place))
+        last = expected_results.last_values_in(
+            page, (each for each in outputs if each.source == place)
+        )
         for each in {writer_of(each): each for each in last}.values():
             yield from _with_each_change(page, each)
         return
     by_writer: dict[str | None, list[Output]] = {}
-    for each in baseline.expected.judged(e for e in outputs if e.source == place):
+    for each in expected_results.expected.judged(e for e in outputs if e.source == place):
         by_writer.setdefault(writer_of(each), []).append(each)
     # The first and the last result would also look like a restart or a hang.
     for chosen in (own[len(own) // 2] for own in by_writer.values()):

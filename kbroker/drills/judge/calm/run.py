@@ -10,7 +10,7 @@ from kbroker.drills.judge.attribute.harms import checker_cases, disorder
 from kbroker.drills.judge.attribute.part import Part
 from kbroker.drills.judge.awkward import garbled_without_trouble
 from kbroker.drills.judge.compare.differences import Differences
-from kbroker.drills.judge.compare.expected_results import Baseline
+from kbroker.drills.judge.compare.expected_results import ExpectedResults
 from kbroker.drills.judge.compare.outputs import is_of_lines
 from kbroker.drills.judge.explain.findings import explain
 from kbroker.drills.judge.grade.cases import graded
@@ -39,18 +39,20 @@ def judge_calm(options: Options, run: CalmRun) -> tuple[Verdict, Reference | Non
     if failed := failed_round(options, run):
         return failed, None
     first, second = run.rounds
-    baseline = _baseline_of(options, run)
+    expected_results = _expected_results_of(options, run)
     found = (f for e in run.rounds for f in (*_of_checker(options, run, e), *exits_in(e.observed)))
     findings = [*garbled_without_trouble(first.page), *_each_once([*found])]
-    if difference := calm_difference(baseline, second):
-        verdict = losses(options, run, _reference_of(options, run, baseline, Differences()))
+    if difference := calm_difference(expected_results, second):
+        verdict = losses(options, run, _reference_of(options, run, expected_results, Differences()))
         verdict = verdict or Verdict(second.observed, [difference])
         return replace(verdict, findings=[*verdict.findings, *findings]), None
 
-    differences = baseline.differences_in(second.page, second.outputs)
+    differences = expected_results.differences_in(second.page, second.outputs)
     # The second round can have the results of each key in one partition by chance.
-    differences.scattered = differences.scattered or baseline.ordering.scattered(first.outputs)
-    reference = _reference_of(options, run, baseline, differences)
+    differences.scattered = differences.scattered or expected_results.ordering.scattered(
+        first.outputs
+    )
+    reference = _reference_of(options, run, expected_results, differences)
     disordered = [*_disorder(options, run, reference, differences)]
     unnoticed = unnoticed_harm(options, run, reference)
     errors = [
@@ -82,7 +84,7 @@ def failed_round(options: Options, run: CalmRun) -> Verdict | None:
     return None
 
 
-def _baseline_of(options: Options, run: CalmRun) -> Baseline:
+def _expected_results_of(options: Options, run: CalmRun) -> ExpectedResults:
     """Take the expected results from the first round, and the varying fields from the second."""
     (first, second), has_state = run.rounds, run.profile.has_state
     tables = {*run.compacted_topics}
@@ -91,16 +93,20 @@ def _baseline_of(options: Options, run: CalmRun) -> Baseline:
         counts = Counter(each.source for each in first.outputs if not is_of_lines(each.source))
         tables |= {source for source, n in counts.items() if n < len(first.page.copy.records)}
     may_differ = options.invariant is not None
-    baseline = Baseline(first.page, run.ids, options.identify, tables, may_differ=may_differ)
-    baseline.learn(second.page)
+    expected_results = ExpectedResults(
+        first.page, run.ids, options.identify, tables, may_differ=may_differ
+    )
+    expected_results.learn(second.page)
     if has_state:
-        baseline.add_tables({each.source for each in baseline.compare(second.page).unexpected})
-        baseline.learn(second.page)
-    return baseline
+        expected_results.add_tables(
+            {each.source for each in expected_results.compare(second.page).unexpected}
+        )
+        expected_results.learn(second.page)
+    return expected_results
 
 
 def _reference_of(
-    options: Options, run: CalmRun, baseline: Baseline, differences: Differences
+    options: Options, run: CalmRun, expected_results: ExpectedResults, differences: Differences
 ) -> Reference:
     """Build the reference. A service whose calm rounds differ in order is marked as parallel."""
     late = {each.late.source for each in differences.overtakings}
@@ -120,7 +126,7 @@ def _reference_of(
         has_lasting_invariant=bool(options.invariant) and uncleared == options.services,
         services=services,
     )
-    return Reference(baseline=baseline, profile=profile, topology=run.topology)
+    return Reference(expected_results=expected_results, profile=profile, topology=run.topology)
 
 
 def _promise_of(options: Options, run: CalmRun, service: str, calm: CalmRound) -> Promise:

@@ -15,7 +15,7 @@ from kbroker.drills.wording import NAMES_MAX, names_text
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from kbroker.drills.judge.compare.counting import Expected
+    from kbroker.drills.judge.compare.counting import ExpectedCounts
     from kbroker.drills.judge.inputs import Reference
     from kbroker.drills.options import Options
     from kbroker.drills.report_types import DrillFinding
@@ -43,7 +43,7 @@ BAD_INPUT_BETWEEN: Final = (
 
 def promise_without_results(options: Options, reference: Reference) -> DrillFinding | None:
     """Return an error if the user has promised something for results that do not exist."""
-    topology, sources = reference.topology, reference.baseline.sources
+    topology, sources = reference.topology, reference.expected_results.sources
     for topic in (each for each in options.exactly_once if each not in sources):
         message = f"--exactly-once {topic}: the calm run wrote no result there."
         return setup_error(
@@ -61,8 +61,8 @@ def promise_without_results(options: Options, reference: Reference) -> DrillFind
 
 def unchecked_by(reference: Reference) -> list[str]:
     """Return the sentences with which the report lists what the drills cannot check."""
-    baseline, profile = reference.baseline, reference.profile
-    expected = baseline.expected
+    expected_results, profile = reference.expected_results, reference.profile
+    expected = expected_results.expected
     few_acks = FEW_ACKS + (_SHOWN_WITH_ACKS_1 if 1 in profile.acks else "")
     found = [few_acks] * (not profile.acks <= {-1})
     if omitted := _omitted_fields(expected):
@@ -78,13 +78,13 @@ def unchecked_by(reference: Reference) -> list[str]:
     return found + _unchecked_services(reference)
 
 
-def masked_fields(expected: Expected) -> list[tuple[str, str]]:
+def masked_fields(expected: ExpectedCounts) -> list[tuple[str, str]]:
     """Return the source and the name of each field that is left out of all comparisons."""
     masks = expected.identify.masks.items()
     return [(source, name) for source, names in masks for name in sorted(names)]
 
 
-def _omitted_fields(expected: Expected) -> list[tuple[str, str]]:
+def _omitted_fields(expected: ExpectedCounts) -> list[tuple[str, str]]:
     """Return the source and the name of each field that --identify does not name."""
     identify, found = expected.identify, set[tuple[str, str]]()
     for each in expected.outputs if identify.names else ():
@@ -109,7 +109,7 @@ def _fields_text(masked: Sequence[tuple[str, str]]) -> str:
     return f"{len(masked):,} fields in {places}, namely {printable(names)}"
 
 
-def alike(expected: Expected) -> list[str]:
+def alike(expected: ExpectedCounts) -> list[str]:
     """Return a sentence for the report if two expected results are indistinguishable.
 
     A repeat of one of them would then hide the loss of the other.
@@ -127,7 +127,7 @@ def alike(expected: Expected) -> list[str]:
 
 def _unchecked_services(reference: Reference) -> list[str]:
     """Return sentences on what the drills cannot show of the services of a system."""
-    topology, sources, found = reference.topology, reference.baseline.sources, []
+    topology, sources, found = reference.topology, reference.expected_results.sources, []
     passed_on = (e for e in sources for by in topology.writers_of(e) if topology.is_between(e, by))
     if between := sorted({*passed_on}):
         found.append(BAD_INPUT_BETWEEN.format(names_text(between)))

@@ -24,7 +24,7 @@ class Comparison:
 
 
 @dataclass(frozen=True, slots=True)
-class Expected:
+class ExpectedCounts:
     """The results that one copy of the seed should have.
 
     In the topics named in `tables`, only the last record of each key counts. A service may leave

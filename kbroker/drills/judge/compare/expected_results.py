@@ -11,7 +11,7 @@ from weakref import WeakKeyDictionary
 
 from kbroker.drills.seed.inputs import ordered_keys
 
-from .counting import Expected, without
+from .counting import ExpectedCounts, without
 from .differences import Differences, Exempt, Exemption
 from .last_values import LastValues
 from .ordering import Ordering, Origin, Overtaking
@@ -33,7 +33,7 @@ _WORD: Final = re.compile(rb"[A-Za-z0-9]+")
 _DEAD_LETTERS: Final = re.compile(r"dead|(?<![a-z])dl[qt](?![a-z])", re.IGNORECASE)
 
 
-class Baseline:
+class ExpectedResults:
     """The expected results of one copy of the seed, against which each page is compared."""
 
     def __init__(
@@ -64,11 +64,11 @@ class Baseline:
         counts = Counter(mark for each in marks for mark in each)
         # Maps each id or word that occurs in only one input record to that record's position.
         self._owners = {m: at for at, each in enumerate(marks) for m in each if counts[m] == 1}
-        self._use(Expected(page.outputs, Identifier(names, ids_in=self._ids_in), tables))
+        self._use(ExpectedCounts(page.outputs, Identifier(names, ids_in=self._ids_in), tables))
 
-    def _use(self, expected: Expected) -> None:
+    def _use(self, expected: ExpectedCounts) -> None:
         self.expected = expected
-        # Caches the results of each page without differences. The keys are weak, since a baseline
+        # Caches the results of each page without differences. The keys are weak, since this object
         # outlives the pages.
         self._harmless: WeakKeyDictionary[Page, list[Output]] = WeakKeyDictionary()
         self.ordering = Ordering(expected, self._keys, self._origin)

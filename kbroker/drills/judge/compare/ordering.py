@@ -18,7 +18,7 @@ from .outputs import is_of_lines
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Iterator
 
-    from .counting import Expected
+    from .counting import ExpectedCounts
     from .outputs import Identity, Output
 
 _WORDS: Final = (re.compile(rb"[^\s,;|\"'{}\[\]()=:]+"), re.compile(rb"[A-Za-z0-9]+"))
@@ -47,7 +47,7 @@ class Origin(NamedTuple):
 class Ordering:
     def __init__(
         self,
-        expected: Expected,
+        expected: ExpectedCounts,
         keys: Collection[bytes | None],
         origin_of: Callable[[Output], Origin | None] = lambda _: None,
     ) -> None:

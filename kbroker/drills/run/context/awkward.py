@@ -129,21 +129,28 @@ class AwkwardInput:
 
     def _choose(self, is_wanted: Callable[[Text], object]) -> list[Text]:
         """Choose the first record of which the calm run has passed on a wanted text unchanged."""
-        baseline, template = self._live.baseline, self._live.system.template
-        positions = range(min(len(baseline.copy.records), POSITIONS_MAX))
+        expected_results, template = self._live.expected_results, self._live.system.template
+        positions = range(min(len(expected_results.copy.records), POSITIONS_MAX))
         wanted: list[Text] = []
         # A record with results of its own comes before one that is only a part of other results.
-        for position in sorted(positions, key=lambda each: not baseline.results_of(each)):
-            results = [*map(text_of, baseline.results_of(position) or baseline.expected.outputs)]
-            texts = [*filter(is_wanted, texts_of(template.unencoded(baseline.copy, position)))]
+        for position in sorted(positions, key=lambda each: not expected_results.results_of(each)):
+            results = [
+                *map(
+                    text_of,
+                    expected_results.results_of(position) or expected_results.expected.outputs,
+                )
+            ]
+            texts = [
+                *filter(is_wanted, texts_of(template.unencoded(expected_results.copy, position)))
+            ]
             wanted += texts
             if passed := [e for e in texts if any(e.text in each for each in results)]:
-                self._position, self.topic = position, baseline.copy.topics[position]
+                self._position, self.topic = position, expected_results.copy.topics[position]
                 return sorted(passed, key=lambda each: each.has_id)[:TEXTS_MAX]
         if wanted:
-            places = " or ".join(sorted(map(place_name, baseline.sources)))
+            places = " or ".join(sorted(map(place_name, expected_results.sources)))
             raise Unreached(f"no result shows {wanted[0]} of its record: add that to {places}")
-        keys = "" if any(each.key for each in baseline.copy.records) else "keys and "
+        keys = "" if any(each.key for each in expected_results.copy.records) else "keys and "
         raise Unreached(f"the seed has no such text: add {keys}a field of words to its records")
 
     def _changed(self, copy: Copy, insertion: Insertion) -> GivenRecord | None:
@@ -158,8 +165,8 @@ class AwkwardInput:
 
     def _has_passed(self, control: Page) -> bool:
         """Return True if a control has results in all the usual places, and one has its change."""
-        usual = {each.source for each in self._live.baseline.results_of(self._position)}
-        found = renderings_on(control, self._live.baseline.sources)
+        usual = {each.source for each in self._live.expected_results.results_of(self._position)}
+        found = renderings_on(control, self._live.expected_results.sources)
         is_complete = usual <= {each.source for each in control.outputs}
         return is_complete and any(each.characters.lower() == CONTROL for each in found)
 

@@ -69,7 +69,7 @@ class RoundBrokers:
 
     @property
     def outputs(self) -> list[str]:
-        unread = self._live.baseline.sources - self._live.readings.read_topics
+        unread = self._live.expected_results.sources - self._live.readings.read_topics
         return sorted(each for each in unread if not is_of_lines(each))
 
     @property

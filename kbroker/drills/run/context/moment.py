@@ -85,7 +85,7 @@ class MomentFinder:
         limit_s = self._patience_s + GAPS * self._pace.work_s + 2 * self._pace.commit_lag_s
         if callee is Site.DUE_COMMIT:
             self._processes.remark(f"instance {FIRST} was slowed down")
-            is_last = self._cell.kills and self._cell.fault is None
+            is_last = self._cell.kills and self._cell.call_fault is None
             await work_slowly(self._live, feed, trap, limit_s, is_last=is_last)
         else:
             await feed.begin_work()

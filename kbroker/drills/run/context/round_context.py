@@ -95,7 +95,7 @@ class RoundContext:
         await self.reach()
         await self.feed.write()
         await self.release()
-        if self.cell.fault is None and self.moment.callee is not Site.BUSY:
+        if self.cell.call_fault is None and self.moment.callee is not Site.BUSY:
             await self.sleep(self.cell.lasts_s, since_moment=True)
 
     async def reach(self, *, needs_fetch: bool = True) -> None:
@@ -103,7 +103,7 @@ class RoundContext:
         finder = MomentFinder(live, cell, self.feed, self.processes, self._traps)
         self.call = call = await finder.reach(needs_fetch=needs_fetch)
         self._began_s = trio.current_time()
-        timing = cell.fault and cell.fault.timing
+        timing = cell.call_fault and cell.call_fault.timing
         if call and (timing is Timing.HANG or (cell.has_action and timing is not Timing.OUTAGE)):
             offered = (call.request and call.request.offered) or {}
             trouble = cell.faulty if timing is Timing.HANG else None
@@ -115,7 +115,11 @@ class RoundContext:
             return
         self._add_to_timeline(f"{cell.faulty}: {self.moment.call_text}")
         if timing is Timing.OUTAGE:
-            if cell.fault and cell.fault.condition and cell.fault.condition.pauses_sessions:
+            if (
+                cell.call_fault
+                and cell.call_fault.condition
+                and cell.call_fault.condition.pauses_sessions
+            ):
                 await self.brokers.perform("extend_sessions", seconds=cell.faulty.lasts_s)
             live.interceptor.begin_fault(call, cell.faulty)
             call.release(cell.faulty)
@@ -126,7 +130,7 @@ class RoundContext:
         live, call, trouble, is_dead = self.live, self.call, self.cell.faulty, self.cell.kills
         if call is None:
             return
-        timing = self.cell.fault and self.cell.fault.timing
+        timing = self.cell.call_fault and self.cell.call_fault.timing
         if trouble is not None and timing in (Timing.OUTAGE, Timing.HANG):
             async with self.feed.trickling():
                 await self._wait_out(trouble.lasts_s)

@@ -90,7 +90,9 @@ class Watch:
         if isinstance(event, Archived):
             self._given_up.append((ARCHIVED, event.where, event.offsets))
         elif isinstance(event, Settled) and event.verb == "rejected" and not event.failure:
-            is_excused = any(e.fault and e.fault.spread is Spread.RECORD for e in troubles)
+            is_excused = any(
+                e.call_fault and e.call_fault.spread is Spread.RECORD for e in troubles
+            )
             self._given_up += [(REJECTED, event.where, event.offsets)] * is_excused
 
     def note_truncation(self, ends: Mapping[TopicPartition, int]) -> None:

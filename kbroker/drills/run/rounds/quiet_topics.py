@@ -129,8 +129,8 @@ class QuietTurns:
         live, progress, limits = self._live, self._live.progress, self._live.round.limits
         topics = {at: each.topic for each in page.copy.inputs for at in each.positions}
         sources = {
-            each: None if (at := live.baseline.owner_in(page, each)) is None else topics[at]
-            for each in live.baseline.differences_in(page, []).missing
+            each: None if (at := live.expected_results.owner_in(page, each)) is None else topics[at]
+            for each in live.expected_results.differences_in(page, []).missing
         }
         has_state = any(live.profile_of(each).has_state for each in live.services)
         is_separate = {*sources.values()} == {*self._topics} and not has_state

@@ -193,7 +193,7 @@ async def _lead_up(live: LiveSystem, cell: Cell) -> tuple[list[Page], RoundFeed]
     follow_results(live, cell, pages)
     portions, load = portions_of(page.copy.inputs), RoundLoad(live, cell, pages)
     may_overwrite = cell.does(Does.TAKE_OVER) and cell.moment.is_on_link
-    if may_overwrite and live.baseline.last_values.results and not live.profile.is_fed:
+    if may_overwrite and live.expected_results.last_values.results and not live.profile.is_fed:
         # A later record of its key would repair a value that the former owner has overwritten.
         portions = portions._replace(meanwhile=portions.meanwhile + portions.after, after=[])
     if cell.moment.phase is Phase.FIRST:

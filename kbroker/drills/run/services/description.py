@@ -12,7 +12,7 @@ from kbroker.drills.troubles.profile import Profile
 from kbroker.drills.turns import Turns
 
 if TYPE_CHECKING:
-    from kbroker.drills.judge.compare.expected_results import Baseline
+    from kbroker.drills.judge.compare.expected_results import ExpectedResults
     from kbroker.drills.options import Options
     from kbroker.drills.seed.inputs import Template
 
@@ -30,15 +30,17 @@ class System:
     # The services that fail with a list of bootstrap servers. Any start may add to them.
     takes_one_address: set[str] = field(default_factory=set)
     profile: Profile = field(default_factory=Profile)
-    baseline: Baseline | None = None
+    expected_results: ExpectedResults | None = None
     topology: Topology = field(default_factory=Topology)
     can_share_start: bool = False  # many rounds can be run without restarting the services
     slowdown: float = 1.0  # how many times longer work takes, because the CPU is busy
 
     @property
     def reference(self) -> Reference:
-        assert self.baseline is not None, "the calm run has succeeded"
-        return Reference(baseline=self.baseline, profile=self.profile, topology=self.topology)
+        assert self.expected_results is not None, "the calm run has succeeded"
+        return Reference(
+            expected_results=self.expected_results, profile=self.profile, topology=self.topology
+        )
 
     def profile_of(self, service: str) -> Profile:
         """Return a service's profile, which is empty until the calm run has filled it in."""

@@ -60,20 +60,20 @@ class Call:
 
     @property
     def effect(self) -> Effect:
-        fault = self.trouble and self.trouble.fault
+        call_fault = self.trouble and self.trouble.call_fault
         if self.is_dropped:
             return _DROPPED
-        return fault.effect(self.request) if fault and self.request else Effect()
+        return call_fault.effect(self.request) if call_fault and self.request else Effect()
 
     @property
     def link_effect(self) -> LinkEffect:
-        fault = self.trouble and self.trouble.fault
+        call_fault = self.trouble and self.trouble.call_fault
         if self.is_dropped:
             return LinkEffect(resets=True)
-        return (fault and self.link_effect_of(fault)) or LinkEffect()
+        return (call_fault and self.link_effect_of(call_fault)) or LinkEffect()
 
-    def link_effect_of(self, fault: CallFault) -> LinkEffect | None:
-        return fault.link_effect(
+    def link_effect_of(self, call_fault: CallFault) -> LinkEffect | None:
+        return call_fault.link_effect(
             is_http=bool(self.method),
             is_write=self.method in _WRITES,
             is_conditional=self.is_conditional,
@@ -116,7 +116,7 @@ class _LastingFault:
 
     callee: Callee
     trouble: Trouble
-    fault: CallFault
+    call_fault: CallFault
     place: tuple[str, int] | None  # of the first call, if the fault is not that of all partitions
     record_id: int | None  # of the first call, if the fault is only that of one record
     outage: Outage = field(default_factory=lambda: Outage(float("inf")))
@@ -155,34 +155,37 @@ class Interceptor:
 
     def is_fit(self, call: Call, cell: Cell) -> bool:
         """Return False if the call cannot have the cell's fault, or no client would survive it."""
-        fault, request = cell.fault, call.request
-        if fault is not None and fault.spread is Spread.RECORD and not call.ids:
+        call_fault, request = cell.call_fault, call.request
+        if call_fault is not None and call_fault.spread is Spread.RECORD and not call.ids:
             return False
         if request is None:
-            return fault is None or call.link_effect_of(fault) is not None
+            return call_fault is None or call.link_effect_of(call_fault) is not None
         if not all(each.held.fits(request) for each in cell.troubles):
             return False
-        if fault is not None and fault.condition is not None:
-            return fault.condition.can_begin_at(request)
+        if call_fault is not None and call_fault.condition is not None:
+            return call_fault.condition.can_begin_at(request)
         if cell.kills or (request.acks == 0 and not cell.needs_acks):
             return True
         kind = next((e.held.caution for e in cell.troubles if e.held.caution), Kind.HARSH)
-        effect = Effect() if fault is None else fault.effect(request)
+        effect = Effect() if call_fault is None else call_fault.effect(request)
         return self._cautions.allows(Provocation(kind, effect), request)
 
     def begin_fault(self, call: Call, trouble: Trouble) -> None:
         """Make the calls like this one fail too, until `end_fault`."""
-        fault = trouble.fault
-        assert fault is not None
-        if fault.condition is not None and call.request is not None:
-            self._ongoing[trouble] = Ongoing(fault.condition, call.request)
+        call_fault = trouble.call_fault
+        assert call_fault is not None
+        if call_fault.condition is not None and call.request is not None:
+            self._ongoing[trouble] = Ongoing(call_fault.condition, call.request)
             return
-        is_local = fault.spread is Spread.PARTITION
+        is_local = call_fault.spread is Spread.PARTITION
         place = next(iter(call.request.places), None) if is_local and call.request else None
         # A call may also show the copy's {{round}}, which is lower than the ids of its records.
-        record_id = max(call.ids) if fault.spread is Spread.RECORD else None
-        self._lasting = _LastingFault(call.callee, trouble, fault, place, record_id)
-        if isinstance(call.callee, Link) and (effect := call.link_effect_of(fault)) is not None:
+        record_id = max(call.ids) if call_fault.spread is Spread.RECORD else None
+        self._lasting = _LastingFault(call.callee, trouble, call_fault, place, record_id)
+        if (
+            isinstance(call.callee, Link)
+            and (effect := call.link_effect_of(call_fault)) is not None
+        ):
             self.relays[call.callee].begin_outage(effect)
 
     def end_fault(self) -> None:
@@ -239,7 +242,9 @@ class Interceptor:
             return self._rule_of_filters(request) or self._rule_of_conditions(request)
         call = Call(site, request)
         await self._hold_if_wanted(call)
-        condition = call.trouble.fault.condition if call.trouble and call.trouble.fault else None
+        condition = (
+            call.trouble.call_fault.condition if call.trouble and call.trouble.call_fault else None
+        )
         if call.trouble is not None and (condition or call.effect != Effect()):
             text = "was reset" if call.is_dropped else call.trouble.story_clause
             self.log.add(RequestFailed(trio.current_time(), site, text))
@@ -273,20 +278,22 @@ class Interceptor:
     def _rule_of_lasting(
         self, lasting: _LastingFault, call: Call, request: Facts
     ) -> FaultRule | None:
-        trouble, fault, place = lasting.trouble, lasting.fault, lasting.place
-        if call.trouble is not None and fault.later_effect is not None:
+        trouble, call_fault, place = lasting.trouble, lasting.call_fault, lasting.place
+        if call.trouble is not None and call_fault.later_effect is not None:
             return self._rule(trouble, request, call.effect, place)
         if place is not None and place not in request.places:
             # A partition that does not know the producer would let the next batch overtake.
             is_on = lasting.outage.until_s > 0 and not request.has_first_batch
             other = next(iter(request.places), None)
-            if not (fault.other_partitions and is_on and other) or other in lasting.others:
+            if not (call_fault.other_partitions and is_on and other) or other in lasting.others:
                 return None
             lasting.others.add(other)
-            return self._rule(trouble, request, fault.other_partitions(request), other)
+            return self._rule(trouble, request, call_fault.other_partitions(request), other)
         if not lasting.outage.refuses(Place(*place or ()).part_of(request), trio.current_time()):
             return None
-        return self._rule(trouble, request, (fault.later_effect or fault.effect)(request), place)
+        return self._rule(
+            trouble, request, (call_fault.later_effect or call_fault.effect)(request), place
+        )
 
     def _rule(
         self,

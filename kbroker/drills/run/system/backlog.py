@@ -111,7 +111,7 @@ def records_per_second(live: LiveSystem, page: Page, copies: int) -> float | Non
     """Return the rate at which a backlog was just drained."""
     measured = live.progress.measure()
     # The results of an idempotent service end with the first copy, so only its commit tells.
-    has_all = page.is_judged or len(page.outputs) >= copies * live.baseline.size
+    has_all = page.is_judged or len(page.outputs) >= copies * live.expected_results.size
     seconds = measured.work_s if has_all else measured.commit_s
     return copies * live.system.template.record_count / seconds if seconds else None
 

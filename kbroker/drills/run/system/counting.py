@@ -51,7 +51,7 @@ class Counting:
         return ResultCount(sum(e.score for e in counts), all(e.is_complete for e in counts))
 
     def _count(self, page: Page) -> ResultCount:
-        size = self._live.baseline.size
+        size = self._live.expected_results.size
         if not page.is_judged:
             return ResultCount(min(len(page.outputs), self._copies * size), is_complete=False)
         differences = self._live.differences_in(page)

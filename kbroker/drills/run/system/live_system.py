@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from kbroker.client.cluster import TopicPartition
     from kbroker.drills.events.reading import Reading
     from kbroker.drills.judge.compare.differences import Differences
-    from kbroker.drills.judge.compare.expected_results import Baseline
+    from kbroker.drills.judge.compare.expected_results import ExpectedResults
     from kbroker.drills.plan.waiting import Limits
     from kbroker.drills.run.services.description import System
     from kbroker.drills.run.services.environment import ServiceEnvironment
@@ -118,7 +118,7 @@ class LiveSystem:
             ledger=self.ledger,
             feeder=self.feeder,
             count_exits=lambda: self.exit_count,
-            is_calm_run=system.baseline is None,
+            is_calm_run=system.expected_results is None,
         )
         for each in services:
             each.log.listeners.append(partial(self._on_event, each))
@@ -168,8 +168,8 @@ class LiveSystem:
         return self.system.profile.pace
 
     @property
-    def baseline(self) -> Baseline:
-        return self.system.reference.baseline
+    def expected_results(self) -> ExpectedResults:
+        return self.system.reference.expected_results
 
     @property
     def exit_count(self) -> int:
@@ -211,7 +211,7 @@ class LiveSystem:
         for each in self.services:
             summary, known_groups = last.of(each.name).summary, last.of(each.name).known_groups
             # In its first round, the calm run is still learning which groups the service has.
-            if last.number or self.system.baseline is not None:
+            if last.number or self.system.expected_results is not None:
                 known_groups |= summary.groups
             if known_groups:  # one of several groups may join only during the first round
                 known_groups |= self.profile_of(each).group_ids
@@ -241,11 +241,11 @@ class LiveSystem:
 
     def differences_in(self, page: Page) -> Differences:
         """Compare the results for one copy of the seed with those of the calm run."""
-        return self.baseline.differences_in(page, page.outputs, self.readings.read_topics)
+        return self.expected_results.differences_in(page, page.outputs, self.readings.read_topics)
 
     def differences_by_round(self) -> dict[int, Differences]:
         """Compare the results of each round with those of the calm run, by the round's number."""
-        return self.baseline.differences_by_round(
+        return self.expected_results.differences_by_round(
             self.ledger.pages.values(), self.readings.read_topics
         )
 
@@ -371,7 +371,7 @@ class LiveSystem:
                 if each is not service and each.is_in_system:
                     each.reading.offer(event.where[0])
         self.progress.feed(event)
-        if self.system.baseline is not None:
+        if self.system.expected_results is not None:
             self.watch.note_giving_up(event, self.round.summary.troubles)
 
 

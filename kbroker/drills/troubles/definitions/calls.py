@@ -171,7 +171,7 @@ RESET: Final = call_trouble(
     needs=(_OUTSIDE_TRANSACTIONS,),
     # With acks=0, a write that is lost this way is the fault of that setting.
     held=HeldRequest(needs_acks=False, caution=Kind.UNACKNOWLEDGED),
-    fault=CallFault(effect=lambda _: Effect(disconnect="before"), on_link=_RESET),
+    call_fault=CallFault(effect=lambda _: Effect(disconnect="before"), on_link=_RESET),
     planned=lambda moment: at_work(moment) or moment.is_on_link,
     promise=4,
 )
@@ -183,7 +183,7 @@ LOST_RESPONSE: Final = call_trouble(
     at=(*_UPDATES, Site.FETCH, ANY_LINK),
     needs=(_OUTSIDE_TRANSACTIONS,),
     held=HeldRequest(caution=Kind.UNACKNOWLEDGED),
-    fault=CallFault(
+    call_fault=CallFault(
         effect=lambda _: Effect(disconnect="after"), on_link=LinkEffect(loses_response=True)
     ),
     in_suites=InSuites(evidence={Site.WRITE: "unacknowledged"}),
@@ -204,7 +204,7 @@ TIMED_OUT: Final = call_trouble(
         ),
     ),
     held=HeldRequest(fits=lambda request: request.api not in SHARE_APIS),
-    fault=CallFault(effect=_late_error),
+    call_fault=CallFault(effect=_late_error),
     in_suites=_as_chaos(lambda each: each.effect.after, "unacknowledged"),
     planned=at_work,
 )
@@ -231,7 +231,7 @@ REFUSED: Final = call_trouble(
         ),
     ),
     held=HeldRequest(caution=Kind.REFUSED),
-    fault=CallFault(effect=_refusal, on_http=_UNAVAILABLE),
+    call_fault=CallFault(effect=_refusal, on_http=_UNAVAILABLE),
     in_suites=_as_chaos(lambda each: each.kind is Kind.REFUSED),
 )
 DELAYED: Final = call_trouble(
@@ -240,7 +240,7 @@ DELAYED: Final = call_trouble(
     manual=f"The call hangs for {OUTAGE_S:g} s, or until the service is killed.",
     hints=Hints(questions=("availability", "loss", "duplicates", "order", "speed")),
     at=(*_UPDATES, Site.FETCH, ANY_LINK),
-    fault=CallFault(on_link=LinkEffect(), timing=Timing.HANG),
+    call_fault=CallFault(on_link=LinkEffect(), timing=Timing.HANG),
     sizes=(OUTAGE,),
     in_suites=InSuites(),
     evidence=(proof("no call was held", Held),),
@@ -253,7 +253,7 @@ DOWN: Final = call_trouble(
     past="failed, as did all like it for a while",
     manual=f"All calls of that kind fail for {OUTAGE_S:g} s.",
     at=(*_UPDATES, Site.FETCH, ANY_LINK),
-    fault=CallFault(effect=_unavailable, on_link=_DOWN, timing=Timing.OUTAGE),
+    call_fault=CallFault(effect=_unavailable, on_link=_DOWN, timing=Timing.OUTAGE),
     sizes=(OUTAGE,),
     in_suites=InSuites(provocations=_both_outages),
     exemptions=_OF_OUTAGES,
@@ -266,7 +266,7 @@ LONG_DOWN: Final = call_trouble(
     manual=f"All calls of that kind fail for {LONG_OUTAGE_S:g} s, or until the service exits. "
     "Calls over plain HTTP/1 get the status 503.",
     at=(Site.WRITE, ANY_LINK),
-    fault=CallFault(
+    call_fault=CallFault(
         effect=_replicas_lost,
         later_effect=_unavailable,
         on_link=_DOWN,
@@ -285,7 +285,7 @@ PARTITION_DOWN: Final = call_trouble(
     manual=f"The writes to one partition fail for {OUTAGE_S:g} s.",
     at=(Site.WRITE,),
     needs=(_TWO_PARTITIONS,),
-    fault=CallFault(effect=_unavailable, timing=Timing.OUTAGE, spread=Spread.PARTITION),
+    call_fault=CallFault(effect=_unavailable, timing=Timing.OUTAGE, spread=Spread.PARTITION),
     sizes=(OUTAGE,),
     exemptions=_OF_OUTAGES,
     planned=at_work,
@@ -297,7 +297,7 @@ RECORD_DOWN: Final = call_trouble(
     manual=f"For {OUTAGE_S:g} s, the calls that contain one record's `{{{{id}}}}` fail. Those over "
     "plain HTTP/1 get the status 503.",
     at=(ANY_LINK,),
-    fault=CallFault(
+    call_fault=CallFault(
         on_link=_RESET, on_http=_UNAVAILABLE, timing=Timing.OUTAGE, spread=Spread.RECORD
     ),
     sizes=(OUTAGE,),
@@ -313,7 +313,7 @@ SPLIT: Final = call_trouble(
     "write.",
     at=(Site.WRITE,),
     needs=(_TWO_PARTITIONS,),
-    fault=CallFault(
+    call_fault=CallFault(
         effect=lambda _: Effect(_MOVED, after=True),
         later_effect=_unavailable,
         other_partitions=_refusal,
@@ -329,7 +329,7 @@ SHORT: Final = call_trouble(
     past="returned only one batch, as did those after it",
     manual="Fetches return one batch each.",
     at=(Site.FETCH,),
-    fault=CallFault(effect=lambda _: Effect(max_bytes=1), timing=Timing.UNTIL_COMMIT),
+    call_fault=CallFault(effect=lambda _: Effect(max_bytes=1), timing=Timing.UNTIL_COMMIT),
     # A trigger hits only some requests, and a suite's fetches are all to be short.
     in_suites=InSuites(
         opening=(Do("faults.add", {"api": "Fetch", "max_bytes": 1}),),
@@ -346,7 +346,7 @@ DENIED: Final = call_trouble(
     manual="A fetch is not authorized.",
     in_production="ACLs are replaced",
     at=(Site.FETCH,),
-    fault=CallFault(effect=lambda _: Effect("TOPIC_AUTHORIZATION_FAILED")),
+    call_fault=CallFault(effect=lambda _: Effect("TOPIC_AUTHORIZATION_FAILED")),
     exemptions=MAY_STOP,
     planned=at_work,
 )
@@ -363,7 +363,7 @@ ABORTABLE: Final = call_trouble(
             lambda _, profile: not profile.has_transactional_offsets,
         ),
     ),
-    fault=CallFault(effect=lambda request: _abortable(request.version)),
+    call_fault=CallFault(effect=lambda request: _abortable(request.version)),
     in_suites=InSuites(arm=_arm_abort, evidence={Site.WRITE: "refused"}),
     planned=at_work,
 )

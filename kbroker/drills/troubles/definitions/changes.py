@@ -65,8 +65,8 @@ def is_alone(cell: CellView) -> bool:
     return len(cell.troubles) == 1
 
 
-def has_no_fault(cell: CellView) -> bool:
-    return cell.fault is None
+def has_no_call_fault(cell: CellView) -> bool:
+    return cell.call_fault is None
 
 
 # Defines a trouble of the system between two portions of the input. By default, it happens alone.

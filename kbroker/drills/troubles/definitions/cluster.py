@@ -31,7 +31,7 @@ from kbroker.harness.control.rules import MOVED_BY, Effect
 from kbroker.harness.control.triggers.steps import Do, Sleep, arguments_of
 
 from . import calls
-from .changes import ALL_ACKS, WAS_KILLED, all_acks_unless_at, has_no_fault, reach_request
+from .changes import ALL_ACKS, WAS_KILLED, all_acks_unless_at, has_no_call_fault, reach_request
 
 if TYPE_CHECKING:
     from kbroker.drills.troubles.context import Context
@@ -58,12 +58,15 @@ def _rejected(request: Facts, _: float) -> Effect:
 
 def _has_writes_to_reject(cell: CellView) -> bool:
     """Return True for the writes of the work, or for the dead letters of a link's outage."""
-    fault = cell.fault
+    call_fault = cell.call_fault
     if not cell.moment.is_on_link:
-        return fault is None
+        return call_fault is None
     if cell.size(_REJECTING) != _REJECTING.default:
         return False  # it lasts as long as the link's outage
-    return fault is not None and (fault.timing, fault.spread) == (Timing.OUTAGE, Spread.ALL)
+    return call_fault is not None and (call_fault.timing, call_fault.spread) == (
+        Timing.OUTAGE,
+        Spread.ALL,
+    )
 
 
 async def _reject(context: Context) -> None:
@@ -115,7 +118,7 @@ BLACKOUT: Final = Trouble(
     clause=f"all brokers are gone for {LONG_OUTAGE_S:g} seconds",
     manual=f"All brokers are unavailable for {LONG_OUTAGE_S:g} s.",
     at=ANYWHERE - {Site.BUSY},
-    goes_with=has_no_fault,
+    goes_with=has_no_call_fault,
     action=_black_out,
     sizes=(calls.LONG_OUTAGE,),
     evidence=(WAS_KILLED, _WAS_STARTED),

@@ -49,7 +49,7 @@ NO_CONTROLLER: Final = call_trouble(
     in_production="the controllers are overloaded or have no leader for a minute",
     at=_FORWARDED,
     goes_with=is_alone,
-    fault=CallFault(effect=_TIMED_OUT.effect_on, condition=_TIMED_OUT, timing=Timing.OUTAGE),
+    call_fault=CallFault(effect=_TIMED_OUT.effect_on, condition=_TIMED_OUT, timing=Timing.OUTAGE),
     sizes=(lasting(OUTAGE_S),),
     exemptions=AFTER_FATAL,
     planned=is_planned,
@@ -63,7 +63,7 @@ SLOW_CONTROLLER: Final = replace(
     past="was carried out, but timed out",
     manual="The change takes effect, but gets `REQUEST_TIMED_OUT`.",
     in_production="the controllers are slow, or their leader changes",
-    fault=CallFault(effect=lambda _: Effect("REQUEST_TIMED_OUT", after=True)),
+    call_fault=CallFault(effect=lambda _: Effect("REQUEST_TIMED_OUT", after=True)),
     sizes=(),
     lasts_s=0.0,
 )
@@ -85,7 +85,7 @@ CREATED_MEANWHILE: Final = replace(
     "`TOPIC_ALREADY_EXISTS` or `INVALID_PARTITIONS`.",
     in_production="two instances start at once, or a client retries a request",
     at=(Site.CREATE,),
-    fault=CallFault(effect=_created_already),
+    call_fault=CallFault(effect=_created_already),
 )
 
 
@@ -113,7 +113,7 @@ MUTATION_QUOTA: Final = replace(
     at=(Site.CREATE,),
     needs=(has_trait(Trait.QUOTA_ERRORS, "its requests are too old to be refused by a quota"),),
     held=HeldRequest(fits=lambda request: request.knows_quota_error),
-    fault=None,
+    call_fault=None,
     action=_exhaust_quota,
     sizes=(EXHAUSTED,),
     evidence=(performed("no quota was used up", "quotas.exhaust"), WAS_MET),

@@ -42,14 +42,14 @@ def link_trouble(
     clause: str,
     manual: str,
     in_production: str,
-    fault: CallFault,
+    call_fault: CallFault,
     *,
     outage_s: float = OUTAGE_S,
     promise: float = 1.0,
 ) -> Trouble:
     """Return the trouble of a call on a link. `outage_s` counts only if the fault is an outage."""
-    is_outage = fault.timing is Timing.OUTAGE
-    effect = fault.link_effect(is_http=True)
+    is_outage = call_fault.timing is Timing.OUTAGE
+    effect = call_fault.link_effect(is_http=True)
     assert effect is not None
     return Trouble(
         name=name,
@@ -61,7 +61,7 @@ def link_trouble(
         phases=(Phase.WORKING, Phase.FIRST),
         # With other troubles, it would mostly repeat what the pairs of `reset` and `down` show.
         goes_with=lambda cell: cell.does(Does.RESTART) or not cell.has_action,
-        fault=fault,
+        call_fault=call_fault,
         sizes=(lasting(outage_s),) if is_outage else (),
         evidence=(CALL_WAS_HIT if effect.is_failure else RESPONSE_WAS_CHANGED,),
         exemptions=Exemption.REPEATS | Exemption.RESTARTS if is_outage else Exemption.REPEATS,
@@ -138,7 +138,7 @@ SLOW_RESPONSE: Final = replace(
     sizes=(
         applied(
             lasting(SLOW_RESPONSE_S, (0.3, *around(5))),
-            lambda trouble, seconds: replace(trouble, fault=_slowly(seconds)),
+            lambda trouble, seconds: replace(trouble, call_fault=_slowly(seconds)),
         ),
     ),
 )

@@ -175,7 +175,7 @@ DAMAGED_BATCH: Final = Trouble(
     phases=(Phase.WORKING,),
     goes_with=lambda cell: not cell.has_action,
     needs=(FROM_A_TOPIC, OUTSIDE_SHARE_GROUPS),
-    fault=CallFault(effect=lambda _: Effect(damage=True), timing=Timing.OUTAGE),
+    call_fault=CallFault(effect=lambda _: Effect(damage=True), timing=Timing.OUTAGE),
     sizes=(calls.OUTAGE,),
     evidence=(CALL_WAS_HIT,),
     # Java's consumer raises the error at each poll until it seeks, so a service may stop there.

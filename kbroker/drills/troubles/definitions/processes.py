@@ -28,7 +28,7 @@ from kbroker.harness.control.triggers.steps import Fence
 from kbroker.system import processes as system
 
 from . import calls
-from .changes import EVICTABLE, IN_GROUP, SECOND_JOINED, has_no_fault
+from .changes import EVICTABLE, IN_GROUP, SECOND_JOINED, has_no_call_fault
 from .inputs import LEADING_INPUTS, with_unusual_input
 
 if TYPE_CHECKING:
@@ -51,13 +51,13 @@ def _at_results_and(*sites: Site) -> Callable[[CallMoment], bool]:
     return lambda moment: calls.at_work(moment) and moment.is_among(wanted)
 
 
-def _with_common_faults(moment: CallMoment, other: Trouble) -> bool:
+def _with_common_call_faults(moment: CallMoment, other: Trouble) -> bool:
     return calls.at_work(moment) and other in calls.COMMON
 
 
 def _has_no_failed_transaction(cell: CellView, profile: Profile) -> bool:
     # librdkafka's abort hangs until the transaction times out if a batch waits for its retry.
-    return not (cell.fault and cell.moment.callee is Site.WRITE and profile.has_transactions)
+    return not (cell.call_fault and cell.moment.callee is Site.WRITE and profile.has_transactions)
 
 
 def _lets_heartbeats_pass(cell: CellView, profile: Profile) -> bool:
@@ -96,7 +96,7 @@ SIGTERM: Final = Trouble(
     exemptions=Exemption.NOTHING,
     planned=_at_results_and(Site.IDLE, Site.BUSY),
     pairing=Pairing(
-        lambda *pair: _with_common_faults(*pair) or with_unusual_input(*pair),
+        lambda *pair: _with_common_call_faults(*pair) or with_unusual_input(*pair),
         leads_with=(calls.DOWN, calls.RECORD_DOWN, calls.FLAKY, *LEADING_INPUTS),
     ),
     promise=8,
@@ -133,7 +133,7 @@ SIGKILL: Final = Trouble(
         lambda moment, other: (
             other is calls.RESET
             if moment.phase is Phase.FIRST
-            else _with_common_faults(moment, other)
+            else _with_common_call_faults(moment, other)
         ),
         leads_with=(calls.RECORD_DOWN,),
     ),
@@ -167,7 +167,7 @@ FREEZE: Final = Trouble(
     does=Does.START_SECOND | Does.TAKE_OVER,
     evidence=(signalled(system.SIGSTOP), SECOND_JOINED, signalled(system.SIGCONT)),
     planned=_at_results_and(),
-    pairing=Pairing(_with_common_faults),
+    pairing=Pairing(_with_common_call_faults),
     promise=2,
 )
 
@@ -193,7 +193,7 @@ STANDSTILL: Final = Trouble(
     "its place.",
     in_production="a garbage collector, a throttled CPU or a migration stops the process",
     at=ANYWHERE - {Site.DUE_COMMIT},
-    goes_with=has_no_fault,
+    goes_with=has_no_call_fault,
     singles_out=True,
     action=_stand_still,
     sizes=(calls.OUTAGE,),
@@ -236,7 +236,7 @@ EVICTION: Final = Trouble(
     in_suites=InSuites(provocations=_evicting, evidence={Site.COMMIT: "evicted"}),
     evidence=(performed(_NOBODY_EVICTED, "evict"),),
     planned=_at_results_and(Site.BUSY, Site.WORK, Site.SYNC, Site.OFFSETS),
-    pairing=Pairing(_with_common_faults),
+    pairing=Pairing(_with_common_call_faults),
     promise=4,
 )
 
@@ -281,7 +281,7 @@ SECOND_INSTANCE: Final = Trouble(
     does=Does.STOP_GRACEFULLY | Does.START_SECOND,
     evidence=(SECOND_JOINED,),
     planned=_at_results_and(Site.BUSY),
-    pairing=Pairing(_with_common_faults, leads_with=(calls.DOWN, calls.FLAKY)),
+    pairing=Pairing(_with_common_call_faults, leads_with=(calls.DOWN, calls.FLAKY)),
     promise=6,
 )
 

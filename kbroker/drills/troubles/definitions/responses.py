@@ -104,7 +104,7 @@ def _refusal(
         at=at,
         goes_with=_is_alone_or_with_a_process,
         needs=needs,
-        fault=CallFault(effect=condition.effect_on, condition=condition, timing=timing),
+        call_fault=CallFault(effect=condition.effect_on, condition=condition, timing=timing),
         sizes=(lasting(OUTAGE_S),) if is_lasting else (),
         exemptions=exemptions,
         planned=is_planned,
@@ -378,7 +378,7 @@ SERVER_ERROR: Final = replace(
     ),
     does=Does.FAIL_WRITES_FOR_GOOD,
     # The Java client's Metadata asks again only after metadata.max.age.ms, which is five minutes.
-    fault=CallFault(
+    call_fault=CallFault(
         effect=_EXCEPTION.effect_on,
         condition=_EXCEPTION,
         exemptions_at={Site.METADATA: Exemption.STALLS},
@@ -413,7 +413,7 @@ READ_REPLICA: Final = call_trouble(
     nodes=Nodes.CLUSTER_NEEDED,
     start=Start.OWN,  # brokers have a selector from their start, and clients keep to its choice
     held=HeldRequest(fits=lambda request: request.may_read_follower and request.has_other_nodes),
-    fault=CallFault(effect=lambda _: Effect(redirect=True)),
+    call_fault=CallFault(effect=lambda _: Effect(redirect=True)),
     exemptions=Exemption.NOTHING,
     planned=is_planned,
     is_absorbed=True,

@@ -27,7 +27,7 @@ from kbroker.drills.troubles.trouble import (
 from kbroker.harness.control.acknowledgements import SHARE_APIS
 
 from . import calls
-from .changes import has_no_fault
+from .changes import has_no_call_fault
 
 if TYPE_CHECKING:
     from kbroker.drills.troubles.context import Context
@@ -59,7 +59,7 @@ EXPIRED_LOCKS: Final = Trouble(
     "come again.",
     in_production="the records of one poll take longer than share.record.lock.duration.ms",
     at=(Site.WRITE, Site.COMMIT, Site.WORK, ANY_LINK),
-    goes_with=has_no_fault,
+    goes_with=has_no_call_fault,
     needs=(_IN_SHARE_GROUP,),
     action=_expire_locks,
     evidence=(performed(_NOTHING_LOCKED, "expire.locks"),),
@@ -87,7 +87,7 @@ LOST_SHARE_SESSION: Final = Trouble(
     goes_with=lambda cell: not cell.has_action,
     needs=(_IN_SHARE_GROUP,),
     held=HeldRequest(fits=lambda request: request.api in SHARE_APIS),
-    fault=CallFault(effect=_LOST_SESSION.effect_on, condition=_LOST_SESSION),
+    call_fault=CallFault(effect=_LOST_SESSION.effect_on, condition=_LOST_SESSION),
     evidence=(CALL_WAS_HIT,),
     exemptions=Exemption.REPEATS | Exemption.RESTARTS,
     promise=4,
@@ -109,7 +109,7 @@ FULL_SHARE_SESSIONS: Final = Trouble(
     goes_with=lambda cell: not cell.has_action,
     needs=(_IN_SHARE_GROUP,),
     held=HeldRequest(fits=lambda request: request.api in SHARE_APIS),
-    fault=CallFault(effect=_NO_ROOM.effect_on, condition=_NO_ROOM, timing=Timing.OUTAGE),
+    call_fault=CallFault(effect=_NO_ROOM.effect_on, condition=_NO_ROOM, timing=Timing.OUTAGE),
     sizes=(lasting(OUTAGE_S),),
     evidence=(CALL_WAS_HIT,),
     exemptions=AFTER_FATAL,

@@ -62,22 +62,22 @@ def _after(status: int, in_production: str) -> Trouble:
 
 
 def _of_writes(trouble: Trouble) -> Trouble:
-    assert trouble.fault is not None
+    assert trouble.call_fault is not None
     return replace(
         trouble,
         manual=f"{trouble.manual} It hits only POST, PUT and PATCH.",
-        fault=replace(trouble.fault, only_writes=True),
+        call_fault=replace(trouble.call_fault, only_writes=True),
         needs=(_WRITES,),
     )
 
 
 def _of_conditional_writes(trouble: Trouble) -> Trouble:
-    assert trouble.fault is not None
+    assert trouble.call_fault is not None
     return replace(
         trouble,
         manual=f"{trouble.manual} It hits only a POST, PUT or PATCH with `If-Match`, "
         "`If-None-Match` or `If-Unmodified-Since`.",
-        fault=replace(trouble.fault, only_writes=True, only_conditional=True),
+        call_fault=replace(trouble.call_fault, only_writes=True, only_conditional=True),
         needs=(_CONDITIONS,),
     )
 

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 from tests.kbroker.drills.samples import (
     PROMPT,
-    baseline_of,
+    expected_results_of,
     observed,
     options,
     page_with,
@@ -31,7 +31,7 @@ def excusing(exemptions, outputs, **facts):
 
 def judged(left, calm=CALM, pace=PROMPT, seen=(), **asked):
     page, round_ = left
-    differences = baseline_of(calm).differences_in(page, page.outputs)
+    differences = expected_results_of(calm).differences_in(page, page.outputs)
     seen = profile(pace=pace, **dict(seen))
     return list(verdict_on(options(**asked), round_, differences, seen).findings)
 

@@ -51,11 +51,11 @@ class Context:
     async def connect(self):
         return await trio.open_tcp_stream(*self.relay.address)
 
-    async def fail(self, stream, fault, text=b"hit"):
+    async def fail(self, stream, call_fault, text=b"hit"):
         with self.interceptor.trap(lambda _: True) as trap:
             await stream.send_all(text)
             await trap.sprung.wait()
-            trap.call.release(fault)
+            trap.call.release(call_fault)
 
 
 @asynccontextmanager

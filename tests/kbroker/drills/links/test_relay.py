@@ -46,13 +46,13 @@ async def test_a_held_call_waits_before_the_server_while_other_connections_go_on
 
 
 @pytest.mark.parametrize(
-    ("fault", "has_effect"),
+    ("call_fault", "has_effect"),
     [(TROUBLES["reset"], False), (TROUBLES["down"], False), (TROUBLES["lost-response"], True)],
 )
-async def test_a_fault_resets_its_connection_before_or_after_the_effect(fault, has_effect):
+async def test_a_fault_resets_its_connection_before_or_after_the_effect(call_fault, has_effect):
     async with relayed() as (context, stream), await context.connect() as other:
         await ask(stream, b"first")
-        await context.fail(stream, fault)
+        await context.fail(stream, call_fault)
         await assert_is_reset(stream)
         await context.has_disconnected.wait()
         assert (b"hit" in context.received, await ask(other, b"ok")) == (has_effect, b"ok")

@@ -70,7 +70,10 @@ async def test_a_status_comes_before_or_after_the_effect_as_its_name_says(troubl
     ],
 )
 def test_a_status_has_the_header_that_goes_with_it(name, header, value):
-    assert parsed(http_messages.refusal(POST, TROUBLES[name].fault.on_http, 0))[1][header] == value
+    assert (
+        parsed(http_messages.refusal(POST, TROUBLES[name].call_fault.on_http, 0))[1][header]
+        == value
+    )
 
 
 @pytest.mark.parametrize("target", [b"//other/a", b"/\\other", b"http://other/a", b"*"])

@@ -193,9 +193,9 @@ def test_an_outage_and_a_new_start_cost_more_than_a_reset(name):
     assert cost_s(cell(name), WITH_LINK) > cost_s(cell("db.1+reset"), WITH_LINK)
 
 
-@pytest.mark.parametrize("fault", ["delayed", "down"])
-def test_a_kill_cuts_an_outage_short_so_that_the_pair_costs_less(fault):
-    killed, stopped = (cell(f"write+{fault}+{each}") for each in ("sigkill", "sigterm"))
+@pytest.mark.parametrize("call_fault", ["delayed", "down"])
+def test_a_kill_cuts_an_outage_short_so_that_the_pair_costs_less(call_fault):
+    killed, stopped = (cell(f"write+{call_fault}+{each}") for each in ("sigkill", "sigterm"))
     assert cost_s(killed, WITH_LINK) < cost_s(stopped, WITH_LINK)
 
 

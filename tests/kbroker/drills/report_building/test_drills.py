@@ -17,9 +17,9 @@ from kbroker.drills.round_verdicts import Verdict
 from kbroker.drills.troubles.definitions.changes import WAS_MET
 from tests.kbroker.drills.reports import outcomes
 from tests.kbroker.drills.samples import (
-    baseline_of,
     cell,
     checked,
+    expected_results_of,
     lines,
     observed,
     options,
@@ -37,7 +37,9 @@ CONFIRMED = Verdict(observed("db.1+reset"), [LOST], failures=3, repeats=3)
 def result_of(name, verdicts, known=(), right=CALM, reason=None, **asked):
     """Return a drill's result. The `verdicts` are those of its first cells."""
     drill = NAMED.get(name) or drill_of(cell(name))
-    reference = reference_with(baseline_of(right), profile(seed_records=3, separates_copies=False))
+    reference = reference_with(
+        expected_results_of(right), profile(seed_records=3, separates_copies=False)
+    )
     by_cell = dict(zip(drill.cells, verdicts, strict=False))
     return drill_result(options(**asked), reference, Planned(drill, reason), by_cell, known)
 
@@ -198,8 +200,8 @@ def test_a_failed_calm_run_is_repeated_by_its_own_name():
 
 
 def test_the_calm_run_says_how_many_results_it_saw_and_where():
-    baseline = baseline_of([*records("1", "2"), *lines("1")])
-    reference = reference_with(baseline, profile(seed_records=3))
+    expected_results = expected_results_of([*records("1", "2"), *lines("1")])
+    reference = reference_with(expected_results, profile(seed_records=3))
     reason = calm_result(options(), reference, Verdict(observed())).reason
     assert reason == "3 records gave 2 results in out and 1 result of --results"
 

@@ -5,7 +5,7 @@ from dataclasses import replace
 import trio
 
 from kbroker.drills.events.log import Steps
-from kbroker.drills.judge.compare.expected_results import Baseline
+from kbroker.drills.judge.compare.expected_results import ExpectedResults
 from kbroker.drills.judge.compare.ledger import Page
 from kbroker.drills.judge.inputs import Start
 from kbroker.drills.judge.rounds import judge_start
@@ -61,7 +61,9 @@ class Scripted:
         template = live.system.template
         copy = template.copy({"in": 1})
         calm = Page(copy, records=[record(each.value.decode()) for each in copy.records])
-        live.system = replace(live.system, baseline=Baseline(calm, template.ids, (), ()))
+        live.system = replace(
+            live.system, expected_results=ExpectedResults(calm, template.ids, (), ())
+        )
         live.has_read, live.instances.supervisor = True, Instances()
         live.watch.look_at_brokers, live.feeder.write = self._look, self._write
         self.live.reading.positions[FIRST] = 0

@@ -84,7 +84,7 @@ class World(Scripted):
         await self._look()
         async with trio.open_nursery() as nursery:
             callees = {Site.WRITE, Site.WRITE if tried.moment.is_timed else tried.moment.callee}
-            is_wide = tried.fault and tried.fault.condition
+            is_wide = tried.call_fault and tried.call_fault.condition
             is_wide = is_wide or any(each.request_filter for each in tried.troubles)
             callees.update(APIS if is_wide else ())
             self.troubles = tried.troubles

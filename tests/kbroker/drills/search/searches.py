@@ -95,7 +95,7 @@ class World:
             options=options(**asked),
             template=None,
             profile=profile(calls=working(DB, Link("cache"), Site.WRITE, Site.COMMIT)),
-            baseline=self.books.baseline,
+            expected_results=self.books.expected_results,
             can_share_start=can_share_start,
         )
         told = set()

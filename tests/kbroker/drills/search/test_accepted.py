@@ -55,7 +55,9 @@ def run(monkeypatch):
         await world.run(names, budget_s=10_000, essential=essential, **asked)
         given, verdicts = options(**asked), world.search.verdicts
         calm = calm_result(given, None, Verdict(observed()))
-        reference = System(options=given, template=None, baseline=world.books.baseline).reference
+        reference = System(
+            options=given, template=None, expected_results=world.books.expected_results
+        ).reference
         drills = [
             calm,
             *(drill_result(given, reference, Planned(drill_of(e)), verdicts, []) for e in verdicts),

@@ -148,7 +148,10 @@ async def test_rounds_share_a_start_only_if_the_seed_has_ids(rounds, value):
 async def test_a_failure_in_either_calm_round_fails_the_run(rounds, value, kind):
     rounds.findings[kind] = [checked("commit-past-end")]
     verdict, system = await run(value)
-    assert ([each.rule for each in verdict.errors], system.baseline) == (["commit-past-end"], None)
+    assert ([each.rule for each in verdict.errors], system.expected_results) == (
+        ["commit-past-end"],
+        None,
+    )
 
 
 async def test_results_that_appear_only_at_the_stop_need_a_new_start_for_each_round(rounds):
@@ -178,7 +181,7 @@ async def test_a_service_that_has_results_only_for_later_input_has_lost_the_firs
     rounds.results_of = lambda kind, values: map(record, values if kind == "in portions" else [])
     verdict, system = await run(WITH_IDS)
     (lost,) = verdict.errors
-    assert (lost.rule, lost.count, system.baseline) == ("lost", 3, None)
+    assert (lost.rule, lost.count, system.expected_results) == ("lost", 3, None)
     assert lost.message.startswith("The service committed its first 3 records without any result")
 
 

@@ -14,7 +14,7 @@ async def test_a_rerun_that_ends_before_its_last_cell_has_no_findings(autojump_c
         options=options(),
         template=None,
         profile=profile(),
-        baseline=world.books.baseline,
+        expected_results=world.books.expected_results,
         can_share_start=False,
     )
     cell_runner, first, last = CellRunner(system, []), cell("db.1+reset"), cell("db.2+reset")

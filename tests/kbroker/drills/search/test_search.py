@@ -225,7 +225,7 @@ async def test_a_wrong_result_in_any_round_is_checked_by_another_calm_round(
     calm_rounds, world.loses = [], lambda name: name == RESETS[1]
     monkeypatch.setattr(cell_runner, "learn_varying_fields", learn_varying_fields)
     monkeypatch.setattr(cell_runner, "run_round", run_round)
-    world.books.baseline.may_differ = has_invariant
+    world.books.expected_results.may_differ = has_invariant
     await world.run(RESETS[:2])
     assert calm_rounds == after_starts
 

@@ -31,8 +31,8 @@ from kbroker.testing import drill
 from kbroker.wire.errors import ErrorCode
 from tests.kbroker.drills.readers import FIRST, group
 from tests.kbroker.drills.samples import (
-    baseline_of,
     cell,
+    expected_results_of,
     observed,
     options,
     page_with,
@@ -75,7 +75,7 @@ class Followed:
     async def findings(self):
         """Judge the round as if only the first record had a result."""
         await self.watch.look_at_brokers()
-        differences = baseline_of(records(1, 2, 3)).differences_in(
+        differences = expected_results_of(records(1, 2, 3)).differences_in(
             self.page, records(1) + self.page.outputs
         )
         found = verdict_on(options(), observed(), differences, SHARED).findings

@@ -21,7 +21,7 @@ def write(sequences, **fields):
 
 
 def condition(name):
-    return TROUBLES[name].fault.condition
+    return TROUBLES[name].call_fault.condition
 
 
 def errors(ongoing, *requests):

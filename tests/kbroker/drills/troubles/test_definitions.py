@@ -63,13 +63,15 @@ def test_a_definition_has_all_that_its_kind_needs(trouble):
     assert re.fullmatch(r"[a-z][a-z0-9-]*", trouble.name)
     assert trouble.evidence
     assert trouble.manual.endswith(".")
-    ways = (trouble.broker_settings, trouble.load != Load(), trouble.prepare, trouble.fault)
+    ways = (trouble.broker_settings, trouble.load != Load(), trouble.prepare, trouble.call_fault)
     assert any((*ways, trouble.request_filter, trouble.action))
     # A round has one trouble for each target, and so at most one fault and one action.
-    assert trouble.fault is None or trouble.target is Target.CALL
+    assert trouble.call_fault is None or trouble.target is Target.CALL
     assert trouble.action is None or trouble.target is Target.SYSTEM
-    if trouble.fault is not None:
-        assert (trouble.fault.link_effect(is_http=True) is not None) == (ANY_LINK in trouble.at)
+    if trouble.call_fault is not None:
+        assert (trouble.call_fault.link_effect(is_http=True) is not None) == (
+            ANY_LINK in trouble.at
+        )
 
 
 def test_a_trouble_that_can_fail_a_service_names_its_cause_in_production():
@@ -110,7 +112,9 @@ def test_each_trouble_excuses_the_harm_that_a_correct_service_cannot_avoid():
 
 
 def test_a_service_may_exit_and_repeat_records_after_any_outage_of_its_calls():
-    outages = [e for e in TROUBLES.values() if e.fault and e.fault.timing is Timing.OUTAGE]
+    outages = [
+        e for e in TROUBLES.values() if e.call_fault and e.call_fault.timing is Timing.OUTAGE
+    ]
     assert [
         e.name for e in outages if Exemption.REPEATS | Exemption.RESTARTS not in e.exemptions
     ] == []

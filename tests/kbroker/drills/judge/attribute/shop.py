@@ -6,7 +6,7 @@ from kbroker.drills.events.log import EventLog, mark_of
 from kbroker.drills.events.observations import ServiceRound
 from kbroker.drills.events.trace import Location
 from kbroker.drills.judge.attribute.blame import Blame
-from kbroker.drills.judge.compare.expected_results import Baseline
+from kbroker.drills.judge.compare.expected_results import ExpectedResults
 from kbroker.drills.judge.compare.outputs import Output
 from kbroker.drills.judge.inputs import Start
 from kbroker.drills.judge.rounds import judge_round
@@ -53,7 +53,9 @@ class Shop:
     def __init__(self, own=None, **asked):
         books = self.books = Books(lambda os: [f(o) for o in os for f in (placed, paid, charge)])
         calm = books.ledger.pages[0]
-        self.baseline = Baseline(calm, books.ids, (), (), may_differ="invariant" in asked)
+        self.expected_results = ExpectedResults(
+            calm, books.ids, (), (), may_differ="invariant" in asked
+        )
         writers = {"placed": "orders", "paid": "payments"}
         writes = {e: Write(at, writers[e.source]) for at, e in enumerate(calm.records)}
         self.topology = Topology(SERVICES, writes)
@@ -111,7 +113,7 @@ class Shop:
         start = Start(
             rounds=[round_], ledger=self.books.ledger, steps=steps, observed_s=self.time_s
         )
-        return reference_with(self.baseline, seen, self.topology), start
+        return reference_with(self.expected_results, seen, self.topology), start
 
     def findings(self, target, own=None, **fields):
         for each in self.orders[1:]:
@@ -122,7 +124,7 @@ class Shop:
         services[target] = replace(services[target], summary=round_.hit.summary)
         cell = replace(round_.cell, service="" if self.hits_all else target)
         round_ = replace(round_, cell=cell, services=services, target=target)
-        differences = self.baseline.differences_by_round(self.pages, {"in", "placed"})[1]
+        differences = self.expected_results.differences_by_round(self.pages, {"in", "placed"})[1]
         its_blame = Blame(self.options, *self.observed(round_))
         return judge_round(self.options, round_, differences, its_blame).findings
 

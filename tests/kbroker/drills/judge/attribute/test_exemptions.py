@@ -55,7 +55,7 @@ def found_in(name, done, steps=lambda _: (), seen=(), asked=(), more=(), **facts
     books.add(*(invoice(orders[at], changed=True) for at in more))
     number = page.copy.number
     round_ = observed(name, given={number: range(2)}, doubled={number: {0}}, **facts)
-    differences = books.baseline.differences_in(page, page.outputs)
+    differences = books.expected_results.differences_in(page, page.outputs)
     asked, seen = options(**dict(asked)), profile(**dict(seen))
     verdict = verdict_on(asked, round_, differences, seen, books, [FETCH, *steps(orders)])
     return [(each.rule, each.level) for each in verdict.findings]
@@ -197,7 +197,7 @@ def test_without_commits_a_total_that_is_too_low_after_an_excused_stop_is_a_warn
     books = Books(lambda orders: [record({"round": orders[0], "total": 3})])
     page, orders = books.open()
     books.add(record({"round": orders[0], "total": 1}))
-    differences = books.baseline.differences_in(page, page.outputs)
+    differences = books.expected_results.differences_in(page, page.outputs)
     verdict = verdict_on(
         options(), observed("idle+tombstone"), differences, profile(pace=NEVER), books
     )

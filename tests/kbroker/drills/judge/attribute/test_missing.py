@@ -8,7 +8,7 @@ from tests.kbroker.drills.judge.judged import CALM, ONCE, excusing, judged, outc
 from tests.kbroker.drills.samples import (
     NEVER,
     STALLED,
-    baseline_of,
+    expected_results_of,
     lines,
     options,
     records,
@@ -72,6 +72,6 @@ def test_a_backlog_that_does_not_drain_is_stuck_even_if_no_result_is_known_to_be
 def test_a_service_that_may_keep_exiting_may_not_commit_a_record_without_its_result(monkeypatch):
     page, round_ = excusing(Exemption.EXITS, records("1", "2"), **STALLED | {"end": "exits"})
     monkeypatch.setattr(Traces, "behind", lambda *_: trace("fetch commit exit"))
-    differences = baseline_of(CALM).differences_in(page, page.outputs)
+    differences = expected_results_of(CALM).differences_in(page, page.outputs)
     found = verdict_on(options(), round_, differences).findings
     assert summary(found) == [("lost", "error"), ("stuck", "warning")]

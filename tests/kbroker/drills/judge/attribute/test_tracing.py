@@ -9,7 +9,7 @@ from kbroker.drills.events.trace import Location
 from kbroker.drills.judge.attribute.blame import Blame
 from kbroker.drills.judge.attribute.tracing import Traces
 from kbroker.drills.judge.compare.differences import Differences
-from kbroker.drills.judge.compare.expected_results import Baseline
+from kbroker.drills.judge.compare.expected_results import ExpectedResults
 from kbroker.drills.judge.compare.ledger import Ledger, Page
 from kbroker.drills.judge.inputs import Start
 from kbroker.drills.judge.rounds import judge_round
@@ -42,7 +42,7 @@ from tests.kbroker.drills.samples import (
 )
 
 IN, OTHER = ("in", 0), ("in", 1)
-BooksWithoutIds = namedtuple("BooksWithoutIds", ["ledger", "baseline"])
+BooksWithoutIds = namedtuple("BooksWithoutIds", ["ledger", "expected_results"])
 
 
 def start_with(ledger, *steps):
@@ -58,12 +58,12 @@ def start_with(ledger, *steps):
 
 
 def traces_of(books, *steps):
-    return Traces(books.baseline, start_with(books.ledger, *steps), UNNAMED)
+    return Traces(books.expected_results, start_with(books.ledger, *steps), UNNAMED)
 
 
 def findings_on(books, steps, round_, differences, **asked):
     asked = options(**asked)
-    blame = Blame(asked, reference_with(books.baseline), start_with(books.ledger, *steps))
+    blame = Blame(asked, reference_with(books.expected_results), start_with(books.ledger, *steps))
     return judge_round(asked, round_, differences, blame).findings
 
 
@@ -72,7 +72,9 @@ def books_without_ids(results):
     copy = Copy(0, [Input("in", given(*each), at) for at, each in enumerate(orders)])
     ledger = Ledger(None)
     page = ledger.open_page(Page(copy, records=results))
-    return BooksWithoutIds(ledger=ledger, baseline=Baseline(page, Ids(FIRST_ID, 3), (), ()))
+    return BooksWithoutIds(
+        ledger=ledger, expected_results=ExpectedResults(page, Ids(FIRST_ID, 3), (), ())
+    )
 
 
 def without_ids(results, *steps):
@@ -273,7 +275,7 @@ def test_the_story_and_the_message_are_about_the_partition_of_the_bad_record(end
     page.locations[2] = Location(OTHER, 5)
     behind = {"end": end, "behind": [("g", IN, 10), ("g", OTHER, 4)]}
     round_ = observed("idle+unreadable", **STALLED | behind)
-    blame = Blame(options(), reference_with(books.baseline), start)
+    blame = Blame(options(), reference_with(books.expected_results), start)
     (finding,) = judge_round(
         options(), round_, Differences([*map(invoice, orders)]), blame
     ).findings

@@ -19,5 +19,5 @@ def outcome(outputs, **facts):
     return CalmRound(observed=round_with(**facts), page=page_with(outputs), **own)
 
 
-def unchecked(baseline, seen):
-    return unchecked_by(reference_with(baseline, seen))
+def unchecked(expected_results, seen):
+    return unchecked_by(reference_with(expected_results, seen))

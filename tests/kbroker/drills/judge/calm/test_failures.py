@@ -6,7 +6,7 @@ from kbroker.drills.judge.calm.unchecked import masked_fields, masked_text
 from tests.kbroker.drills.judge.calm.calm_rounds import CALM, outcome
 from tests.kbroker.drills.samples import (
     STALLED,
-    baseline_of,
+    expected_results_of,
     lines,
     options,
     page_with,
@@ -44,7 +44,7 @@ GONE = {"is_polling": False, "fetched_topics": ["in"]}
         (outcome(records({"order": 1})), {"identify": ["oder"]}, "Did you mean order?"),
     ],
 )
-def test_a_calm_run_that_cannot_be_the_baseline_fails_and_says_why(left, asked, text):
+def test_a_calm_run_that_cannot_be_compared_with_fails_and_says_why(left, asked, text):
     found = calm_failure(options(**asked), left, "in")
     assert found.level == "error"
     assert text in found.message
@@ -81,33 +81,35 @@ def test_a_calm_run_that_has_consumed_the_seed_and_has_results_passes(end):
 
 
 def test_equal_calm_runs_do_not_differ():
-    assert calm_difference(baseline_of(CALM), outcome(CALM[::-1])) is None
+    assert calm_difference(expected_results_of(CALM), outcome(CALM[::-1])) is None
 
 
 @pytest.mark.parametrize("second", [CALM[:2], CALM * 2, CALM + records("4")])
 def test_calm_runs_with_other_numbers_of_results_differ(second):
-    found = calm_difference(baseline_of(CALM), outcome(second))
+    found = calm_difference(expected_results_of(CALM), outcome(second))
     assert f"3 with the seed written at once, and {len(second)} with" in found.message
 
 
 def test_lines_left_over_from_the_first_calm_run_are_named_as_the_cause_of_a_difference():
-    found = calm_difference(baseline_of(lines("a", "b")), outcome(lines("a"), lines_before=1))
+    found = calm_difference(
+        expected_results_of(lines("a", "b")), outcome(lines("a"), lines_before=1)
+    )
     assert found.cause == "The second run saw what the first had left."
 
 
 def test_calm_runs_that_differ_in_a_field_are_equal_once_it_is_masked_and_the_report_says_so():
     first, second = ([record({"id": n, "at": at}) for n in (1, 2)] for at in (8, 9))
-    baseline = baseline_of(first)
-    found = calm_difference(baseline, outcome(second))
+    expected_results = expected_results_of(first)
+    found = calm_difference(expected_results, outcome(second))
     assert "the field at of out was 8 in one run and 9 in the other" in found.message
-    assert calm_difference(baseline_of(first, "id"), outcome(second)) is None
-    baseline.learn(page_with(second))
-    assert calm_difference(baseline, outcome(second)) is None
-    said = masked_text(masked_fields(baseline.expected))
+    assert calm_difference(expected_results_of(first, "id"), outcome(second)) is None
+    expected_results.learn(page_with(second))
+    assert calm_difference(expected_results, outcome(second)) is None
+    said = masked_text(masked_fields(expected_results.expected))
     assert said.startswith("What differs even when nothing fails: the field at of out. No action")
 
 
 def test_calm_runs_that_differ_in_every_field_cannot_be_masked():
-    baseline = baseline_of(lines("8"))
-    baseline.learn(page_with(lines("9")))
-    assert "{{id}}" in calm_difference(baseline, outcome(lines("9"))).fix
+    expected_results = expected_results_of(lines("8"))
+    expected_results.learn(page_with(lines("9")))
+    assert "{{id}}" in calm_difference(expected_results, outcome(lines("9"))).fix

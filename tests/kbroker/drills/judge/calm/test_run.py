@@ -35,7 +35,7 @@ def test_compacted_topics_and_merged_updates_of_a_service_with_state_are_tables(
         compacted_topics=["names"],
     )
     _, reference = judge_calm(options(), run)
-    assert set(reference.baseline.expected.tables) == tables
+    assert set(reference.expected_results.expected.tables) == tables
 
 
 def test_a_key_that_is_spread_over_partitions_only_in_the_first_round_breaks_the_order():

@@ -15,8 +15,8 @@ from kbroker.drills.troubles.moments import Site
 from tests.kbroker.drills.judge.calm.calm_rounds import CALM, unchecked
 from tests.kbroker.drills.samples import (
     DB,
-    baseline_of,
     expected,
+    expected_results_of,
     lines,
     profile,
     reference_with,
@@ -33,7 +33,7 @@ def test_results_that_cannot_be_told_apart_are_mentioned():
 
 
 def test_the_calm_run_says_what_its_results_cannot_show():
-    (same,) = unchecked(baseline_of(lines("a", "a")), profile())
+    (same,) = unchecked(expected_results_of(lines("a", "a")), profile())
     assert same.partition(":")[0] == "A loss that a duplicate hides"
 
 
@@ -42,16 +42,16 @@ def test_a_service_that_makes_no_calls_while_it_works_is_told_that_its_moments_a
     callee, said
 ):
     seen = profile(calls=working(Site.FETCH, callee))
-    assert unchecked(baseline_of(CALM), seen) == said
+    assert unchecked(expected_results_of(CALM), seen) == said
 
 
 def test_a_service_that_writes_without_all_acks_is_told_that_no_leader_will_crash():
-    (said,) = unchecked(baseline_of(CALM), profile(acks=frozenset({-1, 1})))
+    (said,) = unchecked(expected_results_of(CALM), profile(acks=frozenset({-1, 1})))
     assert said == f"{FEW_ACKS} --only write+isolated-node shows such a loss."
 
 
 def test_a_service_with_acks_0_is_not_pointed_to_a_cell_that_it_cannot_meet():
-    (said,) = unchecked(baseline_of(CALM), profile(acks=frozenset({0})))
+    (said,) = unchecked(expected_results_of(CALM), profile(acks=frozenset({0})))
     assert said == FEW_ACKS
     assert "isolated-node" not in said
 
@@ -67,7 +67,7 @@ def asked(own=None, **shared):
 def calm_with(*sources, seen=None, topology=CHAIN):
     """Return the reference of a calm run that had one result in each of these places."""
     return reference_with(
-        baseline_of([Output(each, None, b"1") for each in sources]), seen, topology
+        expected_results_of([Output(each, None, b"1") for each in sources]), seen, topology
     )
 
 

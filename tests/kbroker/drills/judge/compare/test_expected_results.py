@@ -8,11 +8,11 @@ from tests.kbroker.drills.samples import Books, invoice, lines, record
 
 
 def harm_of(books, page, read=()):
-    return books.baseline.differences_in(page, page.outputs, read)
+    return books.expected_results.differences_in(page, page.outputs, read)
 
 
 def charged(books):
-    found = books.baseline.differences_by_round(books.ledger.pages.values(), ())
+    found = books.expected_results.differences_by_round(books.ledger.pages.values(), ())
     return {number: harm for number, harm in found.items() if harm != Differences()}
 
 
@@ -45,7 +45,7 @@ def test_a_timestamp_that_differs_between_calm_rounds_is_ignored_and_hides_no_lo
     books = Books(lambda orders: [result(each, 1) for each in orders])
     calm, orders = books.open()
     books.add(*(result(each, 2) for each in orders))
-    books.baseline.learn(calm)
+    books.expected_results.learn(calm)
     page, (first, second, third) = books.open()
     books.add(result(first, 3), result(third, 3), result(third, 4))
     harm = harm_of(books, page)
@@ -56,7 +56,7 @@ def test_ignoring_a_timestamp_does_not_hide_a_wrong_value_in_another_field():
     books = Books(lambda orders: [invoice(each, at=1, total=5) for each in orders])
     calm, orders = books.open()
     books.add(*(invoice(each, at=2, total=5) for each in orders))
-    books.baseline.learn(calm)
+    books.expected_results.learn(calm)
     page, orders = books.open()
     books.add(invoice(orders[0], at=3, total=6), *(invoice(e, at=3, total=5) for e in orders[1:]))
     assert harm_of(books, page).wrong == [invoice(orders[0], at=3, total=6)]
@@ -176,6 +176,6 @@ def test_the_order_is_checked_only_among_acknowledged_records():
     books = Books()
     page, (first, second, third) = books.open()
     books.add(*map(invoice, (second, third, first)))
-    assert books.baseline.differences_in(page, page.outputs).overtakings
+    assert books.expected_results.differences_in(page, page.outputs).overtakings
     page.unacknowledged.add(0)
-    assert not books.baseline.differences_in(page, page.outputs).overtakings
+    assert not books.expected_results.differences_in(page, page.outputs).overtakings

@@ -8,7 +8,7 @@ from dataclasses import replace
 import pytest
 
 from kbroker.drills.events.observations import Violation
-from kbroker.drills.judge.compare.expected_results import Baseline
+from kbroker.drills.judge.compare.expected_results import ExpectedResults
 from kbroker.drills.judge.compare.ledger import Page
 from kbroker.drills.judge.compare.outputs import LINES
 from kbroker.drills.plan.planning import plan
@@ -47,10 +47,12 @@ def serving(monkeypatch, handle, place="out", key_of=lambda key: key):
 
     world = World(monkeypatch)
     live, add = world.live, world.live.ledger.add
-    copy = live.baseline.copy
+    copy = live.expected_results.copy
     made = (result_of(record(each.value.decode())) for each in copy.records)
     calm = Page(copy, records=[*filter(None, made)])
-    live.system = replace(live.system, baseline=Baseline(calm, live.system.template.ids, (), ()))
+    live.system = replace(
+        live.system, expected_results=ExpectedResults(calm, live.system.template.ids, (), ())
+    )
     live.ledger.add = lambda output: (made := result_of(output)) and add(made)
     return world
 
@@ -129,10 +131,10 @@ async def test_a_text_is_left_alone_if_its_control_is_only_logged(autojump_clock
             real(output)
 
     world = World(monkeypatch)
-    live, copy = world.live, world.live.baseline.copy
+    live, copy = world.live, world.live.expected_results.copy
     calm = [record(e.value.decode(), topic=t) for e in copy.records for t in ("log", "out")]
-    baseline = Baseline(Page(copy, records=calm), live.system.template.ids, (), ())
-    live.system = replace(live.system, baseline=baseline)
+    expected_results = ExpectedResults(Page(copy, records=calm), live.system.template.ids, (), ())
+    live.system = replace(live.system, expected_results=expected_results)
     real, live.ledger.add = live.ledger.add, add
     assert (await world.verdict_on(TEXT)).observed.unreached.startswith("a change of")
 

@@ -33,7 +33,7 @@ def combinations():
     moments = defaultdict(list)
     for each in filterfalse(has_opposite_needs, legal_cells()):
         if not each.of(Target.LOAD):
-            is_first = each.moment.phase is Phase.FIRST and not each.fault
+            is_first = each.moment.phase is Phase.FIRST and not each.call_fault
             moments[each.troubles, is_first].append(each.moment)
     found = []
     for turn, ((troubles, _), at) in enumerate(moments.items()):

@@ -68,8 +68,10 @@ async def test_no_later_record_repairs_a_table_after_a_freeze_at_a_link(
     autojump_clock, name, is_table
 ):
     system = Scripted()
-    baseline = system.live.baseline
-    baseline.last_values.results = set(baseline.expected.outputs if is_table else ())
+    expected_results = system.live.expected_results
+    expected_results.last_values.results = set(
+        expected_results.expected.outputs if is_table else ()
+    )
     _, feed = await round_runner._lead_up(system.live, cell(name))
     assert (feed.after == []) == (is_table and name == "db.1+freeze")
     assert len([*system.orders, *feed.during, *feed.meanwhile, *feed.after]) == ORDERS
@@ -314,13 +316,15 @@ async def test_a_waiting_service_gets_more_input_unless_it_has_left_its_group(
     assert len(system.orders) == (ORDERS if found else 2 * ORDERS)
 
 
-@pytest.mark.parametrize(("fault", "found"), [("long-down", []), ("down", ["stuck"])])
-async def test_after_a_long_outage_a_backoff_may_last_as_long_again(autojump_clock, fault, found):
+@pytest.mark.parametrize(("call_fault", "found"), [("long-down", []), ("down", ["stuck"])])
+async def test_after_a_long_outage_a_backoff_may_last_as_long_again(
+    autojump_clock, call_fault, found
+):
     system = Scripted()
     with_link(system)
     back_s = trio.current_time() + system.live.limits.stuck_s + 1.5 * LONG_OUTAGE_S
     system.works = lambda: system.done < 2 or trio.current_time() > back_s
-    assert rules(await verdict_on(system, f"db.1+{fault}")) == found
+    assert rules(await verdict_on(system, f"db.1+{call_fault}")) == found
 
 
 async def test_a_round_shows_nothing_if_the_service_has_not_begun_to_read(autojump_clock):

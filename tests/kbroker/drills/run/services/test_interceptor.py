@@ -197,7 +197,7 @@ async def test_flakiness_also_hits_requests_that_are_no_moments_until_it_ends():
 
 
 @pytest.mark.parametrize(
-    ("fault", "facts", "effect"),
+    ("call_fault", "facts", "effect"),
     [
         ("delayed", write(), Effect()),
         ("lost-response", write(), Effect(disconnect="after")),
@@ -213,8 +213,10 @@ async def test_flakiness_also_hits_requests_that_are_no_moments_until_it_ends():
         ("abortable", write(version=11), Effect("TRANSACTION_ABORTABLE")),
     ],
 )
-def test_a_fault_gets_an_effect_that_apache_kafka_can_have_on_that_request(fault, facts, effect):
-    assert TROUBLES[fault].fault.effect(facts) == effect
+def test_a_fault_gets_an_effect_that_apache_kafka_can_have_on_that_request(
+    call_fault, facts, effect
+):
+    assert TROUBLES[call_fault].call_fault.effect(facts) == effect
 
 
 def test_a_write_with_acks_1_can_meet_an_isolated_node():

@@ -71,12 +71,12 @@ ERRORS = {
 
 
 def effect(name, api, **fields):
-    return TROUBLES[name].fault.effect(REQUEST._replace(api=api, **fields))
+    return TROUBLES[name].call_fault.effect(REQUEST._replace(api=api, **fields))
 
 
 @pytest.mark.parametrize("name", ERRORS)
 def test_a_state_of_the_brokers_gives_each_api_the_error_that_kafka_would_return(name):
-    (place, errors), condition = ERRORS[name], TROUBLES[name].fault.condition
+    (place, errors), condition = ERRORS[name], TROUBLES[name].call_fault.condition
     wanted = {api: error for apis, error in errors.items() for api in apis.split()}
     assert set(condition.errors) <= set(ALL.split())
     assert {api: effect(name, api) for api in ALL.split()} == {
@@ -137,7 +137,7 @@ def test_an_error_depends_on_what_the_request_asks_for(name, api, fields, error)
 
 
 def test_only_a_former_leader_or_coordinator_keeps_refusing_until_the_client_looks_it_up():
-    ends = {name: TROUBLES[name].fault.condition.until for name in ERRORS}
+    ends = {name: TROUBLES[name].call_fault.condition.until for name in ERRORS}
     assert {name: api for name, api in ends.items() if api} == {
         "old-leader": "Metadata",
         "old-coordinator": "FindCoordinator",

@@ -69,7 +69,7 @@ async def test_calls_on_a_link_get_the_effect_for_the_time_in_the_row(
     (lasts_s, *effects), calls = LINKS[name], Calls(monkeypatch)
     assert await calls.run_round(f"db.1+{name}") == (about(lasts_s), effects[-1])
     assert lasts_s or len(calls.hits) == 1
-    assert cell(f"db.1+{name}").fault.link_effect(is_http=False) == effects[0]
+    assert cell(f"db.1+{name}").call_fault.link_effect(is_http=False) == effects[0]
 
 
 @pytest.mark.parametrize("name", HANGS)
@@ -94,6 +94,8 @@ async def test_flaky_brokers_hit_several_apis_within_their_time(autojump_clock, 
 def test_an_http_status_is_not_injected_where_it_would_be_ordinary_or_impossible(
     name, spares_reads, spares_unconditional
 ):
-    fault = TROUBLES[f"status-{name}"].fault
-    assert (fault.link_effect(is_http=True, is_write=False) is None) == spares_reads
-    assert (fault.link_effect(is_http=True, is_conditional=False) is None) == spares_unconditional
+    call_fault = TROUBLES[f"status-{name}"].call_fault
+    assert (call_fault.link_effect(is_http=True, is_write=False) is None) == spares_reads
+    assert (
+        call_fault.link_effect(is_http=True, is_conditional=False) is None
+    ) == spares_unconditional
