@@ -35,9 +35,11 @@ def tables() -> dict[str, str]:
 
 
 def _essentials() -> str:
-    rows = ["| trouble | cells | if none of those can happen |", "|---|---|---|"]
+    rows = ["| trouble | scenarios | if none of those can happen |", "|---|---|---|"]
     for each in ESSENTIALS:
-        first, *others = (", ".join(f"`{cell}`" for cell in cells) for cells in each.choices)
+        first, *others = (
+            ", ".join(f"`{scenario}`" for scenario in scenarios) for scenarios in each.choices
+        )
         name = ", ".join(filter(None, (each.name, each.setting)))
         rows.append(f"| {name} | {first} | {'; or else '.join(others)} |")
     return "\n".join(rows)
@@ -49,10 +51,10 @@ def _drills() -> str:
         trouble = each.trouble
         if name in DRILLS and DRILLS[name].trouble != trouble:
             trouble = f"{DRILLS[name].trouble} For a service: {trouble}"
-        cells = ", ".join(f"`{cell}`" for cell in each.cells)
+        scenarios = ", ".join(f"`{scenario}`" for scenario in each.scenarios)
         if each.at_links:
-            cells += f", and `{'+'.join(map(str, each.at_links))}` at a call to each link"
-        rows.append(f"| `{name}` | {trouble} | {'yes' if name in DRILLS else 'no'} | {cells} |")
+            scenarios += f", and `{'+'.join(map(str, each.at_links))}` at a call to each link"
+        rows.append(f"| `{name}` | {trouble} | {'yes' if name in DRILLS else 'no'} | {scenarios} |")
     return "\n".join(rows)
 
 

@@ -19,16 +19,16 @@ def lists() -> dict[str, str]:
 
 
 def _entry(bug: KnownBug) -> str:
-    first, *others = bug.cells
+    first, *others = bug.scenarios
     text = " ".join(
         filter(
             None, [f"**{bug.subject}** {bug.symptom}.", bug.detail, bug.fix and f"Fix: {bug.fix}."]
         )
     )
     shown = f"{bug.program} --only {first}" if bug.program else first
-    cells = ", ".join(f"`{each}`" for each in (shown, *others))
+    scenarios = ", ".join(f"`{each}`" for each in (shown, *others))
     lines = textwrap.wrap(text, 118, break_long_words=False, break_on_hyphens=False)
-    lines.append(f"See {cells}.{_TESTS[bug.test]}")
+    lines.append(f"See {scenarios}.{_TESTS[bug.test]}")
     if bug.id:
         lines.append(f'Id: <a id="{bug.id}"></a>`{bug.id}`.')
     return "- " + "\n  ".join(lines)

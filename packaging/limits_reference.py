@@ -114,8 +114,8 @@ def _drill_reports() -> dict[str, str]:
         ),
         "a backlog that is larger than the default": f"{loads.BACKLOG_RECORDS_MAX:,} records",
         "a backlog that the service is still working off": (
-            f"the end of the budget, or {_time(ranking.BACKLOG_S)} if its cell was drawn. The cell "
-            "is then `not reached`."
+            f"the end of the budget, or {_time(ranking.BACKLOG_S)} if its scenario was drawn. The "
+            "scenario is then `not reached`."
         ),
         "the headers of `large`": (
             f"{_size(load.PADDING_BYTES_MAX)} in a round; further records get none"

@@ -34,7 +34,7 @@ OPTION = r"(?<![\w-])--[a-z][\w-]*"
 PLACEHOLDER = re.compile(r"\$.*|[A-Z][A-Z_:,.=]*|\.\.\.")
 WITHOUT_COMMAND = {"--help", "--version", "--completion"}
 FOREIGN = ("--broker-list", "--save-optional", "--throttle")  # of npm and of Kafka's scripts
-LINKS = ["db"]  # the link in the examples of cells
+LINKS = ["db"]  # the link in the examples of scenarios
 
 
 def kbroker_commands(lines):
@@ -132,7 +132,7 @@ def test_every_option_in_prose_belongs_to_kbroker_or_to_a_program_beside_it():
     assert wrong == []
 
 
-def is_drill_or_cell(name):
+def is_drill_or_scenario(name):
     only, skip = ([], [name]) if name.endswith(":") else ([name], [])
     try:
         planning.chosen_drills(only, skip, LINKS, ["orders", "payments"])
@@ -141,7 +141,7 @@ def is_drill_or_cell(name):
     return True
 
 
-def test_every_name_after_only_or_skip_and_every_cell_is_a_drill():
+def test_every_name_after_only_or_skip_and_every_scenario_is_a_drill():
     # The benchmarks have an --only of their own, and `faults add --skip` takes a number.
     some = {page: text for page, text in user_pages().items() if page != "docs/benchmarks.md"}
     name = r"(?:[a-z]+:(?![\w-]+=))?[a-z][\w.+@-]*\w(?::(?=`|$))?"
@@ -149,10 +149,10 @@ def test_every_name_after_only_or_skip_and_every_cell_is_a_drill():
     lists += found_in(some, r"\b(?:only|skip) ?= ?\[(.*?)\]")
     lists += found_in(some, rf"`({name}\+{name})`")
     named = {(page, each) for page, text in lists for each in re.findall(name, text)}
-    assert {(page, each) for page, each in named if not is_drill_or_cell(each)} == set()
+    assert {(page, each) for page, each in named if not is_drill_or_scenario(each)} == set()
 
 
-def test_every_part_of_a_cell_in_the_reference_exists():
+def test_every_part_of_a_scenario_in_the_reference_exists():
     page = {"troubles.md": pages()["docs/troubles.md"]}
     tables = found_in(page, r"(?s)\| what happens \| sizes \|\n(.*?)\n\n")
     rows = [row for _, table in tables for row in table.splitlines() if row[0] == "|"]

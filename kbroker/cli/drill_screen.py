@@ -6,7 +6,7 @@ import sys
 from typing import TYPE_CHECKING
 
 from kbroker.drills.reports.coverage import is_unplanned
-from kbroker.drills.reports.text import CELL_WIDTH, NAME_WIDTH, line
+from kbroker.drills.reports.text import NAME_WIDTH, SCENARIO_WIDTH, line
 from kbroker.drills.wording import SUSPECTED
 
 if TYPE_CHECKING:
@@ -29,7 +29,7 @@ class Screen:
         is_summed_up = is_service and is_unplanned(result) and not self._options.only
         if not self._is_brief and not is_summed_up:
             with self._bar.hidden():
-                width = CELL_WIDTH if is_service else NAME_WIDTH
+                width = SCENARIO_WIDTH if is_service else NAME_WIDTH
                 print(line(result, self._calm, width), flush=True)
         self._calm = self._calm or result
         if result.result == "failed":

@@ -40,7 +40,7 @@ class Occurrence:
     finding: DrillFinding | None  # None if the run has failed without a finding
     run: DrillResult  # the same object for all errors of that run or round
     drills: Sequence[str]
-    cells: Sequence[str]
+    scenarios: Sequence[str]
 
 
 def harm_of(finding: DrillFinding | None) -> Harm:
@@ -60,7 +60,7 @@ def setup_problem(report: DrillReport) -> DrillBug | None:
     They have the form of a bug so that reports can print them alike, but they do not count as one.
     """
     found = [
-        Occurrence(key=None, finding=each, run=drill, drills=[drill.name], cells=[])
+        Occurrence(key=None, finding=each, run=drill, drills=[drill.name], scenarios=[])
         for drill in report.drills
         for each in drill.findings
         if each.is_of_setup
@@ -71,7 +71,7 @@ def setup_problem(report: DrillReport) -> DrillBug | None:
 def occurrences_in(drills: Iterable[DrillResult]) -> Iterator[Occurrence]:
     """Yield each error of the failed drills, except for errors of the set-up."""
     for drill in (each for each in drills if each.result == "failed"):
-        cells = [each.name for each in drill.cells if each.result == "failed"]
+        scenarios = [each.name for each in drill.scenarios if each.result == "failed"]
         findings: Sequence[DrillFinding | None] = errors_in(drill)
         for each in findings or [None]:
             if each and each.is_of_setup:
@@ -79,7 +79,9 @@ def occurrences_in(drills: Iterable[DrillResult]) -> Iterator[Occurrence]:
             # Tests can fail or hang for any reason, so without a cause each drill has its own bug.
             is_named = each and each.cause and each.rule != COMMAND_FAILED
             key = (each and mistake_of(each), None if is_named else drill.name)
-            yield Occurrence(key=key, finding=each, run=drill, drills=[drill.name], cells=cells)
+            yield Occurrence(
+                key=key, finding=each, run=drill, drills=[drill.name], scenarios=scenarios
+            )
 
 
 def grouped(occurrences: Sequence[Occurrence]) -> list[list[Occurrence]]:
@@ -106,7 +108,7 @@ def bug_from(group: Sequence[Occurrence]) -> DrillBug:
     findings = [each.finding for each in group if each.run is first.run and each.finding]
     return DrillBug(
         harm=harm_of(first.finding),
-        cells=list(dict.fromkeys(name for each in group for name in each.cells)),
+        cells=list(dict.fromkeys(name for each in group for name in each.scenarios)),
         drills=list(dict.fromkeys(name for each in group for name in each.drills)),
         repeat=first.run.repeat,
         example=replace(first.run, findings=findings),

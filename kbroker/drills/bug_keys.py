@@ -29,7 +29,7 @@ from .wording import OWN_HARMS
 if TYPE_CHECKING:
     from .events.observations import Observations
     from .report_types import DrillFinding
-    from .troubles.cells import Cell
+    from .troubles.scenarios import Scenario
 
 BugKey: TypeAlias = tuple[str, ...]
 
@@ -40,7 +40,7 @@ _VALUES: Final = re.compile(r"""'[^']*'|"[^"]*"|[\w.:/@-]*[\d/@][\w.:/@-]*""")
 
 
 def bug_of(observed: Observations, finding: DrillFinding) -> BugKey:
-    """Return a key that is equal for all findings of one bug, in any cell and at any level."""
+    """Return a key that is equal for all findings of one bug, in any scenario and at any level."""
     # `causes` has what earlier releases diagnosed, which may tell two findings of one bug apart.
     named = finding.diagnoses[0].id if finding.diagnoses else ""
     cause = (named or (finding.causes or [finding.cause])[0]) if finding.rule in OWN_HARMS else ""
@@ -70,15 +70,15 @@ def symptom_of(observed: Observations, finding: DrillFinding) -> str:
         return ""
     if shown := own_symptom(observed, finding):
         return shown
-    cell = observed.cell
+    scenario = observed.scenario
     has_happened = observed.unreached in (None, why_not_recovered(observed))
     if finding.rule not in ("stuck", "uncommitted"):
-        return f"harm-{'after' if has_happened else 'before'}:{_kind_of(cell)}"
+        return f"harm-{'after' if has_happened else 'before'}:{_kind_of(scenario)}"
     # To get to a request of a rejoin, kbroker evicts the consumer, which is already a trouble.
-    is_after = has_happened or cell.moment.is_in_rejoin
+    is_after = has_happened or scenario.moment.is_in_rejoin
     if observed.end == "exits":
-        return f"exits-{'after' if is_after else 'before'}:{_part_hit(cell)}"
-    return f"stands-still{'' if is_after else '-before'}:{_part_hit(cell)}"
+        return f"exits-{'after' if is_after else 'before'}:{_part_hit(scenario)}"
+    return f"stands-still{'' if is_after else '-before'}:{_part_hit(scenario)}"
 
 
 def own_symptom(observed: Observations, finding: DrillFinding) -> str:
@@ -106,27 +106,27 @@ def _error_name(printed: str) -> str:
     return f"{found[1]}-{checksum:04x}" if words else found[1]
 
 
-def _kind_of(cell: Cell) -> str:
-    """Join the names of a cell's troubles, leaving out a load unless it is the only trouble.
+def _kind_of(scenario: Scenario) -> str:
+    """Join the names of a scenario's troubles, leaving out a load unless it is the only trouble.
 
     All faults of calls to one link, or of one kind of Kafka request, get the same name.
     """
-    unloaded = [each for each in cell.troubles if each.target is not Target.LOAD]
+    unloaded = [each for each in scenario.troubles if each.target is not Target.LOAD]
     names = (
-        f"fault-at-{cell.moment.callee}" if each.target is Target.CALL else each.name
-        for each in unloaded or cell.troubles
+        f"fault-at-{scenario.moment.callee}" if each.target is Target.CALL else each.name
+        for each in unloaded or scenario.troubles
     )
     return "+".join(names) or "calm"
 
 
-def _part_hit(cell: Cell) -> str:
-    """Name the input, the link, the client or the cluster that a cell's trouble hits."""
-    if unusual := cell.of(Target.INPUT):
+def _part_hit(scenario: Scenario) -> str:
+    """Name the input, the link, the client or the cluster that a scenario's trouble hits."""
+    if unusual := scenario.of(Target.INPUT):
         return unusual.name
-    if cell.of(Target.CALL) and cell.moment.is_on_link:
-        return f"fault-at-{cell.moment.callee}"
-    if cell.of(Target.CALL) and cell.moment.callee in _OF_PRODUCERS:
+    if scenario.of(Target.CALL) and scenario.moment.is_on_link:
+        return f"fault-at-{scenario.moment.callee}"
+    if scenario.of(Target.CALL) and scenario.moment.callee in _OF_PRODUCERS:
         return "producer"
-    if cell.of(Target.CALL) or cell.of(Target.SYSTEM):
-        return "cluster" if cell.wants_cluster else "consumer"
-    return _kind_of(cell)
+    if scenario.of(Target.CALL) or scenario.of(Target.SYSTEM):
+        return "cluster" if scenario.wants_cluster else "consumer"
+    return _kind_of(scenario)

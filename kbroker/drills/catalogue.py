@@ -1,6 +1,6 @@
-"""The drills that have a name: each is a list of cells, for services and for test suites.
+"""The drills that have a name: each is a list of scenarios, for services and for test suites.
 
-A service meets each cell in a round of its own. In a test suite, the broker causes the same
+A service meets each scenario in a round of its own. In a test suite, the broker causes the same
 troubles by itself, at the requests that `suite/plans.py` chooses.
 """
 
@@ -8,48 +8,52 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from .troubles.cells import naming, why_illegal
-from .troubles.names import parse_cell, split_service
+from .troubles.names import parse_scenario, split_service
+from .troubles.scenarios import naming, why_illegal
 from .troubles.trouble import OUTAGE_S, Target
 
 if TYPE_CHECKING:
-    from .troubles.cells import Cell
+    from .troubles.scenarios import Scenario
     from .troubles.trouble import Question, Trouble
 
 _WARNS: Final = "A service that stops gets only a warning."
 
 
 class NamedDrill(NamedTuple):
-    """Cells that are reported together. Those that cannot happen to a service are left out."""
+    """Scenarios that are reported together. Those that cannot happen to a service are left out."""
 
     name: str
     trouble: str  # a sentence
     questions: tuple[Question, ...]
-    cells: tuple[Cell, ...]
+    scenarios: tuple[Scenario, ...]
     needs_transactions: bool = False
     at_links: tuple[Trouble, ...] = ()  # these also happen at a call to each link
     service: str = ""  # of a system, if its name restricts it to one
 
 
-def drill_of(cell: Cell) -> NamedDrill:
-    """Return the drill of a cell that is reported alone."""
-    last = (cell.parts[0] if cell.of(Target.LOAD) and cell.parts else cell).troubles[-1]
+def drill_of(scenario: Scenario) -> NamedDrill:
+    """Return the drill of a scenario that is reported alone."""
+    last = (
+        scenario.parts[0] if scenario.of(Target.LOAD) and scenario.parts else scenario
+    ).troubles[-1]
     questions = last.hints.questions
-    if cell.backlog_copies:
-        questions = tuple(dict.fromkeys([*questions, *cell.troubles[-1].hints.questions]))
-    return NamedDrill(str(cell), cell.sentence, questions, (cell,))
+    if scenario.backlog_copies:
+        questions = tuple(dict.fromkeys([*questions, *scenario.troubles[-1].hints.questions]))
+    return NamedDrill(str(scenario), scenario.sentence, questions, (scenario,))
 
 
-def _named(name: str, cells: str, trouble: str, questions: tuple[Question, ...] = ()) -> NamedDrill:
-    parsed = tuple(filter(None, (parse_cell(each, ()) for each in cells.split())))
-    assert len(parsed) == len(cells.split()), f"a cell of {name} is misspelled"
-    assert not any(map(why_illegal, parsed)), f"a cell of {name} is illegal"
+def _named(
+    name: str, scenarios: str, trouble: str, questions: tuple[Question, ...] = ()
+) -> NamedDrill:
+    parsed = tuple(filter(None, (parse_scenario(each, ()) for each in scenarios.split())))
+    assert len(parsed) == len(scenarios.split()), f"a scenario of {name} is misspelled"
+    assert not any(map(why_illegal, parsed)), f"a scenario of {name} is illegal"
     questions = questions or drill_of(parsed[0]).questions
     return NamedDrill(name, trouble, questions, parsed)
 
 
 def _also_at_links(drill: NamedDrill) -> NamedDrill:
-    return drill._replace(at_links=drill.cells[0].troubles)
+    return drill._replace(at_links=drill.scenarios[0].troubles)
 
 
 CALM: Final = NamedDrill("calm", "No fault is injected.", (), ())
@@ -253,10 +257,10 @@ NAMED: Final = {each.name: each for each in _NAMED}
 def own_troubles(drill: NamedDrill) -> set[Trouble]:
     """Return the troubles for which a named drill stands at any moment, and beside any other.
 
-    Such a trouble is in all its cells, and either has its name or is what sets it apart from the
-    other drills. A fault is none, since it means something else at another call.
+    Such a trouble is in all its scenarios, and either has its name or is what sets it apart from
+    the other drills. A fault is none, since it means something else at another call.
     """
-    others = (each for each in _NAMED if each.cells != drill.cells)
+    others = (each for each in _NAMED if each.scenarios != drill.scenarios)
     shared = {trouble for each in others for trouble in common_troubles(each)}
     name = split_service(drill.name)[1]
     own = (each for each in common_troubles(drill) if each.target is not Target.CALL)
@@ -264,8 +268,8 @@ def own_troubles(drill: NamedDrill) -> set[Trouble]:
 
 
 def common_troubles(drill: NamedDrill) -> set[Trouble]:
-    """Return the troubles that all cells of a drill have."""
-    return set.intersection(*({*each.plain.troubles} for each in drill.cells))
+    """Return the troubles that all scenarios of a drill have."""
+    return set.intersection(*({*each.plain.troubles} for each in drill.scenarios))
 
 
 def drill_named(name: str) -> NamedDrill | None:

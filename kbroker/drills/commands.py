@@ -14,15 +14,15 @@ if TYPE_CHECKING:
 
 
 def repeat_command(options: Options, name: str) -> str:
-    """Return the command that runs only the drill or the cell with this name."""
+    """Return the command that runs only the drill or the scenario with this name."""
     is_left_out = options.is_command_in_file or options.named_services
     command = [] if is_left_out else ["--", *options.command]
     return shell_text([*options.repeat, "--only", name, *command])
 
 
 def history_command(options: Options, names: Sequence[str]) -> str:
-    """Return the command that runs cells in this order on one start of the service."""
-    # A second job would take the later cells to another start.
+    """Return the command that runs scenarios in this order on one start of the service."""
+    # A second job would take the later scenarios to another start.
     alone = replace(options, repeat=[*options.repeat, *["--jobs", "1"] * (options.jobs > 1)])
     return repeat_command(alone, ",".join(names))
 

@@ -13,7 +13,9 @@ from kbroker.testing.results import Finding
 if TYPE_CHECKING:
     from .troubles.trouble import Question
 
-CellOutcome: TypeAlias = Literal["ok", "warning", "accepted", "failed", "not reached", "untried"]
+ScenarioOutcome: TypeAlias = Literal[
+    "ok", "warning", "accepted", "failed", "not reached", "untried"
+]
 # The worst first. "other" is for tests that fail, a service without results, and the like.
 Harm: TypeAlias = Literal["lost", "wrong", "stuck", "repeated", "reordered", "other"]
 PromiseName: TypeAlias = Literal["at-least-once", "exactly-once", "ordered"]
@@ -85,12 +87,16 @@ class Accepted:
     service: str = ""  # of a system; empty for any
     id: str = ""  # of a mistake, a symptom or a library's bug; a rule of the checker needs none
     also: list[str] = field(default_factory=list)  # its further ids, and rules of the checker
-    # Earlier releases printed one of these in place of an id. With none, it covers its `cells`.
+    # Earlier releases printed one of these in place of an id. With none, it covers its `scenarios`.
     cause: str = ""
     symptom: str = ""
     where: list[str] = field(default_factory=list)  # topics, or "--results"; empty for any
-    cells: list[str]  # in which it was found; commas join the cells of a history
-    frequency: str = ""  # among the repeats of the first cell, such as "2 of 3"
+    cells: list[str]  # in which it was found; commas join the scenarios of a history
+    frequency: str = ""  # among the repeats of the first scenario, such as "2 of 3"
+
+    @property
+    def scenarios(self) -> list[str]:
+        return self.cells
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -98,9 +104,9 @@ class AcceptedResult(Accepted):
     """What a run has shown of an accepted failure."""
 
     state: Literal["still fails", "no longer fails", "not checked"]
-    seen_in: list[str]  # cells
-    passed_in: list[str]  # those of its own `cells` that were tried without its harm
-    passes: int = 0  # the rounds of its first cell without its harm
+    seen_in: list[str]  # scenarios
+    passed_in: list[str]  # those of its own `scenarios` that were tried without its harm
+    passes: int = 0  # the rounds of its first scenario without its harm
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -115,28 +121,34 @@ class Moment:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class CellResult:
-    """One round of a service. A part of the trouble that the cell lacks is an empty string."""
+class ScenarioResult:
+    """One round of a service. A part of the trouble that the scenario lacks is an empty string."""
 
     name: str  # which --only takes
     moment: str  # such as "db.2"
     fault: str  # of the call, such as "reset"
     incident: str  # of the process or the cluster, such as "sigkill"
     service: str = ""  # of a system, unless the troubles hit all
-    result: CellOutcome
-    is_essential: bool = False  # it runs whatever the budget is, as a kept cell does too
+    result: ScenarioOutcome
+    is_essential: bool = False  # it runs whatever the budget is, as a kept scenario does too
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EssentialResult:
-    """What became of a trouble that always runs. The drills with its cells say what harm it did."""
+    """What became of a trouble that always runs. The drills with its scenarios say what harm it
+    did.
+    """
 
     name: str  # a noun, such as "a deployment", or the entry of a kept failure
     cells: list[str]  # those of this shard; empty if it is not applicable
     state: EssentialState
     reason: str = ""  # a clause, unless it has happened
     is_kept: bool = False  # a failure that the team has kept
-    to_skip: str = ""  # if it is "not reached", the value of --skip that leaves out those cells
+    to_skip: str = ""  # if it is "not reached", the value of --skip that leaves out those scenarios
+
+    @property
+    def scenarios(self) -> list[str]:
+        return self.cells
 
     @property
     def is_missing(self) -> bool:
@@ -151,9 +163,17 @@ class PartResult:
 
     name: Literal["application", "library"]
     troubles: int
-    troubles_tried: int  # in at least one cell
+    troubles_tried: int  # in at least one scenario
     cells: int
     cells_tried: int
+
+    @property
+    def scenarios(self) -> int:
+        return self.cells
+
+    @property
+    def scenarios_tried(self) -> int:
+        return self.cells_tried
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -201,12 +221,14 @@ class DrillResult:
     moments_left_out: int = 0
     # The rest is only for a service.
     has_warning: bool = False  # it is "ok", but has a warning that the calm run had not
-    cells: list[CellResult] = field(default_factory=list)
+    cells: list[ScenarioResult] = field(default_factory=list)
     failures: int = 0  # among the `repeats` on a fresh service
     repeats: int = 0
-    confirmed_in: str | None = None  # the cell that was repeated, with the fewest troubles
-    same_as: str | None = None  # the cell of another drill, in which the same cause was confirmed
-    is_essential: bool = False  # one of its cells is
+    confirmed_in: str | None = None  # the scenario that was repeated, with the fewest troubles
+    same_as: str | None = (
+        None  # the scenario of another drill, in which the same cause was confirmed
+    )
+    is_essential: bool = False  # one of its scenarios is
     # After a failure, the lines to append to the options file, if it can be accepted or kept.
     to_accept: str = ""
     to_keep: str = ""
@@ -216,12 +238,18 @@ class DrillResult:
     masked: list[str] = field(default_factory=list)
 
     @property
-    def is_untried(self) -> bool:
-        """True if the budget had no time for any of its cells. Its `result` is "not reached"."""
-        return {each.result for each in self.cells} == {"untried"}
+    def scenarios(self) -> list[ScenarioResult]:
+        return self.cells
 
     @property
-    def outcome(self) -> CellOutcome:
+    def is_untried(self) -> bool:
+        """True if the budget had no time for any of its scenarios. Its `result` is "not
+        reached".
+        """
+        return {each.result for each in self.scenarios} == {"untried"}
+
+    @property
+    def outcome(self) -> ScenarioOutcome:
         """The `result`, with "warning", "accepted" and "untried" told apart."""
         is_accepted = any(each.accepted_by for each in self.findings)
         if is_accepted and self.result == "ok" and not self.has_warning:
@@ -234,7 +262,7 @@ class DrillBug:
     """One bug of the application, however many drills it has failed."""
 
     harm: Harm
-    cells: list[str]  # of a service; commas join the cells of a history
+    cells: list[str]  # of a service; commas join the scenarios of a history
     drills: list[str]  # the names of those that it has failed
     repeat: str  # the shell command that shows it again
     # The lines to append to the options file, if it can be accepted or kept.
@@ -242,6 +270,10 @@ class DrillBug:
     to_keep: str = ""
     # The one run or round that tells its story. `findings` has only the errors of this bug.
     example: DrillResult
+
+    @property
+    def scenarios(self) -> list[str]:
+        return self.cells
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -253,7 +285,9 @@ class DrillReport:
     command: list[str]  # empty for a system, whose `services` have one each
     is_service: bool
     drills: list[DrillResult]
-    untried: list[str] = field(default_factory=list)  # the cells for which the budget had no time
+    untried: list[str] = field(
+        default_factory=list
+    )  # the scenarios for which the budget had no time
     promised: list[PromiseName] = field(default_factory=list)  # by the options of a service
     # The rest is only for a service whose calm run has passed.
     essential: list[EssentialResult] = field(default_factory=list)
@@ -266,7 +300,7 @@ class DrillReport:
     # Harms that are only warnings, such as "duplicates at a clean restart".
     tolerated: list[str] = field(default_factory=list)
     order: int | None = None  # the number for --order, if the run has a search
-    shard: str | None = None  # such as "2/8"; `untried` then has only cells of this shard
+    shard: str | None = None  # such as "2/8"; `untried` then has only scenarios of this shard
     interrupted_by: str | None = None  # such as "SIGINT"; also for a test suite
 
     @property
@@ -293,7 +327,7 @@ class DrillReport:
 
     @property
     def has_shown_nothing(self) -> bool:
-        """True if the run has ended with untried cells, before any drill was reached."""
+        """True if the run has ended with untried scenarios, before any drill was reached."""
         if not self.untried or any(each.result != "not reached" for each in self.drills[1:]):
             return False
         # Without a search, a shard may have no essential trouble that the service can meet.

@@ -1,4 +1,4 @@
-"""Defines the verdict on a round, and keeps the final verdict on each cell. It does no I/O."""
+"""Defines the verdict on a round, and keeps the final verdict on each scenario. It does no I/O."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Final, TypeAlias
 
 from .events.proof import INHERITED
-from .troubles.cells import Cell
+from .troubles.scenarios import Scenario
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
@@ -30,8 +30,8 @@ class Verdict:
     findings: Sequence[DrillFinding] = ()  # errors first, and among them the worst harm
     failures: int = 0  # how many of the repeats on a fresh service have failed
     repeats: int = 0
-    same_as: str | None = None  # the cell in which its cause was confirmed
-    history: Sequence[Cell] = ()  # the cells to run in a row, if the failure needs several
+    same_as: str | None = None  # the scenario in which its cause was confirmed
+    history: Sequence[Scenario] = ()  # the scenarios to run in a row, if the failure needs several
     suspected: Sequence[DrillFinding] = ()  # errors that were not confirmed, and are warnings now
     # The other failed reruns, followed by the rounds that led to them. Their errors may differ
     # from this verdict's.
@@ -69,58 +69,62 @@ class Verdict:
 
     @property
     def name(self) -> str:
-        """The name with which --only runs this cell again, with any earlier cells it needs."""
-        return ",".join(map(str, self.history or [self.observed.cell]))
+        """The name with which --only runs this scenario again, with any earlier scenarios it
+        needs.
+        """
+        return ",".join(map(str, self.history or [self.observed.scenario]))
 
 
-class FinalVerdicts(Mapping[Cell, Verdict]):
-    """Maps each cell to the one verdict that the report shows for it.
+class FinalVerdicts(Mapping[Scenario, Verdict]):
+    """Maps each scenario to the one verdict that the report shows for it.
 
-    A cell can be run in several rounds, as when two kept failures include it, and all their
+    A scenario can be run in several rounds, as when two kept failures include it, and all their
     verdicts are stored. A lookup returns the first verdict with an error. Without any error it
     prefers a loss, then a round whose troubles happened, then a warning, and among equals the
     latest.
     """
 
     def __init__(self) -> None:
-        self._rounds: dict[Cell, dict[tuple[Cell, ...] | int, Verdict]] = {}
-        self._seconds: dict[Cell, float] = {}
-        self.reached: set[Cell] = set()  # the cells that were reached in at least one round
+        self._rounds: dict[Scenario, dict[tuple[Scenario, ...] | int, Verdict]] = {}
+        self._seconds: dict[Scenario, float] = {}
+        self.reached: set[Scenario] = set()  # the scenarios that were reached in at least one round
 
-    def add(self, cell: Cell, others: Sequence[Cell], verdict: Verdict, seconds: float) -> None:
-        """Store the verdict on a cell that was run in a sequence with the cells `others`.
+    def add(
+        self, scenario: Scenario, others: Sequence[Scenario], verdict: Verdict, seconds: float
+    ) -> None:
+        """Store the verdict on a scenario that was run in a sequence with the scenarios `others`.
 
         It replaces the earlier verdict for the same sequence, except that an error is never
-        replaced, and a loss only by an error. `seconds` is the time of all rounds of the cell so
-        far.
+        replaced, and a loss only by an error. `seconds` is the time of all rounds of the scenario
+        so far.
         """
-        self._seconds[cell] = seconds
+        self._seconds[scenario] = seconds
         if verdict.observed.unreached is None:
-            self.reached.add(cell)
-        rounds, key = self._rounds.setdefault(cell, {}), tuple(others)
+            self.reached.add(scenario)
+        rounds, key = self._rounds.setdefault(scenario, {}), tuple(others)
         old = rounds.get(key)
         if old is None or not (old.errors or (old.has_loss and not verdict.errors)):
             rounds.pop(key, None)
             rounds[key] = verdict
 
-    def add_repeat(self, cell: Cell, verdict: Verdict, seconds: float) -> None:
-        """Store the verdict on a further round of a cell, and keep all earlier verdicts."""
-        self._seconds[cell], rounds = seconds, self._rounds.setdefault(cell, {})
+    def add_repeat(self, scenario: Scenario, verdict: Verdict, seconds: float) -> None:
+        """Store the verdict on a further round of a scenario, and keep all earlier verdicts."""
+        self._seconds[scenario], rounds = seconds, self._rounds.setdefault(scenario, {})
         rounds[len(rounds)] = verdict
 
     def revise(self, change: Callable[[Verdict], Verdict]) -> None:
         for rounds in self._rounds.values():
             rounds.update({key: change(each) for key, each in rounds.items()})
 
-    def on_rounds(self, cell: Cell) -> list[Verdict]:
-        return list(self._rounds[cell].values())
+    def on_rounds(self, scenario: Scenario) -> list[Verdict]:
+        return list(self._rounds[scenario].values())
 
-    def __getitem__(self, cell: Cell) -> Verdict:
-        rounds = self.on_rounds(cell)
+    def __getitem__(self, scenario: Scenario) -> Verdict:
+        rounds = self.on_rounds(scenario)
         found = next((e for e in rounds if e.errors), None) or max(rounds[::-1], key=_weight)
-        return replace(found, observed=found.observed.with_seconds(self._seconds[cell]))
+        return replace(found, observed=found.observed.with_seconds(self._seconds[scenario]))
 
-    def __iter__(self) -> Iterator[Cell]:
+    def __iter__(self) -> Iterator[Scenario]:
         return iter(self._rounds)
 
     def __len__(self) -> int:

@@ -285,28 +285,30 @@ def service_to_blame(bug: DrillBug) -> str:
 
 
 def places_of(bug: DrillBug) -> list[str]:
-    """Return the cells of a service's bug, or the drills of a test suite's."""
-    return bug.cells or bug.drills
+    """Return the scenarios of a service's bug, or the drills of a test suite's."""
+    return bug.scenarios or bug.drills
 
 
 def _search_text(report: DrillReport) -> str:
-    cells = {cell.name for each in report.drills for cell in each.cells} - set(report.untried)
-    if not cells and not report.untried:
+    scenarios = {scenario.name for each in report.drills for scenario in each.scenarios} - set(
+        report.untried
+    )
+    if not scenarios and not report.untried:
         return ""
     if not report.untried:
-        return f" {count_text(len(cells), 'cell was', 'cells were')} tried."
-    total = count_text(len(cells) + len(report.untried), "cell")
+        return f" {count_text(len(scenarios), 'scenario was', 'scenarios were')} tried."
+    total = count_text(len(scenarios) + len(report.untried), "scenario")
     if report.interrupted_by:
-        return f" {len(cells)} of their {total} were tried."
-    return f" The budget had time for {len(cells)} of their {total}.{_parts_text(report)}"
+        return f" {len(scenarios)} of their {total} were tried."
+    return f" The budget had time for {len(scenarios)} of their {total}.{_parts_text(report)}"
 
 
 def _parts_text(report: DrillReport) -> str:
     whose = {"application": "that reach the service's code", "library": "that its client absorbs"}
     shares = [
         f"{each.troubles_tried} of the {count_text(each.troubles, 'trouble')} {whose[each.name]} "
-        f"({each.cells_tried} of {count_text(each.cells, 'cell')})"
+        f"({each.scenarios_tried} of {count_text(each.scenarios, 'scenario')})"
         for each in report.parts
-        if each.cells
+        if each.scenarios
     ]
     return f" It tried {', and '.join(shares)}." if shares and report.order is not None else ""

@@ -42,7 +42,7 @@ def report_of(program):
     return drill_program(program, budget=0, patience=PATIENCE_S)
 
 
-def of_program(program, cell, rule):
+def of_program(program, scenario, rule):
     report = report_of(program)
     drills = [
         each.name
@@ -50,7 +50,7 @@ def of_program(program, cell, rule):
         for found in each.findings
         if found.level != "note" and found.rule == rule
     ]
-    return row(f"{program} ({cell})", report.has_failed, drills)
+    return row(f"{program} ({scenario})", report.has_failed, drills)
 
 
 def rows(names):

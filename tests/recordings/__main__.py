@@ -13,7 +13,7 @@ import pytest
 from kbroker.drills.judge.compare.expected_results import ExpectedResults
 from kbroker.drills.judge.compare.ledger import Ledger
 from kbroker.drills.options import Options
-from kbroker.drills.search import calm_run, cell_runner, drilled
+from kbroker.drills.search import calm_run, drilled, scenario_runner
 from kbroker.drills.search.confirmer import Confirmer
 from kbroker.testing import drill
 
@@ -75,7 +75,7 @@ def record(arguments):
         spy(calm_run, "failed_round", note_calm)
         spy(calm_run, "judge_calm", note_calm)
         spy(ExpectedResults, "learn", lambda _, page: learned.append(page))
-        spy(cell_runner, "judge_start", note_start)
+        spy(scenario_runner, "judge_start", note_start)
         patch.setattr(Confirmer, "time_s", lambda *_: 0.0)
         patch.setattr(drilled, "try_without_trouble", no_further_rounds)
         drill(**arguments)

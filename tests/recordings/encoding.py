@@ -20,7 +20,7 @@ MODULES = (
     *("drills.seed.ids", "drills.seed.inputs", "drills.judge.inputs", "drills.judge.topology"),
     *("drills.judge.compare.ledger", "drills.judge.compare.outputs"),
     *(f"drills.events.{each}" for each in ("log", "observations", "summary", "survivors", "trace")),
-    *(f"drills.troubles.{each}" for each in ("cells", "events", "moments", "profile")),
+    *(f"drills.troubles.{each}" for each in ("scenarios", "events", "moments", "profile")),
 )
 _STORED_AS = {"Observations": "Played", "observed": "played"}
 _READ_AS = {stored: name for name, stored in _STORED_AS.items()}

@@ -89,16 +89,16 @@ def seeded(folder, lines):
 def recipe(prepared):
     """Turn a generator of arguments into a function that makes a row of the table.
 
-    A row has the generator's subject, the cells with spaces between them, and further arguments
-    of `drill`. The cells are run in that order.
+    A row has the generator's subject, the scenarios with spaces between them, and further arguments
+    of `drill`. The scenarios are run in that order.
     """
 
     @contextmanager
-    def enter(subject, cells, options, folder):
+    def enter(subject, scenarios, options, folder):
         with contextmanager(prepared)(folder, subject, **options) as arguments:
-            yield {"only": cells.split(), "jobs": 1, "patience": PATIENCE_S} | arguments
+            yield {"only": scenarios.split(), "jobs": 1, "patience": PATIENCE_S} | arguments
 
-    return lambda subject, cells, **options: partial(enter, subject, cells, options)
+    return lambda subject, scenarios, **options: partial(enter, subject, scenarios, options)
 
 
 @recipe

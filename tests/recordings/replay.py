@@ -57,11 +57,14 @@ class Replay(NamedTuple):
         final = FinalVerdicts()
         for each in self.verdicts:
             final.add(
-                each.observed.cell, each.observed.earlier, each, each.observed.transcript.seconds
+                each.observed.scenario,
+                each.observed.earlier,
+                each,
+                each.observed.transcript.seconds,
             )
         drills = [
-            drill_result(options, reference, Planned(drill_of(cell)), final, self.calm.findings)
-            for cell in final
+            drill_result(options, reference, Planned(drill_of(scenario)), final, self.calm.findings)
+            for scenario in final
         ]
         report = replace(
             report,

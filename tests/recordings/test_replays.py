@@ -21,8 +21,8 @@ REPEATS = "note repeated: allowed-repeat"  # which at-least-once delivery allows
 SET_ASIDE = "note set-aside: gives-up"
 NOT_IDEMPOTENT = "note risky-setting"  # of the producer that writes to the topic `retries`
 
-# All findings of each cell of each recording, as "LEVEL HARM[ in SERVICE][: ID]". The calm run has
-# none unless it is listed. An error is one that the search would go on to confirm. An id that
+# All findings of each scenario of each recording, as "LEVEL HARM[ in SERVICE][: ID]". The calm run
+# has none unless it is listed. An error is one that the search would go on to confirm. An id that
 # begins with "harm-after" means that the judge cannot name the mistake.
 VERDICTS = {
     # The examples
@@ -263,8 +263,8 @@ def described(verdict):
 
 def verdicts_of(name, **options):
     replayed = replay(load(name).with_options(**options))
-    rounds = [(str(each.observed.cell), described(each)) for each in replayed.verdicts]
-    assert len(dict(rounds)) == len(rounds), "a cell was played twice, so record it again"
+    rounds = [(str(each.observed.scenario), described(each)) for each in replayed.verdicts]
+    assert len(dict(rounds)) == len(rounds), "a scenario was played twice, so record it again"
     return {"calm": described(replayed.calm), **dict(rounds)}
 
 
@@ -283,7 +283,7 @@ def test_a_new_recording_keeps_the_stored_names_of_renamed_classes_and_fields():
 
 
 @pytest.mark.parametrize("name", VERDICTS)
-def test_each_cell_of_a_recording_gets_the_expected_verdict(name):
+def test_each_scenario_of_a_recording_gets_the_expected_verdict(name):
     assert verdicts_of(name) == {"calm": []} | VERDICTS[name]
 
 
@@ -307,42 +307,42 @@ def test_a_repeat_after_a_crash_is_an_error_only_if_exactly_once_is_expected():
     allowed = drill_in(report_of("billing-crashes"), CRASH)
     assert (allowed.outcome, allowed.reason) == ("ok", "1 duplicate, as at-least-once allows")
     strict = verdicts_of("billing-crashes", expect="exactly-once")
-    assert {cell: found for cell, found in strict.items() if found} == {
+    assert {scenario: found for scenario, found in strict.items() if found} == {
         CRASH: ["error repeated: redelivery:output"],
         "write+sigkill": ["error repeated: redelivery:output"],
     }
 
 
 @pytest.mark.parametrize(
-    ("name", "cell", "verdict"),
+    ("name", "scenario", "verdict"),
     [
         ("handler-not-idempotent", CRASH, REPEATS),
         ("no-commit", "idle+sigterm", "warning repeated: rereads-without-commits"),
     ],
 )
-def test_under_at_least_once_a_repeat_is_a_note_or_if_avoidable_a_warning(name, cell, verdict):
-    assert verdicts_of(name, expect="at-least-once")[cell] == [verdict]
+def test_under_at_least_once_a_repeat_is_a_note_or_if_avoidable_a_warning(name, scenario, verdict):
+    assert verdicts_of(name, expect="at-least-once")[scenario] == [verdict]
 
 
 @pytest.mark.parametrize(
-    ("name", "cell", "rule"),
+    ("name", "scenario", "rule"),
     [
         ("two-epochs", "write+split", "stored-twice"),
         ("exits-at-bad-record", "idle+tombstone", "stuck"),
         ("share-group-releases", "write+rejection", "lost"),
     ],
 )
-def test_a_warning_fails_its_drill_only_with_fail_on_warning(name, cell, rule):
-    assert drill_in(report_of(name, fail_on="error"), cell).outcome == "warning"
-    strict = drill_in(report_of(name, fail_on="warning"), cell)
+def test_a_warning_fails_its_drill_only_with_fail_on_warning(name, scenario, rule):
+    assert drill_in(report_of(name, fail_on="error"), scenario).outcome == "warning"
+    strict = drill_in(report_of(name, fail_on="warning"), scenario)
     errors = [each.rule for each in strict.findings if each.level == "error"]
     assert (strict.outcome, errors) == ("failed", [rule])
 
 
-def test_the_printed_lines_of_a_failure_accept_it_in_another_cell_too():
+def test_the_printed_lines_of_a_failure_accept_it_in_another_scenario_too():
     lines = drill_in(report_of("failed-insert"), "db.2+reset").to_accept
     tables = tomllib.loads(lines.replace(REASON, "known"))["accept"]
-    assert [each["cells"] for each in tables] == [["db.2+reset"]]
+    assert [each["scenarios"] for each in tables] == [["db.2+reset"]]
 
     report = report_of("failed-insert", accepted=read_accepted(tables, ["db"]))
 
@@ -363,7 +363,7 @@ def test_the_entry_for_a_librarys_stall_does_not_accept_the_services_own_hang():
     entries = entries_in(drill_in(report_of(name), stall).to_accept)
     report = report_of(name, accepted=entries)
     assert drill_in(report, stall).outcome == "accepted"
-    assert [each.cells for each in report.bugs] == [["commit+eviction"]]
+    assert [each.scenarios for each in report.bugs] == [["commit+eviction"]]
     # This service stays in its group, so its symptom is that of the library's stall.
     other = report_of("consumer-task-dies", accepted=entries)
     assert drill_in(other, "commit+eviction").outcome == "failed"
@@ -380,22 +380,24 @@ def test_an_outbox_that_drops_a_rejected_row_is_told_to_keep_it_and_not_to_skip_
 def test_records_that_were_not_seen_to_reach_a_service_are_one_bug_of_no_service():
     (bug,) = report_of("call-without-link").bugs
     (entry,) = entries_in(bug.to_accept)
-    assert (bug.cells, entry.service) == (["stock:write+sigkill", "stock:write+sigterm"], "")
+    assert (bug.scenarios, entry.service) == (["stock:write+sigkill", "stock:write+sigterm"], "")
     assert not report_of("call-without-link", accepted=[entry]).has_failed
 
 
 @pytest.mark.parametrize(("service", "outcome"), [("stock", "accepted"), ("orders", "failed")])
 def test_an_entry_from_when_such_a_loss_was_blamed_on_a_service_still_holds(service, outcome):
-    cell = "stock:write+sigkill"
-    old = Accepted(reason="r", harm="lost", service=service, id="harm-after:sigkill", cells=[cell])
-    assert drill_in(report_of("call-without-link", accepted=[old]), cell).outcome == outcome
+    scenario = "stock:write+sigkill"
+    old = Accepted(
+        reason="r", harm="lost", service=service, id="harm-after:sigkill", cells=[scenario]
+    )
+    assert drill_in(report_of("call-without-link", accepted=[old]), scenario).outcome == outcome
 
 
 def test_a_failed_call_is_one_bug_with_or_without_a_stop_and_its_former_entry_still_holds():
     assert len(report_of("failed-insert").bugs) == 1
-    cell = "db.2+reset+sigterm"
-    old = Accepted(reason="r", harm="lost", id="commit-unfinished-at-stop", cells=[cell])
-    assert drill_in(report_of("failed-insert", accepted=[old]), cell).outcome == "accepted"
+    scenario = "db.2+reset+sigterm"
+    old = Accepted(reason="r", harm="lost", id="commit-unfinished-at-stop", cells=[scenario])
+    assert drill_in(report_of("failed-insert", accepted=[old]), scenario).outcome == "accepted"
 
 
 def test_evictions_in_a_backlog_come_first_and_blame_no_bad_record_even_without_the_checker():
@@ -449,7 +451,7 @@ def test_a_service_that_waits_for_a_quiet_topic_is_told_which_one():
 def test_the_story_and_the_timeline_of_a_system_follow_a_record_through_its_services():
     (bug,) = report_of("example-system").bugs
     found = bug.example.findings[0]
-    assert (bug.harm, bug.cells) == ("repeated", [f"orders:{CRASH}"])
+    assert (bug.harm, bug.scenarios) == ("repeated", [f"orders:{CRASH}"])
     assert (found.service, found.sources) == ("payments", ["payments:results"])
     assert {each.text.partition(": ")[0] for each in found.story if each.is_trouble} == {"orders"}
     assert {"orders", "payments"} <= {each.text.partition(": ")[0] for each in found.story}

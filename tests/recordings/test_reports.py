@@ -22,7 +22,7 @@ def test_the_summary_of_each_recording_agrees_with_the_exit_status(name):
 def test_a_failed_calm_run_has_a_line_for_each_promise_of_the_options():
     report = report_of("calm-key-missing", expect="exactly-once")
     assert report.promised == ["at-least-once", "exactly-once", "ordered"]
-    assert "  exactly-once   not checked: no failure scenario was tried\n" in brief(report)
+    assert "  exactly-once   not checked: no scenario was tried\n" in brief(report)
     assert "  ordered        BROKEN by 1 bug: reordered records\n" in brief(report)
 
 

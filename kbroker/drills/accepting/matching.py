@@ -2,9 +2,9 @@
 
 An entry of `[[accept]]` covers a finding if the harm, the service and the topics fit, and it names
 the finding's bug: by an id or, in older files, by a cause or a symptom. Such an entry holds in any
-cell. An entry that names no bug holds only in its own cells, also with further troubles or larger
-sizes. If an entry or its cell leaves out the service or the aim, any service or aim fits. The key
-`also` has further ids, and rules of the checker, that the same bug has shown.
+scenario. An entry that names no bug holds only in its own scenarios, also with further troubles or
+larger sizes. If an entry or its scenario leaves out the service or the aim, any service or aim
+fits. The key `also` has further ids, and rules of the checker, that the same bug has shown.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Final, TypeVar
 from kbroker.drills.bug_keys import own_symptom, symptom_of
 from kbroker.drills.report_types import Accepted, Diagnosis
 from kbroker.drills.troubles.moments import RESERVED_NAMES
-from kbroker.drills.troubles.names import parse_cell
+from kbroker.drills.troubles.names import parse_scenario
 from kbroker.drills.wording import OWN_HARMS
 
 from .old_sentences import former_text
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 
     from kbroker.drills.events.observations import Observations
     from kbroker.drills.report_types import DrillFinding
-    from kbroker.drills.troubles.cells import Cell
+    from kbroker.drills.troubles.scenarios import Scenario
 
 
 T = TypeVar("T")
@@ -83,18 +83,18 @@ def entries_for(
     entries: Sequence[Accepted],
     observed: Observations,
     finding: DrillFinding,
-    history: Sequence[Cell] = (),
+    history: Sequence[Scenario] = (),
 ) -> list[Accepted]:
     """Return the new entries that would accept a finding, or none if its harm cannot be accepted.
 
-    `history` has the cells that must run in order for the failure to show. Beside its id, each
+    `history` has the scenarios that must run in order for the failure to show. Beside its id, each
     entry has the cause or symptom by which an older entry would name the same bug.
     """
     if finding.rule not in HARMS:
         return []
 
     def entry_for(diagnosis: Diagnosis) -> Accepted:
-        # The last cell of a history only reveals earlier damage, so its trouble is no symptom.
+        # The last scenario of a history only reveals earlier damage, so its trouble is no symptom.
         name = own_symptom if history and not diagnosis.cause else symptom_of
         symptom = name(observed, finding)
         return Accepted(
@@ -105,7 +105,7 @@ def entries_for(
             cause=diagnosis.cause,
             symptom="" if diagnosis.cause else former_text(symptom),
             where=places_of(finding),
-            cells=[",".join(map(str, history or [observed.cell]))],
+            cells=[",".join(map(str, history or [observed.scenario]))],
         )
 
     diagnoses = _diagnoses_of(finding)
@@ -114,54 +114,60 @@ def entries_for(
 
 
 def is_named(entry: Accepted) -> bool:
-    """Return True if an entry names a bug, and so holds in any cell. A checker's rule names one."""
+    """Return True if an entry names a bug, and so holds in any scenario. A checker's rule names
+    one.
+    """
     return bool(entry.id or entry.cause or entry.symptom) or entry.harm not in OWN_HARMS
 
 
 def is_round_of(name: str, observed: Observations) -> bool:
-    """Return True if a round has run the named cell.
+    """Return True if a round has run the named scenario.
 
     If the name is a history, such as "db.1+down,db.2+reset", the round must have run its last
-    cell, and earlier rounds the others.
+    scenario, and earlier rounds the others.
     """
     *before, last = name.split(",")
-    return stands_for(last, observed.cell) and _has_run(before, observed.earlier)
+    return stands_for(last, observed.scenario) and _has_run(before, observed.earlier)
 
 
-def spoils(entries: Sequence[Accepted], earlier: Sequence[Cell], cell: Cell) -> bool:
-    """Return True if the service needs a fresh start before it runs `cell`.
+def spoils(entries: Sequence[Accepted], earlier: Sequence[Scenario], scenario: Scenario) -> bool:
+    """Return True if the service needs a fresh start before it runs `scenario`.
 
-    An entry can list cells that fail only in sequence. Once the first of them are among the
-    `earlier` cells, the service is known to be damaged, and only the last of them may follow.
+    An entry can list scenarios that fail only in sequence. Once the first of them are among the
+    `earlier` scenarios, the service is known to be damaged, and only the last of them may follow.
     """
-    histories = [name.split(",") for each in entries for name in each.cells if "," in name]
+    histories = [name.split(",") for each in entries for name in each.scenarios if "," in name]
     lasts = {last for *before, last in histories if _has_run(before, earlier)}
-    return bool(lasts) and not any(stands_for(each, cell) for each in lasts)
+    return bool(lasts) and not any(stands_for(each, scenario) for each in lasts)
 
 
-def stands_for(name: str, cell: Cell) -> bool:
-    """Return True if a name matches a cell. A name without a service or an aim matches any."""
+def stands_for(name: str, scenario: Scenario) -> bool:
+    """Return True if a name matches a scenario. A name without a service or an aim matches any."""
     named = _parsed(name)
-    return named is not None and named.stands_for(cell)
+    return named is not None and named.stands_for(scenario)
 
 
-def has_cell_of(entry: Accepted, other: Accepted) -> bool:
-    """Return True if any cell or history of `entry` matches one of `other`."""
+def has_scenario_of(entry: Accepted, other: Accepted) -> bool:
+    """Return True if any scenario or history of `entry` matches one of `other`."""
 
     def is_meant(names: Sequence[str], others: Sequence[str]) -> bool:
         pairs = zip(names, map(_parsed, others), strict=True)
         return len(names) == len(others) and all(c and stands_for(name, c) for name, c in pairs)
 
-    return any(is_meant(a.split(","), b.split(",")) for a in entry.cells for b in other.cells)
+    return any(
+        is_meant(a.split(","), b.split(",")) for a in entry.scenarios for b in other.scenarios
+    )
 
 
-@lru_cache(maxsize=1024)  # each name is compared with the cell of every round
-def _parsed(name: str) -> Cell | None:
-    """Parse a cell's name that has already been validated, taking any unknown word for a link."""
-    return parse_cell(name, set(re.findall(r"\w+", name)) - RESERVED_NAMES)
+@lru_cache(maxsize=1024)  # each name is compared with the scenario of every round
+def _parsed(name: str) -> Scenario | None:
+    """Parse a scenario's name that has already been validated, taking any unknown word for a
+    link.
+    """
+    return parse_scenario(name, set(re.findall(r"\w+", name)) - RESERVED_NAMES)
 
 
-def _has_run(names: Sequence[str], earlier: Sequence[Cell]) -> bool:
+def _has_run(names: Sequence[str], earlier: Sequence[Scenario]) -> bool:
     rest = iter(earlier)
     return all(any(stands_for(name, each) for each in rest) for name in names)  # in this order
 
@@ -195,7 +201,7 @@ def _covering(
 def _is_of_bug(
     entry: Accepted, observed: Observations, finding: DrillFinding, diagnosis: Diagnosis
 ) -> bool:
-    """Return True if an entry names this diagnosis or its symptom, or else the round's cell."""
+    """Return True if an entry names this diagnosis or its symptom, or else the round's scenario."""
     if entry.harm != finding.rule:
         return finding.rule in entry.also  # a rule of the checker
     if entry.id:
@@ -218,19 +224,21 @@ def _symptoms(observed: Observations, finding: DrillFinding) -> Iterator[str]:
     If one trouble alone does a harm, the same harm with a further trouble is no new bug.
     """
     yield symptom_of(observed, finding)
-    troubles = observed.cell.troubles
+    troubles = observed.scenario.troubles
     for part in (each for size in range(1, len(troubles)) for each in combinations(troubles, size)):
-        yield symptom_of(replace(observed, cell=replace(observed.cell, troubles=part)), finding)
+        yield symptom_of(
+            replace(observed, scenario=replace(observed.scenario, troubles=part)), finding
+        )
 
 
 def _has_trouble(entry: Accepted, observed: Observations) -> bool:
-    """Return True if a round has had the troubles of one of an entry's cells or histories."""
+    """Return True if a round has had the troubles of one of an entry's scenarios or histories."""
     # A history counts even if its last trouble did not happen, since the service may be broken.
-    if any("," in each and is_round_of(each, observed) for each in entry.cells):
+    if any("," in each and is_round_of(each, observed) for each in entry.scenarios):
         return True
-    named = (_parsed(each) for each in entry.cells if "," not in each)
+    named = (_parsed(each) for each in entry.scenarios if "," not in each)
     return observed.unreached is None and any(
-        each and observed.cell.includes(each) for each in named
+        each and observed.scenario.includes(each) for each in named
     )
 
 

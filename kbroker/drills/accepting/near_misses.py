@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from kbroker.drills.wording import names_text
 
-from .matching import has_cell_of, is_named
+from .matching import has_scenario_of, is_named
 from .old_sentences import former_text
 
 if TYPE_CHECKING:
@@ -24,26 +24,28 @@ def near_misses(entries: Sequence[Accepted], needed: Accepted) -> Iterator[str]:
 
 def _difference(entry: Accepted, needed: Accepted) -> str:
     """Say how an entry differs from the needed one. Return "" if it is about another failure."""
-    is_in_cell = has_cell_of(entry, needed)
+    is_in_scenario = has_scenario_of(entry, needed)
     is_same = (entry.cause, entry.symptom) == (needed.cause, needed.symptom)
     if entry.id:
         is_same = entry.id == needed.id or former_text(entry.id) in (needed.cause, needed.symptom)
     if entry.harm != needed.harm:
-        is_meant = is_same and is_in_cell and bool(needed.id)
+        is_meant = is_same and is_in_scenario and bool(needed.id)
         return f"its harm is {entry.harm}, and this one is {needed.harm}" if is_meant else ""
     if entry.service not in ("", needed.service):
         blamed = (
             f"this failure is in {needed.service}" if needed.service else "this failure has none"
         )
-        is_meant = is_in_cell or (is_same and is_named(entry))
+        is_meant = is_in_scenario or (is_same and is_named(entry))
         return f"its service is {entry.service}, and {blamed}" if is_meant else ""
     if not is_same and (is_named(entry) or needed.cause):
         right = f"the id {needed.id}" if needed.id else "no id"
-        return f"it has this harm and cell, but this failure has {right}" if is_in_cell else ""
+        return (
+            f"it has this harm and scenario, but this failure has {right}" if is_in_scenario else ""
+        )
     if missing := [each for each in needed.where if entry.where and each not in entry.where]:
         return f"its where lacks {names_text(missing)}"
     if is_named(entry):
         return ""
-    if is_in_cell:
+    if is_in_scenario:
         return "without an id, it covers only rounds whose trouble has happened"
-    return f"without an id, it covers only {names_text(entry.cells)}"
+    return f"without an id, it covers only {names_text(entry.scenarios)}"

@@ -1,8 +1,9 @@
 """Decides whether an accepted failure has been fixed. It does no I/O.
 
-One round without the harm proves little, because a race passes now and then. So the first cell of
-an entry must pass several times, and the more often the rarer the failure was when it was accepted.
-If the cell's name matches several services or aims, each one that was run must pass that often.
+One round without the harm proves little, because a race passes now and then. So the first scenario
+of an entry must pass several times, and the more often the rarer the failure was when it was
+accepted. If the scenario's name matches several services or aims, each one that was run must pass
+that often.
 """
 
 from __future__ import annotations
@@ -10,7 +11,7 @@ from __future__ import annotations
 from dataclasses import asdict
 from typing import TYPE_CHECKING, Final
 
-from kbroker.drills.plan.fixed import kept_cells
+from kbroker.drills.plan.fixed import kept_scenarios
 from kbroker.drills.plan.ranking import is_long_wait
 from kbroker.drills.report_types import AcceptedResult
 from kbroker.drills.wording import COMMAND_FAILED
@@ -24,7 +25,7 @@ if TYPE_CHECKING:
     from kbroker.drills.options import Options
     from kbroker.drills.report_types import Accepted
     from kbroker.drills.round_verdicts import FinalVerdicts, Verdict
-    from kbroker.drills.troubles.cells import Cell
+    from kbroker.drills.troubles.scenarios import Scenario
 
 LUCK_MAX: Final = 0.05  # the highest allowed chance of reporting an unfixed bug as fixed
 PASSES_MAX: Final = 5  # a failure that would need more passes is never reported as fixed
@@ -38,13 +39,16 @@ def state_of(number: int, entry: Accepted, verdicts: FinalVerdicts) -> AcceptedR
 
     `number` is the position of the entry in the options file, from 1.
     """
-    rounds = [(cell, each) for cell in verdicts for each in verdicts.on_rounds(cell)]
+    rounds = [(scenario, each) for scenario in verdicts for each in verdicts.on_rounds(scenario)]
     seen = [str(c) for c, each in rounds if any(number in f.accepted_by for f in each.findings)]
-    passes = {e: min(passes_by_cell(entry, e, verdicts).values(), default=0) for e in entry.cells}
-    # The same harm in one of the entry's cells may be this bug, even with another cause or topic.
+    passes = {
+        e: min(passes_by_scenario(entry, e, verdicts).values(), default=0) for e in entry.scenarios
+    }
+    # The same harm in one of the entry's scenarios may be this bug, even with another cause or
+    # topic.
     doubted = {name for name in passes if any(_has_harm(entry, name, v) for _, v in rounds)}
     passed = [name for name, count in passes.items() if count and name not in doubted]
-    first = passes[entry.cells[0]]
+    first = passes[entry.scenarios[0]]
     is_gone = len(passed) == len(passes) and is_evidence(entry, first)
     return AcceptedResult(
         **asdict(entry),
@@ -55,44 +59,49 @@ def state_of(number: int, entry: Accepted, verdicts: FinalVerdicts) -> AcceptedR
     )
 
 
-def cells_to_recheck(
+def scenarios_to_recheck(
     options: Options, number: int, verdicts: FinalVerdicts
-) -> Iterator[tuple[Cell, ...]]:
+) -> Iterator[tuple[Scenario, ...]]:
     """Yield further rounds for an accepted failure that has passed, but too seldom to be sure.
 
-    Each item is one cell, or the cells of a history in their order. The caller adds the verdict on
-    each round to `verdicts` before it takes the next item.
+    Each item is one scenario, or the scenarios of a history in their order. The caller adds the
+    verdict on each round to `verdicts` before it takes the next item.
     """
     entry = options.accepted[number - 1]
     # The search has run one round already, so this leaves one spare for a trouble that misses.
-    for _ in range(PASSES_MAX * len(passes_by_cell(entry, entry.cells[0], verdicts))):
+    for _ in range(PASSES_MAX * len(passes_by_scenario(entry, entry.scenarios[0], verdicts))):
         if not needs_more_rounds(state_of(number, entry, verdicts)):
             return
-        if any(map(is_long_wait, cells := _least_passed(entry, options, verdicts))):
+        if any(map(is_long_wait, scenarios := _least_passed(entry, options, verdicts))):
             return
-        yield cells
+        yield scenarios
 
 
-def _least_passed(entry: Accepted, options: Options, verdicts: FinalVerdicts) -> tuple[Cell, ...]:
-    """Return an entry's first cell or history, aimed at the service that has passed it least."""
+def _least_passed(
+    entry: Accepted, options: Options, verdicts: FinalVerdicts
+) -> tuple[Scenario, ...]:
+    """Return an entry's first scenario or history, aimed at the service that has passed it
+    least.
+    """
     services = [each.name for each in options.named_services]
-    *earlier, _ = kept_cells(entry.cells[0], options.link_names, services)
-    passes = passes_by_cell(entry, entry.cells[0], verdicts)
+    *earlier, _ = kept_scenarios(entry.scenarios[0], options.link_names, services)
+    passes = passes_by_scenario(entry, entry.scenarios[0], verdicts)
     last = min(passes, key=passes.__getitem__)
     observed = sorted(verdicts, key=lambda each: each.service != last.service)
     return (*(next(filter(each.stands_for, observed), each) for each in earlier), last)
 
 
-def passes_by_cell(entry: Accepted, name: str, verdicts: FinalVerdicts) -> dict[Cell, int]:
-    """Count how often one cell of an accepted failure has passed, for each service and aim.
+def passes_by_scenario(entry: Accepted, name: str, verdicts: FinalVerdicts) -> dict[Scenario, int]:
+    """Count how often one scenario of an accepted failure has passed, for each service and aim.
 
-    `name` is an item of the entry's `cells`. For a history, the rounds of its last cell count.
+    `name` is an item of the entry's `scenarios`. For a history, the rounds of its last scenario
+    count.
     """
     last = name.rpartition(",")[2]
-    passes: dict[Cell, int] = {}
-    for each in (each for cell in verdicts for each in verdicts.on_rounds(cell)):
-        if stands_for(last, cell := each.observed.cell):
-            passes[cell] = passes.get(cell, 0) + _has_passed(entry, name, each)
+    passes: dict[Scenario, int] = {}
+    for each in (each for scenario in verdicts for each in verdicts.on_rounds(scenario)):
+        if stands_for(last, scenario := each.observed.scenario):
+            passes[scenario] = passes.get(scenario, 0) + _has_passed(entry, name, each)
     return passes
 
 
@@ -107,12 +116,12 @@ def is_evidence(entry: Accepted, passes: int) -> bool:
 
 def needs_more_rounds(result: AcceptedResult) -> bool:
     """Return True if an accepted failure seems fixed, and a few more passes would prove that."""
-    has_passed = set(result.passed_in) == set(result.cells)
+    has_passed = set(result.passed_in) == set(result.scenarios)
     return result.state == "not checked" and has_passed and is_evidence(result, PASSES_MAX)
 
 
 def _has_passed(entry: Accepted, name: str, verdict: Verdict) -> bool:
-    """Return True if a round has run the named cell properly, without the accepted harm."""
+    """Return True if a round has run the named scenario properly, without the accepted harm."""
     observed = verdict.observed
     is_proved = observed.unreached is None and not observed.is_void and not verdict.errors
     is_clean = _harms(verdict).isdisjoint((entry.harm, *_MASKING))

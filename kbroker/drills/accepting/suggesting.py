@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 _WITHOUT_RESULTS: Final = (
     "A failure of --results cannot be accepted, since it would hide every harm. Fix that command, "
-    "or leave out the cell with --skip {}."
+    "or leave out the scenario with --skip {}."
 )
 _OF_CALM: Final = (
     "A failure of the calm run cannot be accepted, since the drills are compared with that run."
@@ -32,7 +32,7 @@ _OF_CALM: Final = (
 class Error(NamedTuple):
     """An error for which an entry may be proposed."""
 
-    verdict: Verdict  # the final verdict on its cell
+    verdict: Verdict  # the final verdict on its scenario
     observed: Observations  # the round that had the error
     finding: DrillFinding
     frequency: str = ""
@@ -49,7 +49,9 @@ def with_advice(calm: DrillResult) -> DrillResult:
 
 
 def confirmed_error(verdict: Verdict, finding: DrillFinding) -> Error:
-    """Wrap a finding as an Error whose frequency says how many reruns of its cell had its harm."""
+    """Wrap a finding as an Error whose frequency says how many reruns of its scenario had its
+    harm.
+    """
     if not verdict.failures or all(each.rule != finding.rule for each in verdict.errors):
         return Error(verdict, verdict.observed, finding)
     repeats = verdict.other_rounds[: verdict.failures - 1]
@@ -59,7 +61,9 @@ def confirmed_error(verdict: Verdict, finding: DrillFinding) -> Error:
 
 
 def unconfirmed_errors(verdict: Verdict) -> Iterator[Error]:
-    """Yield the errors of a cell's rounds that this run has not confirmed, but the next one may."""
+    """Yield the errors of a scenario's rounds that this run has not confirmed, but the next one
+    may.
+    """
     for each in verdict.suspected:
         yield Error(verdict, verdict.observed, each)
     for other in verdict.other_rounds:
@@ -70,13 +74,13 @@ def unconfirmed_errors(verdict: Verdict) -> Iterator[Error]:
 def entries_to_accept(known: Sequence[Accepted], errors: Sequence[Error]) -> list[Accepted]:
     """Return the entries that must be added to the `known` ones to accept all these errors."""
     entries: list[Accepted] = []
-    in_order = sorted(errors, key=lambda e: (not e.frequency, len(e.observed.cell.troubles)))
+    in_order = sorted(errors, key=lambda e: (not e.frequency, len(e.observed.scenario.troubles)))
     for verdict, observed, finding, frequency in in_order:
-        # The verdict on a history carries the round of its first cell. Since the error came in a
-        # later round, the first cell cannot show whether an entry covers it.
-        is_of_other_cell = verdict.history and observed is verdict.observed
+        # The verdict on a history carries the round of its first scenario. Since the error came in
+        # a later round, the first scenario cannot show whether an entry covers it.
+        is_of_other_scenario = verdict.history and observed is verdict.observed
         so_far = [*known, *entries]
-        if is_of_other_cell or not entries_covering(so_far, observed, finding):
+        if is_of_other_scenario or not entries_covering(so_far, observed, finding):
             new = entries_for(so_far, observed, finding, verdict.history)
             entries += [replace(each, frequency=frequency) for each in new]
     return merged(entries)
@@ -94,29 +98,32 @@ def remarks_on(
     harms the entries in `doubts` are for, which this run has seen but not confirmed.
     """
     for each in [each for each in errors if each.finding.rule not in HARMS][:1]:
-        yield _WITHOUT_RESULTS.format(each.observed.cell)
+        yield _WITHOUT_RESULTS.format(each.observed.scenario)
     for entry in entries:
         yield from near_misses(options.accepted, entry)
     for entry in doubts:
         if all(each.harm != entry.harm for each in entries):
-            yield f"A round of {entry.cells[0]} also showed {entry.harm}, which a run may confirm."
+            yield (
+                f"A round of {entry.scenarios[0]} also showed {entry.harm}, which a run may "
+                "confirm."
+            )
 
 
 def merged(entries: Iterable[Accepted]) -> list[Accepted]:
     """Merge the proposed entries into one for each bug, with the topics of them all.
 
-    An entry that names its bug holds in any cell, so it lists only the first.
+    An entry that names its bug holds in any scenario, so it lists only the first.
     """
     found: dict[tuple[str, ...], Accepted] = {}
     for each in entries:
         first = found.setdefault(key := (each.harm, each.service, each.id), each)
-        cells = first.cells if is_named(each) else _union(first.cells, each.cells)
-        found[key] = replace(first, cells=cells, where=_union(first.where, each.where))
+        scenarios = first.scenarios if is_named(each) else _union(first.scenarios, each.scenarios)
+        found[key] = replace(first, cells=scenarios, where=_union(first.where, each.where))
     return list(found.values())
 
 
 def joined(entries: Iterable[Accepted]) -> list[Accepted]:
-    """Join the entries for one bug into one for each harm. The first gives the id and the cell.
+    """Join the entries for one bug into one for each harm. The first gives the id and the scenario.
 
     The records that one mistake harms can have different ids, and the checker may see it too.
     """

@@ -15,9 +15,10 @@ from typing import TYPE_CHECKING, Final, TypeVar
 from kbroker.common.text import suggestion
 from kbroker.config.parsers.allowances import RULE_NAMES
 from kbroker.drills.catalogue import drill_named
+from kbroker.drills.old_words import with_new_keys
 from kbroker.drills.report_types import Accepted
-from kbroker.drills.troubles.cells import why_illegal
-from kbroker.drills.troubles.names import parse_cell, why_misspelled, why_unknown_service
+from kbroker.drills.troubles.names import parse_scenario, why_misspelled, why_unknown_service
+from kbroker.drills.troubles.scenarios import why_illegal
 from kbroker.drills.wording import OWN_HARMS
 from kbroker.harness.control.errors import InvalidArgument, unknown
 
@@ -41,10 +42,10 @@ _ACCEPT_KEYS: Final = (
     "cause",
     "symptom",
     "where",
-    "cells",
+    "scenarios",
     "frequency",
 )
-_KEEP_KEYS: Final = ("cells", "reason")
+_KEEP_KEYS: Final = ("scenarios", "reason")
 _FREQUENCY: Final = re.compile(r"([1-9][0-9]{0,5}) of ([1-9][0-9]{0,5})")
 
 
@@ -86,7 +87,7 @@ def read_accepted(
             cause=names.get("cause", ""),
             symptom=names.get("symptom", ""),
             where=_texts(table, "where") if "where" in table else [],
-            cells=_cells(table, links, services),
+            cells=_scenarios(table, links, services),
             frequency=frequency,
         )
 
@@ -100,8 +101,8 @@ def counts_in(frequency: str) -> tuple[int, int] | None:
 
 
 def read_kept(tables: object, links: Collection[str], services: Collection[str] = ()) -> list[str]:
-    """Return the cells of the `[[keep]]` tables. Raises InvalidArgument if one is not valid."""
-    found = _read_each("keep", tables, _KEEP_KEYS, lambda table: _cells(table, links, services))
+    """Return the scenarios of the `[[keep]]` tables. Raises InvalidArgument if one is not valid."""
+    found = _read_each("keep", tables, _KEEP_KEYS, lambda table: _scenarios(table, links, services))
     return list(dict.fromkeys(name for each in found for name in each))
 
 
@@ -119,8 +120,8 @@ def tables_in(text: str) -> list[str]:
 
 
 def keep_text(name: str) -> str:
-    """Return the table that keeps a cell or a history, to be appended to an options file."""
-    return _table_text("keep", {"cells": [name]})
+    """Return the table that keeps a scenario or a history, to be appended to an options file."""
+    return _table_text("keep", {"scenarios": [name]})
 
 
 def _table_text(name: str, values: Mapping[str, object]) -> str:
@@ -136,8 +137,9 @@ def _read_each(
     if not isinstance(tables, list | tuple) or not all(isinstance(e, Mapping) for e in tables):
         raise InvalidArgument(f"{name} must be a list of tables with the keys {', '.join(keys)}.")
     found = []
-    for number, table in enumerate(tables, 1):
+    for number, given in enumerate(tables, 1):
         try:
+            table = with_new_keys(given)
             for key in (str(each) for each in table if each not in keys):
                 raise InvalidArgument(f"Unknown key {key[:200]!r}.{suggestion(key, keys)}")
             found.append(read(table))
@@ -165,28 +167,31 @@ def _texts(table: Mapping[str, object], key: str) -> list[str]:
     return [str(each).strip() for each in values]
 
 
-def _cells(
+def _scenarios(
     table: Mapping[str, object], links: Collection[str], services: Collection[str]
 ) -> list[str]:
-    texts = _texts(table, "cells")
+    texts = _texts(table, "scenarios")
     return [
-        ",".join(_cell(name.strip(), links, services) for name in each.split(",")) for each in texts
+        ",".join(_scenario(name.strip(), links, services) for name in each.split(","))
+        for each in texts
     ]
 
 
-def _cell(name: str, links: Collection[str], services: Collection[str]) -> str:
-    """Return a cell's name as reports spell it. Raises InvalidArgument if it names no cell."""
+def _scenario(name: str, links: Collection[str], services: Collection[str]) -> str:
+    """Return a scenario's name as reports spell it. Raises InvalidArgument if it names no
+    scenario.
+    """
     if reason := why_unknown_service(name, services):
         raise InvalidArgument(reason)
     if drill := drill_named(name):
-        example = drill.cells[0].in_service(drill.service)
-        raise InvalidArgument(f"{name} is a drill. Name one of its cells, such as {example}.")
-    if (cell := parse_cell(name, links)) is None:
+        example = drill.scenarios[0].in_service(drill.service)
+        raise InvalidArgument(f"{name} is a drill. Name one of its scenarios, such as {example}.")
+    if (scenario := parse_scenario(name, links)) is None:
         raise InvalidArgument(
             why_misspelled(name, links)
-            or f"Unknown cell {name[:200]!r}. A cell is a moment and a trouble, such as "
+            or f"Unknown scenario {name[:200]!r}. A scenario is a moment and a trouble, such as "
             "commit+sigkill."
         )
-    if reason := why_illegal(cell):
-        raise InvalidArgument(f"The parts of the cell {name} do not go together: {reason}.")
-    return str(cell)
+    if reason := why_illegal(scenario):
+        raise InvalidArgument(f"The parts of the scenario {name} do not go together: {reason}.")
+    return str(scenario)

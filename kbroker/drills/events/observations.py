@@ -6,7 +6,7 @@ from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Final, Literal, NamedTuple, TypeAlias
 
 from kbroker.drills.options.services import UNNAMED
-from kbroker.drills.troubles.cells import Cell
+from kbroker.drills.troubles.scenarios import Scenario
 
 from .summary import RoundSummary
 
@@ -82,11 +82,11 @@ _ONLY_SERVICE: Final = ServiceRound()
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Observations:
-    """The observations of one finished round: its cell, how it ended, and what services did."""
+    """The observations of one finished round: its scenario, how it ended, and what services did."""
 
     number: int = 1  # within its start of the services
-    cell: Cell = field(default_factory=Cell)
-    earlier: Sequence[Cell] = ()  # the cells of the rounds before it on this start
+    scenario: Scenario = field(default_factory=Scenario)
+    earlier: Sequence[Scenario] = ()  # the scenarios of the rounds before it on this start
     services: Mapping[str, ServiceRound] = field(default_factory=lambda: {UNNAMED: _ONLY_SERVICE})
     target: str = UNNAMED  # the service that was hit, or the one that takes the input if all were
 
@@ -143,7 +143,7 @@ class Observations:
         The end "evictions" alone does not show that. A service also gets new members if it exits,
         or replaces its consumer, at a record that it cannot handle.
         """
-        if not self.cell.backlog_copies or self.end == "finished" or service.exit is not None:
+        if not self.scenario.backlog_copies or self.end == "finished" or service.exit is not None:
             return False
         is_seen = self.end == "evictions" and service.summary.evictions > 1
         return is_seen or any(each.rule == "eviction-loop" for each in service.findings)

@@ -22,7 +22,9 @@ def why_not_happened(observed: Observations) -> str | None:
             "a process of the service escaped the signal and kept fetching. If it runs in a "
             "container or as a daemon, pass a --signal-command"
         )
-    needed = ((trouble, proof) for trouble in observed.cell.troubles for proof in trouble.evidence)
+    needed = (
+        (trouble, proof) for trouble in observed.scenario.troubles for proof in trouble.evidence
+    )
     return next(
         (each[1].missing for each in needed if each not in observed.hit.summary.proved), None
     )

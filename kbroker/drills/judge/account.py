@@ -126,10 +126,12 @@ class Accountant:
         surplus = [*differences.repeated, *differences.additional, *differences.wrong]
         disordered = [*differences.scattered, *(each.late for each in differences.overtakings)]
         # At-least-once allows a total that is counted on, which looks like any other wrong value.
-        if observed.cell.bad_record is None and not observed.cell.aborts_input:
+        if observed.scenario.bad_record is None and not observed.scenario.aborts_input:
             note("at-least-once", differences.additional, OTHER_VALUES)
         note("at-least-once", [*differences.missing, *differences.wrong], HIDDEN)
-        note("exactly-once", surplus, HIDDEN if observed.cell.bad_record is None else BAD_RECORD)
+        note(
+            "exactly-once", surplus, HIDDEN if observed.scenario.bad_record is None else BAD_RECORD
+        )
         note("ordered", [*disordered, *self._last_values_among(differences.missing)], HIDDEN)
         for output, is_missing, reason in differences.exempt:
             note("at-least-once" if is_missing else "exactly-once", [output], reason)

@@ -78,7 +78,9 @@ def uncompared_in(observed: Observations, awkward: Sequence[Page]) -> list[str]:
     if not rejected or observed.end != "finished":
         return []
     share = f"{len(rejected)} of {count_text(len(sent), 'record')}"
-    return [f"The results of {observed.cell.bad_record}, since the service has rejected {share}."]
+    return [
+        f"The results of {observed.scenario.bad_record}, since the service has rejected {share}."
+    ]
 
 
 def garbled_without_trouble(calm: Page) -> list[DrillFinding]:

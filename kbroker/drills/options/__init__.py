@@ -206,8 +206,8 @@ class Options:
         "also the wait for a missing result (default: 15)",
     )
     encode_seed: Callable[[Seed], Seed] | None = None  # a service's seed is encoded for each copy
-    # Failures that run with the essential troubles. Each is a cell's name, or several with commas
-    # between them, which are run in that order on one start of the service.
+    # Failures that run with the essential troubles. Each is a scenario's name, or several with
+    # commas between them, which are run in that order on one start of the service.
     kept: Sequence[str] = ()
     accepted: Sequence[Accepted] = ()
     on_long_work: Callable[[str], None] = lambda _: None  # gets a sentence on what is going on
@@ -243,12 +243,14 @@ class Options:
 
     @property
     def is_sequence(self) -> bool:
-        """True if --only names only cells. They keep their order, so that a history is repeated."""
+        """True if --only names only scenarios. They keep their order, so that a history is
+        repeated.
+        """
         return bool(self.only) and not any(map(drill_named, self.only))
 
     @property
     def search_s(self) -> float:
-        """The time for the cells that are not essential.
+        """The time for the scenarios that are not essential.
 
         A sequence runs whole. So do drills that are chosen by name, unless it is given. A budget of
         0 does not stop them, since the command that repeats a failure may read that from a file.

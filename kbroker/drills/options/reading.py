@@ -61,7 +61,9 @@ def read_options(given: Mapping[str, Any], **others: Any) -> Options:
 
 
 def names_in(given: Mapping[str, Any]) -> tuple[list[str], list[str]]:
-    """Return the names of the links and of the services, which cells may have. Raises UserError."""
+    """Return the names of the links and of the services, which scenarios may have. Raises
+    UserError.
+    """
     tables = _by_service(given["services"])
     links = [*given["link"], *(e for table in tables.values() for e in table.get("link", ()))]
     return list(dict.fromkeys(each.partition("=")[0] for each in links)), list(tables)

@@ -10,7 +10,7 @@ if TYPE_CHECKING:
 
     from .templates import FileTemplate
 
-# The name of the only service of options without [services]. Reports and cells then name none.
+# The name of the only service of options without [services]. Reports and scenarios then name none.
 UNNAMED: Final = ""
 Expectation: TypeAlias = Literal["at-least-once", "exactly-once"]
 # A server's address, or the name of the service whose {port} is meant.

@@ -26,7 +26,7 @@ _LINK_NAME: Final = re.compile(r"[a-z][a-z0-9_]*")
 
 
 class Shard(NamedTuple):
-    """One of the parts into which the jobs of a CI matrix divide the cells."""
+    """One of the parts into which the jobs of a CI matrix divide the scenarios."""
 
     number: int  # from 1
     total: int

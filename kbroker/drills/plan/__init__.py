@@ -1,1 +1,1 @@
-"""Decides which cells to try, and in which order. It does no I/O."""
+"""Decides which scenarios to try, and in which order. It does no I/O."""

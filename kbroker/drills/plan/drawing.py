@@ -1,7 +1,7 @@
-"""Adds variants of cells with randomly chosen sizes and loads to a search.
+"""Adds variants of scenarios with randomly chosen sizes and loads to a search.
 
-Each choice is a hash of the search's order number and the cell's name. So one more planned cell
-does not change the choices for the other cells.
+Each choice is a hash of the search's order number and the scenario's name. So one more planned
+scenario does not change the choices for the other scenarios.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ import math
 from collections import Counter
 from typing import TYPE_CHECKING, Final
 
-from kbroker.drills.troubles.cells import Cell, why_illegal
+from kbroker.drills.troubles.scenarios import Scenario, why_illegal
 from kbroker.drills.troubles.trouble import Target
 
 from .hashing import hash_of
@@ -26,50 +26,53 @@ VALUES_MIN: Final = 8  # of each size in one search, even if its trouble has onl
 PAIRS_A_DRAW: Final = 3
 
 
-def drawn_cells(
-    cells: Collection[Cell], loads: Sequence[Trouble], number: int, fits: Callable[[Cell], bool]
-) -> list[Cell]:
-    """Return variants of `cells` that have another size, or one of the `loads` added.
+def drawn_scenarios(
+    scenarios: Collection[Scenario],
+    loads: Sequence[Trouble],
+    number: int,
+    fits: Callable[[Scenario], bool],
+) -> list[Scenario]:
+    """Return variants of `scenarios` that have another size, or one of the `loads` added.
 
     Only variants that are legal and that `fits` accepts are returned.
     """
 
-    def some(candidates: Iterable[Cell], count: int = 1) -> list[Cell]:
+    def some(candidates: Iterable[Scenario], count: int = 1) -> list[Scenario]:
         shuffled = sorted(candidates, key=lambda each: hash_of(f"{number} size {each}"))
         usable = (each for each in shuffled if why_illegal(each) is None and fits(each))
         return [each for _, each in zip(range(count), usable, strict=False)]
 
-    def is_chosen(cell: Cell, purpose: str) -> bool:
-        return not cell.parts or not hash_of(f"{number} {purpose} {cell}") % PAIRS_A_DRAW
+    def is_chosen(scenario: Scenario, purpose: str) -> bool:
+        return not scenario.parts or not hash_of(f"{number} {purpose} {scenario}") % PAIRS_A_DRAW
 
-    usual = [each for each in cells if not each.is_drawn]
+    usual = [each for each in scenarios if not each.is_drawn]
     moments = Counter(each.troubles for each in usual)
-    found: list[Cell] = []
-    for cell in usual:
-        groups = list(_resized(cell)) if is_chosen(cell, "size") else []
-        count = 1 if cell.parts else math.ceil(VALUES_MIN / moments[cell.troubles])
+    found: list[Scenario] = []
+    for scenario in usual:
+        groups = list(_resized(scenario)) if is_chosen(scenario, "size") else []
+        count = 1 if scenario.parts else math.ceil(VALUES_MIN / moments[scenario.troubles])
         sized = [each for group in groups for each in some(group, count)]
         found += sized
-        if is_chosen(cell, "load") and not cell.of(Target.LOAD):
+        if is_chosen(scenario, "load") and not scenario.of(Target.LOAD):
             short = some(each for each in sized if not is_long_wait(each))
-            is_both = short and not hash_of(f"{number} both {cell}") % PAIRS_A_DRAW
+            is_both = short and not hash_of(f"{number} both {scenario}") % PAIRS_A_DRAW
             # First the kind, so that one with many values is not drawn more often.
-            for kind in some(_with(short[0] if is_both else cell, each) for each in loads):
+            for kind in some(_with(short[0] if is_both else scenario, each) for each in loads):
                 found += some([kind, *(e for group in _resized(kind, Target.LOAD) for e in group)])
     return list(dict.fromkeys(found))
 
 
-def _with(cell: Cell, load: Trouble) -> Cell:
-    return Cell(cell.moment, (*cell.troubles, load), cell.service)
+def _with(scenario: Scenario, load: Trouble) -> Scenario:
+    return Scenario(scenario.moment, (*scenario.troubles, load), scenario.service)
 
 
-def _resized(cell: Cell, target: Target | None = None) -> Iterator[list[Cell]]:
-    """Yield one list per size of a cell's troubles, with a variant for each other value.
+def _resized(scenario: Scenario, target: Target | None = None) -> Iterator[list[Scenario]]:
+    """Yield one list per size of a scenario's troubles, with a variant for each other value.
 
     With `target`, only the trouble with that target is varied.
     """
-    for trouble in cell.troubles:
+    for trouble in scenario.troubles:
         # A kill ends the fault of a call, however long that would last.
-        if target in (None, trouble.target) and not (cell.kills and trouble.call_fault):
+        if target in (None, trouble.target) and not (scenario.kills and trouble.call_fault):
             for size in trouble.sizes:
-                yield [cell.resized(trouble, size, e) for e in size.steps if e != size.default]
+                yield [scenario.resized(trouble, size, e) for e in size.steps if e != size.default]

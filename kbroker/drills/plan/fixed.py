@@ -12,36 +12,38 @@ from kbroker.drills.troubles.essentials import EACH_LINK, ESSENTIALS
 from kbroker.drills.troubles.moments import Party
 from kbroker.harness.control.errors import InvalidArgument
 
-from .planning import cell_named, link_moments, why_impossible
+from .planning import link_moments, scenario_named, why_impossible
 from .targets import at_each_aim, services_of, variants
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
 
-    from kbroker.drills.troubles.cells import Cell
     from kbroker.drills.troubles.essentials import Essential
     from kbroker.drills.troubles.profile import Profile
+    from kbroker.drills.troubles.scenarios import Scenario
 
 
 class Fixed(NamedTuple):
-    """An essential trouble or a kept failure. If it cannot happen, it has a reason and no cells."""
+    """An essential trouble or a kept failure. If it cannot happen, it has a reason and no
+    scenarios.
+    """
 
     name: str
-    cells: tuple[Cell, ...]
+    scenarios: tuple[Scenario, ...]
     reason: str = ""
-    is_kept: bool = False  # then its cells are run in order on one start
+    is_kept: bool = False  # then its scenarios are run in order on one start
 
 
-def kept_cells(
+def kept_scenarios(
     entry: str, links: Collection[str], services: Collection[str] = ()
-) -> tuple[Cell, ...]:
-    """Return the cells of an entry of `Options.kept`. Raises InvalidArgument."""
-    cells = [cell_named(each.strip(), links, services) for each in entry.split(",")]
-    if None in cells:
+) -> tuple[Scenario, ...]:
+    """Return the scenarios of an entry of `Options.kept`. Raises InvalidArgument."""
+    scenarios = [scenario_named(each.strip(), links, services) for each in entry.split(",")]
+    if None in scenarios:
         raise InvalidArgument(
-            f"The kept failure {entry} names a drill. Name its cell, such as commit+sigkill."
+            f"The kept failure {entry} names a drill. Name its scenario, such as commit+sigkill."
         )
-    return tuple(filter(None, cells))
+    return tuple(filter(None, scenarios))
 
 
 def fixed_part(
@@ -55,18 +57,20 @@ def fixed_part(
         for service in ([""] if each.choices[0][0].hits_all else services_of(profile))
     ]
     for entry in kept:
-        found += _kept(entry, kept_cells(entry, links, profile.services), profile, has_cluster)
+        found += _kept(entry, kept_scenarios(entry, links, profile.services), profile, has_cluster)
     return list(dict.fromkeys(found))
 
 
-def _kept(entry: str, cells: tuple[Cell, ...], profile: Profile, has_cluster: bool) -> list[Fixed]:
+def _kept(
+    entry: str, scenarios: tuple[Scenario, ...], profile: Profile, has_cluster: bool
+) -> list[Fixed]:
     """Return a kept failure once for each service and aim at which it is possible."""
     reasons = {
         each: next(filter(None, (why_impossible(e, profile, has_cluster) for e in each)), "")
-        for each in variants(cells, profile)
+        for each in variants(scenarios, profile)
     }
     return [
-        Fixed(entry if each == cells else ",".join(map(str, each)), each, is_kept=True)
+        Fixed(entry if each == scenarios else ",".join(map(str, each)), each, is_kept=True)
         for each, reason in reasons.items()
         if not reason
     ] or [Fixed(entry, (), next(iter(reasons.values())), is_kept=True)]
@@ -76,10 +80,12 @@ def _derived(essential: Essential, service: str, profile: Profile, has_cluster: 
     own, name = profile.of(service), essential.name_for(service)
     choices, reasons = [], ["no call went through a --link"]
     for choice in essential.choices:
-        placed = (each.in_service(service) for cell in choice for each in _at_each_link(cell, own))
-        cells = [each for cell in placed for each in at_each_aim(cell, profile)]
-        why = {each: why_impossible(each, profile, has_cluster) for each in cells}
-        if possible := tuple(each for each in cells if why[each] is None):
+        placed = (
+            each.in_service(service) for scenario in choice for each in _at_each_link(scenario, own)
+        )
+        scenarios = [each for scenario in placed for each in at_each_aim(scenario, profile)]
+        why = {each: why_impossible(each, profile, has_cluster) for each in scenarios}
+        if possible := tuple(each for each in scenarios if why[each] is None):
             choices.append(possible)
         reasons = [*filter(None, why.values())] or reasons
     if not choices:
@@ -91,7 +97,7 @@ def _derived(essential: Essential, service: str, profile: Profile, has_cluster: 
     return Fixed(name, first)
 
 
-def _at_each_link(cell: Cell, profile: Profile) -> list[Cell]:
-    if cell.moment.callee != EACH_LINK:
-        return [cell]
-    return [replace(cell, moment=each) for each in link_moments(profile)]
+def _at_each_link(scenario: Scenario, profile: Profile) -> list[Scenario]:
+    if scenario.moment.callee != EACH_LINK:
+        return [scenario]
+    return [replace(scenario, moment=each) for each in link_moments(profile)]

@@ -1,4 +1,4 @@
-"""Decides which cells are possible for a service, given the calls of its calm run."""
+"""Decides which scenarios are possible for a service, given the calls of its calm run."""
 
 from __future__ import annotations
 
@@ -12,15 +12,15 @@ from kbroker.drills.catalogue import (
     drill_of,
     own_troubles,
 )
-from kbroker.drills.troubles.cells import Cell, why_illegal
 from kbroker.drills.troubles.definitions import TROUBLES
 from kbroker.drills.troubles.moments import LOOKUPS, OF_ADMINS, CallMoment, Link, Phase, Site
 from kbroker.drills.troubles.names import (
-    parse_cell,
+    parse_scenario,
     split_service,
     why_misspelled,
     why_unknown_service,
 )
+from kbroker.drills.troubles.scenarios import Scenario, why_illegal
 from kbroker.drills.troubles.trouble import Does, Nodes, Pairing, Spread, Target
 from kbroker.drills.wording import CALM_IS_NEEDED
 from kbroker.harness.control.errors import InvalidArgument, unknown
@@ -47,14 +47,14 @@ _NOT_CALLED: Final[dict[Callee, str]] = {
 
 
 class Planned(NamedTuple):
-    """A drill with only its possible cells. If none is possible, `reason` says why."""
+    """A drill with only its possible scenarios. If none is possible, `reason` says why."""
 
     drill: NamedDrill
     reason: str | None = None
 
 
 class Skipped:
-    """The cells that --skip names: by themselves, by their service, or by a drill's trouble."""
+    """The scenarios that --skip names: by themselves, by their service, or by a drill's trouble."""
 
     def __init__(
         self, skip: Sequence[str], links: Collection[str], services: Collection[str]
@@ -63,23 +63,25 @@ class Skipped:
         spared = {name: split_service(name)[0] for name in skip if _names_service(name)}
         for name in spared:
             _check_service(name, services)
-        cells = (cell_named(name, links, services) for name in skip if name not in spared)
-        self._services, self._cells = set(spared.values()), set(filter(None, cells))
+        scenarios = (scenario_named(name, links, services) for name in skip if name not in spared)
+        self._services, self._scenarios = set(spared.values()), set(filter(None, scenarios))
         drills = filter(None, map(drill_named, skip))
         self._troubles = {(e.service, trouble) for e in drills for trouble in own_troubles(e)}
 
-    def __contains__(self, cell: Cell) -> bool:
-        return self.has(cell, None)
+    def __contains__(self, scenario: Scenario) -> bool:
+        return self.has(scenario, None)
 
-    def has(self, cell: Cell, drill: NamedDrill | None) -> bool:
-        """Return True if a cell is skipped as a part of a named drill, or on its own.
+    def has(self, scenario: Scenario, drill: NamedDrill | None) -> bool:
+        """Return True if a scenario is skipped as a part of a named drill, or on its own.
 
         A named drill keeps its own trouble, as `early-eviction` does if `eviction` is skipped.
         """
-        if cell.service in self._services or any(e.stands_for(cell) for e in self._cells):
+        if scenario.service in self._services or any(
+            e.stands_for(scenario) for e in self._scenarios
+        ):
             return True
-        troubles = {*cell.plain.troubles} - (common_troubles(drill) if drill else set())
-        return any((name, e) in self._troubles for e in troubles for name in ("", cell.service))
+        troubles = {*scenario.plain.troubles} - (common_troubles(drill) if drill else set())
+        return any((name, e) in self._troubles for e in troubles for name in ("", scenario.service))
 
 
 def chosen_drills(
@@ -91,14 +93,14 @@ def chosen_drills(
     """
     if CALM.name in skip:
         raise InvalidArgument(CALM_IS_NEEDED)
-    # A cell has several spellings, such as lasts=2m and lasts=120s.
-    cells = dict.fromkeys(cell_named(name, links, services) for name in only)
+    # A scenario has several spellings, such as lasts=2m and lasts=120s.
+    scenarios = dict.fromkeys(scenario_named(name, links, services) for name in only)
     skipped = Skipped(skip, links, services)
     named = [each for each in NAMED.values() if each.name in only or not only]
     named += filter(None, (drill_named(name) for name in dict.fromkeys(only) if name not in NAMED))
     return [
         *(each for each in named if not _is_skipped(each, each.service, skip)),
-        *(drill_of(each) for each in cells if each is not None and each not in skipped),
+        *(drill_of(each) for each in scenarios if each is not None and each not in skipped),
     ]
 
 
@@ -108,34 +110,37 @@ def plan(
     skip: Sequence[str],
     *,
     has_cluster: bool,
-    more: Sequence[Cell] = (),
+    more: Sequence[Scenario] = (),
 ) -> list[Planned]:
-    """Return the selected drills, and without `only` a drill for each other possible cell.
+    """Return the selected drills, and without `only` a drill for each other possible scenario.
 
-    The cells in `more` are added to those other cells, even if no trouble's definition plans them.
+    The scenarios in `more` are added to those other scenarios, even if no trouble's definition
+    plans them.
     """
     every = (profile, *profile.services.values())
     links = {str(callee) for each in every for _, callee in each.calls if isinstance(callee, Link)}
     skipped = Skipped(skip, links, profile.services)
 
-    def is_possible(cell: Cell) -> bool:
-        return why_impossible(cell, profile, has_cluster) is None
+    def is_possible(scenario: Scenario) -> bool:
+        return why_impossible(scenario, profile, has_cluster) is None
 
     chosen = chosen_drills(only, skip, links, profile.services)
     drills = [_fitted(each, profile) for each in chosen if drill_named(each.name)]
-    given = [each.cells[0] for each in chosen if not drill_named(each.name)]
+    given = [each.scenarios[0] for each in chosen if not drill_named(each.name)]
     drills += map(drill_of, _in_sequence(given, profile, is_possible))
     if not only:
-        taken = {cell for each in NAMED.values() for cell in _fitted(each, profile).cells}
+        taken = {
+            scenario for each in NAMED.values() for scenario in _fitted(each, profile).scenarios
+        }
         unwanted = {
-            cell
+            scenario
             for each in filter(None, map(drill_named, skip))
-            for cell in _fitted(each, profile).cells
+            for scenario in _fitted(each, profile).scenarios
         }
         # Skipping an input or a load skips it beside a restart and within a backlog too.
         wanted = (
             each
-            for each in _of_each_service(profile, _cells)
+            for each in _of_each_service(profile, _scenarios)
             if not (each.unusual_input and any(e in unwanted or e in skipped for e in each.parts))
         )
         others = (e for e in dict.fromkeys([*wanted, *more]) if e not in taken and e not in skipped)
@@ -143,43 +148,51 @@ def plan(
     found = []
     for each in drills:
         reasons = {
-            cell: _NOT_CALLED[Site.END]
-            if each.needs_transactions and not profile.of(cell.service).has_transactions
-            else why_impossible(cell, profile, has_cluster)
-            for cell in each.cells
+            scenario: _NOT_CALLED[Site.END]
+            if each.needs_transactions and not profile.of(scenario.service).has_transactions
+            else why_impossible(scenario, profile, has_cluster)
+            for scenario in each.scenarios
         }
-        possible = [cell for cell, reason in reasons.items() if reason is None]
+        possible = [scenario for scenario, reason in reasons.items() if reason is None]
         named = drill_named(each.name)
-        cells = tuple(
+        scenarios = tuple(
             e for e in possible if not (skipped.has(e, named) or _is_skipped(each, e.service, skip))
         )
-        reason = None if cells else "--skip leaves it out" if possible else reasons[each.cells[0]]
-        found.append(Planned(each._replace(cells=cells), reason))
+        reason = (
+            None
+            if scenarios
+            else "--skip leaves it out"
+            if possible
+            else reasons[each.scenarios[0]]
+        )
+        found.append(Planned(each._replace(scenarios=scenarios), reason))
     return found
 
 
-def why_impossible(cell: Cell, profile: Profile, has_cluster: bool) -> str | None:
-    """Return why a cell cannot happen, or None. In a system, the profile is that of the whole."""
-    if not has_cluster and any(each.nodes is Nodes.CLUSTER_NEEDED for each in cell.troubles):
+def why_impossible(scenario: Scenario, profile: Profile, has_cluster: bool) -> str | None:
+    """Return why a scenario cannot happen, or None. In a system, the profile is that of the
+    whole.
+    """
+    if not has_cluster and any(each.nodes is Nodes.CLUSTER_NEEDED for each in scenario.troubles):
         return f"it needs a cluster: add --nodes {CLUSTER_NODES_MIN}"
-    own = profile.of(cell.service)
-    if cell.service and not own.reads and cell.does(Does.START_SECOND):
+    own = profile.of(scenario.service)
+    if scenario.service and not own.reads and scenario.does(Does.START_SECOND):
         return "the service reads no topic, and so has no rebalance"
     return (
-        _why_no_moment(cell.moment, own)
-        or why_no_aim(cell.moment, own)
-        or _why_no_fit_call(cell, own)
-        or next(_unmet_needs(cell, profile), None)
+        _why_no_moment(scenario.moment, own)
+        or why_no_aim(scenario.moment, own)
+        or _why_no_fit_call(scenario, own)
+        or next(_unmet_needs(scenario, profile), None)
     )
 
 
-def _unmet_needs(cell: Cell, profile: Profile) -> Iterator[str]:
-    for trouble in cell.troubles:
+def _unmet_needs(scenario: Scenario, profile: Profile) -> Iterator[str]:
+    for trouble in scenario.troubles:
         # A load comes with the system's input, whichever service meets the other troubles.
-        own = profile if trouble.target is Target.LOAD else profile.of(cell.service)
+        own = profile if trouble.target is Target.LOAD else profile.of(scenario.service)
         for need in trouble.needs:
             others = profile.services.values() if need.is_of_all else ()
-            if not all(need.is_met(cell, each) for each in (own, *others)):
+            if not all(need.is_met(scenario, each) for each in (own, *others)):
                 yield need.missing
 
 
@@ -205,9 +218,9 @@ def _why_no_moment(moment: CallMoment, profile: Profile) -> str | None:
     return "the calm run made no such call"
 
 
-def _why_no_fit_call(cell: Cell, profile: Profile) -> str | None:
-    callee, call_fault = cell.moment.callee, cell.call_fault
-    if callee is Site.WRITE and profile.acks == {0} and cell.needs_acks:
+def _why_no_fit_call(scenario: Scenario, profile: Profile) -> str | None:
+    callee, call_fault = scenario.moment.callee, scenario.call_fault
+    if callee is Site.WRITE and profile.acks == {0} and scenario.needs_acks:
         return "no write waited for its acknowledgement"
     is_to_leader = profile.has_share_group and callee in (Site.FETCH, Site.COMMIT)
     if (
@@ -226,22 +239,24 @@ def _why_no_fit_call(cell: Cell, profile: Profile) -> str | None:
     return None
 
 
-def cell_named(name: str, links: Collection[str], services: Collection[str] = ()) -> Cell | None:
-    """Parse a cell's name, or return None if it is a drill's. Raises InvalidArgument."""
+def scenario_named(
+    name: str, links: Collection[str], services: Collection[str] = ()
+) -> Scenario | None:
+    """Parse a scenario's name, or return None if it is a drill's. Raises InvalidArgument."""
     _check_service(name, services)
     service, rest = split_service(name)
     if _names_service(name):
-        raise InvalidArgument(f"{name} needs a drill or a cell, as in {name}deployment.")
-    if service and rest in NAMED and all(each.hits_all for each in NAMED[rest].cells):
+        raise InvalidArgument(f"{name} needs a drill or a scenario, as in {name}deployment.")
+    if service and rest in NAMED and all(each.hits_all for each in NAMED[rest].scenarios):
         raise InvalidArgument(f"The drill {rest} hits all services, and so names none.")
     if rest in NAMED or name == CALM.name:
         return None
-    if (cell := parse_cell(name, links)) is None:
+    if (scenario := parse_scenario(name, links)) is None:
         reason = why_misspelled(name, links)
         raise InvalidArgument(reason) if reason else unknown("drill", rest, NAMED)
-    if reason := why_illegal(cell):
-        raise InvalidArgument(f"The parts of the cell {name} do not go together: {reason}.")
-    return cell
+    if reason := why_illegal(scenario):
+        raise InvalidArgument(f"The parts of the scenario {name} do not go together: {reason}.")
+    return scenario
 
 
 def _check_service(name: str, services: Collection[str]) -> None:
@@ -262,55 +277,59 @@ def _is_skipped(drill: NamedDrill, service: str, skip: Sequence[str]) -> bool:
 
 
 def _in_sequence(
-    cells: Sequence[Cell], profile: Profile, is_possible: Callable[[Cell], bool]
-) -> list[Cell]:
-    """Expand the cells of --only into the whole sequence for each service and aim in turn.
+    scenarios: Sequence[Scenario], profile: Profile, is_possible: Callable[[Scenario], bool]
+) -> list[Scenario]:
+    """Expand the scenarios of --only into the whole sequence for each service and aim in turn.
 
-    A cell that is possible nowhere is kept once, so that the report can say why.
+    A scenario that is possible nowhere is kept once, so that the report can say why.
     """
-    histories = variants(cells, profile)
+    histories = variants(scenarios, profile)
     fitting = [list(filter(is_possible, each)) or each[:1] for each in zip(*histories, strict=True)]
     found = (e for each in histories for e, fit in zip(each, fitting, strict=True) if e in fit)
     return list(dict.fromkeys(found))
 
 
 def _of_each_service(
-    profile: Profile, cells_of: Callable[[Profile], Iterable[Cell]], only: str = ""
-) -> list[Cell]:
-    """Call `cells_of` for each service, or for `only`, and repeat each cell for each aim.
+    profile: Profile, scenarios_of: Callable[[Profile], Iterable[Scenario]], only: str = ""
+) -> list[Scenario]:
+    """Call `scenarios_of` for each service, or for `only`, and repeat each scenario for each aim.
 
-    Cells that hit all services at once are derived from the profile of the whole system.
+    Scenarios that hit all services at once are derived from the profile of the whole system.
     """
     if not profile.services:
-        found = list(cells_of(profile))
+        found = list(scenarios_of(profile))
     else:
         found = [
-            cell.in_service(name)
+            scenario.in_service(name)
             for name in ([only] if only else profile.services)
-            for cell in cells_of(profile.of(name))
-            if not cell.hits_all
+            for scenario in scenarios_of(profile.of(name))
+            if not scenario.hits_all
         ]
-        found += (each for each in cells_of(profile) if each.hits_all and not only)
-    return [each for cell in found for each in at_each_aim(cell, profile)]
+        found += (each for each in scenarios_of(profile) if each.hits_all and not only)
+    return [each for scenario in found for each in at_each_aim(scenario, profile)]
 
 
 def _fitted(drill: NamedDrill, profile: Profile) -> NamedDrill:
-    """Adapt a named drill to the services: add cells for links, drop needless timed cells."""
+    """Adapt a named drill to the services: add scenarios for links, drop needless timed
+    scenarios.
+    """
 
-    def cells_of(own: Profile) -> list[Cell]:
-        more = [Cell(each, drill.at_links) for each in link_moments(own) if drill.at_links]
+    def scenarios_of(own: Profile) -> list[Scenario]:
+        more = [Scenario(each, drill.at_links) for each in link_moments(own) if drill.at_links]
         kept = (
-            e for e in drill.cells if e.moment.callee is not Site.WORK or own.needs_timed_moments
+            e
+            for e in drill.scenarios
+            if e.moment.callee is not Site.WORK or own.needs_timed_moments
         )
         return [*kept, *more]
 
-    return drill._replace(cells=tuple(_of_each_service(profile, cells_of, drill.service)))
+    return drill._replace(scenarios=tuple(_of_each_service(profile, scenarios_of, drill.service)))
 
 
-def _cells(profile: Profile) -> Iterator[Cell]:
-    """Yield the legal cells that the troubles' definitions plan at the calm run's calls.
+def _scenarios(profile: Profile) -> Iterator[Scenario]:
+    """Yield the legal scenarios that the troubles' definitions plan at the calm run's calls.
 
-    The caller must still check which of the cells are possible for this service.
+    The caller must still check which of the scenarios are possible for this service.
     """
     sites = (Site.IDLE, Site.BUSY, Site.HEARTBEAT, Site.DUE_COMMIT)
     moments = [
@@ -330,12 +349,12 @@ def _cells(profile: Profile) -> Iterator[Cell]:
         singles = [(each,) for each in troubles if each.planned(moment)]
         pairs = [(a, b) for a in others for b in paired if b.pairing.planned(moment, a)]
         in_order = (tuple(sorted(each, key=lambda e: e.target.value)) for each in pairs)
-        cells = (Cell(moment, each) for each in (*singles, *in_order))
-        yield from (each for each in cells if why_illegal(each) is None)
+        scenarios = (Scenario(moment, each) for each in (*singles, *in_order))
+        yield from (each for each in scenarios if why_illegal(each) is None)
     # A trouble before any input costs a new start, so plan only those that cannot happen later.
     early = (each for each in troubles if Phase.WORKING not in each.phases)
-    cells = (Cell(CallMoment(Site.IDLE, phase=Phase.FIRST), (each,)) for each in early)
-    yield from (each for each in cells if why_illegal(each) is None)
+    scenarios = (Scenario(CallMoment(Site.IDLE, phase=Phase.FIRST), (each,)) for each in early)
+    yield from (each for each in scenarios if why_illegal(each) is None)
 
 
 def _moments(profile: Profile, phase: Phase) -> Iterator[CallMoment]:

@@ -1,11 +1,11 @@
-"""Puts the cells of a search in a weighted random order, since a budget seldom covers all.
+"""Puts the scenarios of a search in a weighted random order, since a budget seldom covers all.
 
 The order ignores whether a trouble led to a new sequence of calls, since that did not find known
 bugs sooner. Preferring the other moments, sizes and pairs of such a trouble took 1.2 times as long
 to reach the bug, and only postponing those of the other troubles 1.1 times, although the first rule
 did help with a bug that needs a pair. These are geometric means over three faulty Python services
 on which neither rule was tuned, from a replay of 40 orders with the times of `cost_s`, in which 366
-cells had recorded outcomes and calls, and the others took those of similar cells.
+scenarios had recorded outcomes and calls, and the others took those of similar scenarios.
 """
 
 from __future__ import annotations
@@ -27,15 +27,15 @@ from .planning import link_numbers
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Mapping, Sequence
 
-    from kbroker.drills.troubles.cells import Cell
     from kbroker.drills.troubles.moments import Callee
     from kbroker.drills.troubles.profile import Profile
+    from kbroker.drills.troubles.scenarios import Scenario
 
 ROUND_S: Final = 0.5  # what a round costs besides the service's work and the trouble
-NOVELTY: Final = 0.6  # what is left of a yield for each earlier cell with the same troubles
+NOVELTY: Final = 0.6  # what is left of a yield for each earlier scenario with the same troubles
 LARGER_SHARE: Final = 0.5  # of the time after the plain kinds, for sizes that have not come yet
 LONG_WAIT_S: Final = 55.0  # from just below the timeouts of a minute
-CLUSTER_CELLS: Final = 4  # on one start
+CLUSTER_SCENARIOS: Final = 4  # on one start
 BACKLOG_S: Final = 60.0  # for which a search follows a drawn backlog, if the service works on
 RECORD_S: Final = 0.0002  # for kbroker to make and to judge a record of a backlog
 
@@ -51,39 +51,39 @@ _WEIGHTS: Final[dict[Callee, float]] = {Site.WRITE: 2, Site.END: 2, Site.FETCH: 
 
 
 def in_order(
-    cells: Collection[Cell], profile: Profile, number: int, tried: Collection[Cell] = ()
-) -> list[Cell]:
-    """Shuffle the cells with the seed `number`, and put those that test only a library last."""
-    own, absorbed = ([e for e in cells if e.is_absorbed == wanted] for wanted in (False, True))
+    scenarios: Collection[Scenario], profile: Profile, number: int, tried: Collection[Scenario] = ()
+) -> list[Scenario]:
+    """Shuffle the scenarios with the seed `number`, and put those that test only a library last."""
+    own, absorbed = ([e for e in scenarios if e.is_absorbed == wanted] for wanted in (False, True))
     return [*_shuffled(own, profile, number, tried), *_shuffled(absorbed, profile, number, tried)]
 
 
 def _shuffled(
-    cells: Collection[Cell], profile: Profile, number: int, tried: Collection[Cell]
-) -> list[Cell]:
-    """Order the cells so that each kind of trouble is tried early.
+    scenarios: Collection[Scenario], profile: Profile, number: int, tried: Collection[Scenario]
+) -> list[Scenario]:
+    """Order the scenarios so that each kind of trouble is tried early.
 
-    First comes one cell of each kind that is not among `tried`, by yield (the estimated chance to
-    find a bug) per second. Then come the larger sizes, mixed with all other cells, whose chance to
-    come next is their yield per second. The random numbers are hashes of the cells' names, so one
-    more planned cell hardly moves the others.
+    First comes one scenario of each kind that is not among `tried`, by yield (the estimated chance
+    to find a bug) per second. Then come the larger sizes, mixed with all other scenarios, whose
+    chance to come next is their yield per second. The random numbers are hashes of the scenarios'
+    names, so one more planned scenario hardly moves the others.
     """
     usual = replace(profile, pace=_USUAL_PACE)
-    named = {cell for each in NAMED.values() for cell in each.cells}
-    costs = {each: cost_s(each, usual) for each in cells}
-    yields = {each: _yield(each, usual, each in named) for each in cells}
-    turns = {each: _draw(number, str(each)) / yields[each] for each in cells}
-    # A long wait has a job of its own, so it costs the other cells nothing.
-    long = {each: turns[each] for each in cells if is_long_wait(each)}
+    named = {scenario for each in NAMED.values() for scenario in each.scenarios}
+    costs = {each: cost_s(each, usual) for each in scenarios}
+    yields = {each: _yield(each, usual, each in named) for each in scenarios}
+    turns = {each: _draw(number, str(each)) / yields[each] for each in scenarios}
+    # A long wait has a job of its own, so it costs the other scenarios nothing.
+    long = {each: turns[each] for each in scenarios if is_long_wait(each)}
     # Whatever they cost, or the largest sizes would never be drawn.
-    firsts = _firsts(sorted((e for e in cells if e not in long), key=turns.__getitem__), tried)
+    firsts = _firsts(sorted((e for e in scenarios if e not in long), key=turns.__getitem__), tried)
     plain = {e: _spread(number, e) * costs[e] / yields[e] for e in firsts if e == e.plain}
     larger = {each: turns[each] * costs[each] for each in firsts if each not in plain}
     # A smaller size is not preferred to the default for being cheaper.
-    others = (e for e in cells if e not in plain and e not in larger and e not in long)
+    others = (e for e in scenarios if e not in plain and e not in larger and e not in long)
     rest = {each: turns[each] * max(costs[each], cost_s(each.plain, usual)) for each in others}
     # Each list is laid out on the time that it may take, and then they are merged.
-    due: dict[Cell, float] = {}
+    due: dict[Scenario, float] = {}
     parts = (_by_turn(larger, _sizes), _by_turn(rest, _troubles))
     for ordered, share in zip(parts, (LARGER_SHARE, 1 - LARGER_SHARE), strict=True):
         due.update(zip(ordered, accumulate(costs[each] / share for each in ordered), strict=True))
@@ -94,56 +94,68 @@ def _shuffled(
     ]
 
 
-def _firsts(cells: Sequence[Cell], tried: Collection[Cell]) -> list[Cell]:
-    """Return the first cell of each untried kind, and of each trouble not covered by those."""
-    by_kind: dict[object, Cell | None] = dict.fromkeys([None, *map(_kind, tried)])
-    for each in cells:
+def _firsts(scenarios: Sequence[Scenario], tried: Collection[Scenario]) -> list[Scenario]:
+    """Return the first scenario of each untried kind, and of each trouble not covered by those."""
+    by_kind: dict[object, Scenario | None] = dict.fromkeys([None, *map(_kind, tried)])
+    for each in scenarios:
         by_kind.setdefault(_kind(each), each)
     firsts = [each for each in by_kind.values() if each is not None]
     met = {trouble.plain for each in (*tried, *firsts) for trouble in each.troubles}
-    for each in cells:
+    for each in scenarios:
         if not (each.is_drawn or met.issuperset(each.troubles)):
             firsts.append(each)
             met.update(each.troubles)
     return firsts
 
 
-def is_long_wait(cell: Cell) -> bool:
-    return cell.wait_s >= LONG_WAIT_S
+def is_long_wait(scenario: Scenario) -> bool:
+    return scenario.wait_s >= LONG_WAIT_S
 
 
-def _kind(cell: Cell) -> tuple[object, ...] | None:
-    """Return a key for the cell's kind of trouble, or None for most pairs and smaller sizes.
+def _kind(scenario: Scenario) -> tuple[object, ...] | None:
+    """Return a key for the scenario's kind of trouble, or None for most pairs and smaller sizes.
 
     A kind is a single trouble, with the sizes that exceed their defaults. Faults on different links
     are different kinds, since different code of the service handles them. A pair is a kind only if
     it joins unusual input with a trouble whose `leads_with` names that input.
     """
-    if cell.unusual_input and cell.leads and cell == cell.plain and not cell.troubles[2:]:
-        return cell.troubles
-    trouble, *others = cell.troubles
+    if (
+        scenario.unusual_input
+        and scenario.leads
+        and scenario == scenario.plain
+        and not scenario.troubles[2:]
+    ):
+        return scenario.troubles
+    trouble, *others = scenario.troubles
     is_smaller = any(value < size.default for size, value in trouble.chosen.items())
     link = (
-        cell.moment.callee if isinstance(cell.moment.callee, Link) and trouble.call_fault else None
+        scenario.moment.callee
+        if isinstance(scenario.moment.callee, Link) and trouble.call_fault
+        else None
     )
     return None if others or is_smaller else (trouble.plain, link, *trouble.chosen)
 
 
-def _troubles(cell: Cell) -> object:
-    usual = cell.parts[0] if cell.parts and cell.of(Target.LOAD) else cell
-    return usual.plain.troubles, cell.moment.callee is Site.BUSY
+def _troubles(scenario: Scenario) -> object:
+    usual = scenario.parts[0] if scenario.parts and scenario.of(Target.LOAD) else scenario
+    return usual.plain.troubles, scenario.moment.callee is Site.BUSY
 
 
-def _sizes(cell: Cell) -> object:
-    """Return the names of a cell's changed sizes, as the key by which cells count as similar.
+def _sizes(scenario: Scenario) -> object:
+    """Return the names of a scenario's changed sizes, as the key by which scenarios count as
+    similar.
 
     So all lengthened troubles are similar. Otherwise they would use up the time of one job.
     """
-    return tuple(size.name for each in cell.troubles for size in each.chosen)
+    return tuple(size.name for each in scenario.troubles for size in each.chosen)
 
 
-def _by_turn(turns: Mapping[Cell, float], likeness: Callable[[Cell], object]) -> list[Cell]:
-    """Sort cells by `turns`, and postpone a cell for each earlier one of equal `likeness`."""
+def _by_turn(
+    turns: Mapping[Scenario, float], likeness: Callable[[Scenario], object]
+) -> list[Scenario]:
+    """Sort scenarios by `turns`, and postpone a scenario for each earlier one of equal
+    `likeness`.
+    """
     counts: Counter[object] = Counter()
     later = {}
     for each in sorted(turns, key=turns.__getitem__):
@@ -153,36 +165,40 @@ def _by_turn(turns: Mapping[Cell, float], likeness: Callable[[Cell], object]) ->
     return sorted(later, key=later.__getitem__)
 
 
-def with_clusters_together(cells: Sequence[Cell]) -> list[Cell]:
-    """Group the cells that want a cluster in small runs, since changing brokers costs a start."""
-    places = {each: at for at, each in enumerate(cells)}
-    on_cluster = [each for each in cells if each.wants_cluster]
+def with_clusters_together(scenarios: Sequence[Scenario]) -> list[Scenario]:
+    """Group the scenarios that want a cluster in small runs, since changing brokers costs a
+    start.
+    """
+    places = {each: at for at, each in enumerate(scenarios)}
+    on_cluster = [each for each in scenarios if each.wants_cluster]
     for at, each in enumerate(on_cluster):
-        places[each] = places[on_cluster[at - at % CLUSTER_CELLS]]
-    return sorted(cells, key=places.__getitem__)
+        places[each] = places[on_cluster[at - at % CLUSTER_SCENARIOS]]
+    return sorted(scenarios, key=places.__getitem__)
 
 
-def cost_s(cell: Cell, profile: Profile) -> float:
+def cost_s(scenario: Scenario, profile: Profile) -> float:
     """Estimate how long a round takes."""
-    pace, callee = profile.pace, cell.moment.callee
-    starts = cell.does(Does.RESTART) or cell.moment.phase
-    rebalances = 2 * cell.does(Does.START_SECOND)
+    pace, callee = profile.pace, scenario.moment.callee
+    starts = scenario.does(Does.RESTART) or scenario.moment.phase
+    rebalances = 2 * scenario.does(Does.START_SECOND)
     return (
         ROUND_S
         + pace.work_s
-        + min(cell.backlog_copies * (pace.busy_s + RECORD_S * profile.seed_records), BACKLOG_S)
-        + _trouble_s(cell)
-        + cell.load.wait_s
-        + pace.start_s * (bool(starts) + bool(rebalances) + cell.is_last)
+        + min(scenario.backlog_copies * (pace.busy_s + RECORD_S * profile.seed_records), BACKLOG_S)
+        + _trouble_s(scenario)
+        + scenario.load.wait_s
+        + pace.start_s * (bool(starts) + bool(rebalances) + scenario.is_last)
         + HEARTBEAT_S * (rebalances + (callee is Site.HEARTBEAT))
         + pace.commit_lag_s * (callee in (Site.COMMIT, Site.DUE_COMMIT))
-        + OUTAGE_S * (cell.wants_cluster or callee is Site.BUSY)
+        + OUTAGE_S * (scenario.wants_cluster or callee is Site.BUSY)
     )
 
 
-def _trouble_s(cell: Cell) -> float:
-    is_cut_short = cell.kills and cell.call_fault is not None and cell.lasts_s <= OUTAGE_S
-    return min(cell.lasts_s, TIMER_S) if is_cut_short else cell.lasts_s
+def _trouble_s(scenario: Scenario) -> float:
+    is_cut_short = (
+        scenario.kills and scenario.call_fault is not None and scenario.lasts_s <= OUTAGE_S
+    )
+    return min(scenario.lasts_s, TIMER_S) if is_cut_short else scenario.lasts_s
 
 
 def _draw(number: int, name: str) -> float:
@@ -194,16 +210,18 @@ def _draw(number: int, name: str) -> float:
     return -math.log((hash_of(f"{number} {name}") + 1) / HASHES)
 
 
-def _spread(number: int, cell: Cell) -> float:
+def _spread(number: int, scenario: Scenario) -> float:
     """Return a factor from 1 to 2, so that short searches do not all meet the same few kinds."""
-    return 1 + hash_of(f"{number} spread {cell}") / HASHES
+    return 1 + hash_of(f"{number} spread {scenario}") / HASHES
 
 
-def _yield(cell: Cell, profile: Profile, is_named: bool) -> float:
-    if cell.is_drawn:
-        simpler = cell.parts[0] if cell.parts and cell.of(Target.LOAD) else cell.plain
-        return _yield(simpler, profile, is_named) * (1.0 if _kind(cell) else _DRAWN)
-    moment = cell.moment
+def _yield(scenario: Scenario, profile: Profile, is_named: bool) -> float:
+    if scenario.is_drawn:
+        simpler = (
+            scenario.parts[0] if scenario.parts and scenario.of(Target.LOAD) else scenario.plain
+        )
+        return _yield(simpler, profile, is_named) * (1.0 if _kind(scenario) else _DRAWN)
+    moment = scenario.moment
     weight = _WEIGHTS.get(moment.callee, 1.0)
     if isinstance(moment.callee, Link):
         count = profile.calls.get((moment.phase, moment.callee), 1)
@@ -211,9 +229,9 @@ def _yield(cell: Cell, profile: Profile, is_named: bool) -> float:
         weight = _LINK_WEIGHT / (1 + abs(numbers[0] - moment.number))
     if moment.phase in (Phase.START, Phase.STOP):
         weight /= 2 * _LINK_WEIGHT
-    for each in cell.troubles:
+    for each in scenario.troubles:
         weight *= each.promise
     # A named pair, such as a kill that only drops its call, is one trouble.
-    if cell.parts and not is_named and not cell.leads:
+    if scenario.parts and not is_named and not scenario.leads:
         weight *= _PLAIN_PAIR
-    return weight / (_PAIR_DIVISOR if len(cell.troubles) > 1 else 1)
+    return weight / (_PAIR_DIVISOR if len(scenario.troubles) > 1 else 1)

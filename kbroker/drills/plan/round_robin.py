@@ -1,4 +1,4 @@
-"""Orders the cells of a search so that all services of a system, and all aims, take turns."""
+"""Orders the scenarios of a search so that all services of a system, and all aims, take turns."""
 
 from __future__ import annotations
 
@@ -13,24 +13,24 @@ from .ranking import in_order, is_long_wait, with_clusters_together
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Sequence
 
-    from kbroker.drills.troubles.cells import Cell
     from kbroker.drills.troubles.profile import Profile
+    from kbroker.drills.troubles.scenarios import Scenario
 
 
 def in_fair_order(
-    cells: Collection[Cell], profile: Profile, number: int, tried: Collection[Cell] = ()
-) -> list[Cell]:
-    """Order the cells by the random seed `number`, and let services and aims take turns.
+    scenarios: Collection[Scenario], profile: Profile, number: int, tried: Collection[Scenario] = ()
+) -> list[Scenario]:
+    """Order the scenarios by the random seed `number`, and let services and aims take turns.
 
-    The cells are first ranked as if there were only one service.
+    The scenarios are first ranked as if there were only one service.
     """
-    alike: dict[Cell, list[Cell]] = {}
-    for each in cells:
+    alike: dict[Scenario, list[Scenario]] = {}
+    for each in scenarios:
         alike.setdefault(each.general, []).append(each)
     every = (profile, *profile.services.values())
     merged = replace(profile, calls={key: n for each in every for key, n in each.calls.items()})
     ranked = in_order(alike, merged, number, [each.general for each in tried])
-    if len(alike) == len(cells):
+    if len(alike) == len(scenarios):
         return [alike[each][0] for each in ranked]
     found = []
     for (_, is_long), part in groupby(ranked, lambda each: (each.is_absorbed, is_long_wait(each))):
@@ -39,13 +39,13 @@ def in_fair_order(
     return found
 
 
-def _dealt(ranked: Sequence[list[Cell]], number: int) -> Iterator[Cell]:
-    """Yield the cells of all lists interleaved, and remove each from its list.
+def _dealt(ranked: Sequence[list[Scenario]], number: int) -> Iterator[Scenario]:
+    """Yield the scenarios of all lists interleaved, and remove each from its list.
 
-    Each list has cells that differ only in service or aim. The nth cell of a list comes n times as
-    late as its first cell. So new kinds of trouble get most of the time, and the most promising
-    kinds still reach every service early. Each turn goes to the service, and then the aim, that has
-    had the fewest.
+    Each list has scenarios that differ only in service or aim. The nth scenario of a list comes n
+    times as late as its first scenario. So new kinds of trouble get most of the time, and the most
+    promising kinds still reach every service early. Each turn goes to the service, and then the
+    aim, that has had the fewest.
     """
     turns = [
         ((at + 1) * (n + 1), n, at) for at, each in enumerate(ranked) for n in range(len(each))
@@ -53,12 +53,16 @@ def _dealt(ranked: Sequence[list[Cell]], number: int) -> Iterator[Cell]:
     services: Counter[str] = Counter()
     aims: Counter[tuple[str, str]] = Counter()
 
-    def had(cell: Cell) -> tuple[int, int, int]:
-        service = cell.service
-        return services[service], aims[service, cell.moment.aim], hash_of(f"{number} turn {cell}")
+    def had(scenario: Scenario) -> tuple[int, int, int]:
+        service = scenario.service
+        return (
+            services[service],
+            aims[service, scenario.moment.aim],
+            hash_of(f"{number} turn {scenario}"),
+        )
 
     for *_, at in sorted(turns):
-        ranked[at].remove(cell := min(ranked[at], key=had))
-        services[cell.service] += 1
-        aims[cell.service, cell.moment.aim] += 1
-        yield cell
+        ranked[at].remove(scenario := min(ranked[at], key=had))
+        services[scenario.service] += 1
+        aims[scenario.service, scenario.moment.aim] += 1
+        yield scenario

@@ -1,4 +1,4 @@
-"""Decides which cells one run tries: the essential and kept ones, and then the search."""
+"""Decides which scenarios one run tries: the essential and kept ones, and then the search."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from kbroker.drills.catalogue import drill_of
 from kbroker.drills.troubles.trouble import Does, Target
 
-from .drawing import drawn_cells
+from .drawing import drawn_scenarios
 from .fixed import fixed_part
 from .hashing import hash_of
 from .planning import Planned, Skipped, plan, why_impossible
@@ -20,49 +20,53 @@ if TYPE_CHECKING:
 
     from kbroker.drills.options import Options
     from kbroker.drills.options.values import Shard
-    from kbroker.drills.troubles.cells import Cell
     from kbroker.drills.troubles.profile import Profile
+    from kbroker.drills.troubles.scenarios import Scenario
 
     from .fixed import Fixed
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Schedule:
-    cells: Sequence[Cell]  # of this shard, in their order
+    scenarios: Sequence[Scenario]  # of this shard, in their order
     search_s: float  # for those that are not essential
-    essential: Collection[Cell] = ()  # with the kept ones
-    histories: Sequence[Sequence[Cell]] = ()  # kept failures that take several rounds of one start
-    order: int | None = None  # the number that has shuffled the cells, if it matters
+    essential: Collection[Scenario] = ()  # with the kept ones
+    histories: Sequence[
+        Sequence[Scenario]
+    ] = ()  # kept failures that take several rounds of one start
+    order: int | None = None  # the number that has shuffled the scenarios, if it matters
     drills: Sequence[Planned] = ()  # those to report
     fixed: Sequence[Fixed] = ()
     elsewhere: Collection[Fixed] = ()  # those of the `fixed` that are left to other shards
 
 
 def schedule_of(options: Options, profile: Profile, drawn: int) -> Schedule:
-    """Return the cells and drills of a run, in order. Raises InvalidArgument.
+    """Return the scenarios and drills of a run, in order. Raises InvalidArgument.
 
     `drawn` is a random number that shuffles the search unless the user has given --order.
     """
     has_cluster, only = options.allows_cluster, options.only
     whole = fixed_part(profile, options.kept, options.link_names, has_cluster=has_cluster)
-    more = [cell for each in whole for cell in each.cells]
+    more = [scenario for each in whole for scenario in each.scenarios]
     drills = plan(profile, only, options.skip, has_cluster=has_cluster, more=more)
-    chosen = dict.fromkeys(cell for each in drills for cell in each.drill.cells)
-    fixed = [each._replace(cells=_of_shard(each, options)) for each in whole]
+    chosen = dict.fromkeys(scenario for each in drills for scenario in each.drill.scenarios)
+    fixed = [each._replace(scenarios=_of_shard(each, options)) for each in whole]
     # A service whose rebalance is skipped may be unable to run twice, which a takeover needs too.
     rebalances = (e for e in more if e.does(Does.START_SECOND) and not e.does(Does.TAKE_OVER))
     single = {each.service for each in rebalances if each not in chosen}
     essential = dict.fromkeys(
-        cell
+        scenario
         for each in fixed
-        for cell in each.cells
-        if cell in chosen
-        if only or each.is_kept or not (cell.does(Does.TAKE_OVER) and cell.service in single)
+        for scenario in each.scenarios
+        if scenario in chosen
+        if only
+        or each.is_kept
+        or not (scenario.does(Does.TAKE_OVER) and scenario.service in single)
     )
     own = [each for each in chosen if each in essential or _is_in_shard(each, options.shard)]
     is_sequence, search_s = options.is_sequence, options.search_s
     others = [each for each in own if each not in essential]
-    # Without a limit all cells run, and the same order makes a run easier to compare.
+    # Without a limit all scenarios run, and the same order makes a run easier to compare.
     order = drawn if options.order is None and search_s < math.inf else options.order
     if search_s and not only:
         varied = _varied(options, profile, own, chosen, order or 0)
@@ -72,59 +76,69 @@ def schedule_of(options: Options, profile: Profile, drawn: int) -> Schedule:
         # With several jobs its round begins first, since it takes longest.
         first = sorted(essential, key=lambda each: each.wants_cluster == (options.jobs == 1))
         own = [*first, *in_fair_order(others, profile, order or 0, essential)]
-    histories = (each.cells for each in fixed if each.is_kept and len(each.cells) > 1)
+    histories = (each.scenarios for each in fixed if each.is_kept and len(each.scenarios) > 1)
     return Schedule(
-        cells=own,
+        scenarios=own,
         search_s=search_s,
         essential=essential.keys(),
         histories=[] if is_sequence else [e for e in histories if essential.keys() >= set(e)],
         order=order if others and search_s and not is_sequence else None,
         drills=_narrowed(drills, set(own if search_s else essential), has_search=search_s > 0),
         fixed=fixed,
-        elsewhere=[a for a, b in zip(fixed, whole, strict=True) if b.cells and not a.cells],
+        elsewhere=[a for a, b in zip(fixed, whole, strict=True) if b.scenarios and not a.scenarios],
     )
 
 
 def _varied(
-    options: Options, profile: Profile, own: Sequence[Cell], chosen: Collection[Cell], number: int
-) -> list[Cell]:
-    """Return variants of this shard's cells with other sizes and loads, except skipped ones."""
+    options: Options,
+    profile: Profile,
+    own: Sequence[Scenario],
+    chosen: Collection[Scenario],
+    number: int,
+) -> list[Scenario]:
+    """Return variants of this shard's scenarios with other sizes and loads, except skipped ones."""
     alone = (each.troubles[0] for each in chosen if not each.is_drawn)
     loads = [each for each in alone if each.target is Target.LOAD]
     skipped = Skipped(options.skip, options.link_names, profile.services)
 
-    def fits(cell: Cell) -> bool:
-        is_free = cell not in skipped and cell not in chosen
-        return is_free and why_impossible(cell, profile, options.allows_cluster) is None
+    def fits(scenario: Scenario) -> bool:
+        is_free = scenario not in skipped and scenario not in chosen
+        return is_free and why_impossible(scenario, profile, options.allows_cluster) is None
 
-    return drawn_cells(own, loads, number, fits)
+    return drawn_scenarios(own, loads, number, fits)
 
 
-def _is_in_shard(cell: Cell, shard: Shard | None) -> bool:
-    """Return True if a cell belongs to the shard, by a hash of the cell's name.
+def _is_in_shard(scenario: Scenario, shard: Shard | None) -> bool:
+    """Return True if a scenario belongs to the shard, by a hash of the scenario's name.
 
     Each job of a CI matrix has its own calm run, which may count a link's calls differently or find
     other patterns for aims. So the number and the aim of the moment are left out of the hash.
-    Otherwise two jobs could each leave a cell to the other.
+    Otherwise two jobs could each leave a scenario to the other.
     """
     if shard is None:
         return True
-    name = str(replace(cell, moment=replace(cell.moment, number=1, aim="")))
+    name = str(replace(scenario, moment=replace(scenario.moment, number=1, aim="")))
     return hash_of(name) % shard.total == shard.number - 1
 
 
-def _of_shard(fixed: Fixed, options: Options) -> tuple[Cell, ...]:
-    """Return the cells of `fixed` in this shard. A kept failure goes where its first cell is."""
-    deciding = [fixed.cells[0] if fixed.is_kept else each for each in fixed.cells]
-    pairs = zip(fixed.cells, deciding, strict=True)
-    return tuple(cell for cell, decides in pairs if _is_in_shard(decides, options.shard))
+def _of_shard(fixed: Fixed, options: Options) -> tuple[Scenario, ...]:
+    """Return the scenarios of `fixed` in this shard. A kept failure goes where its first scenario
+    is.
+    """
+    deciding = [fixed.scenarios[0] if fixed.is_kept else each for each in fixed.scenarios]
+    pairs = zip(fixed.scenarios, deciding, strict=True)
+    return tuple(scenario for scenario, decides in pairs if _is_in_shard(decides, options.shard))
 
 
-def _narrowed(drills: Sequence[Planned], cells: set[Cell], *, has_search: bool) -> list[Planned]:
-    """Restrict the drills to `cells`, and drop each drill that thereby loses all its cells."""
+def _narrowed(
+    drills: Sequence[Planned], scenarios: set[Scenario], *, has_search: bool
+) -> list[Planned]:
+    """Restrict the drills to `scenarios`, and drop each drill that thereby loses all its
+    scenarios.
+    """
     found = []
     for each in drills:
-        left = tuple(cell for cell in each.drill.cells if cell in cells)
-        if left or (has_search and not each.drill.cells):
-            found.append(each._replace(drill=each.drill._replace(cells=left)))
+        left = tuple(scenario for scenario in each.drill.scenarios if scenario in scenarios)
+        if left or (has_search and not each.drill.scenarios):
+            found.append(each._replace(drill=each.drill._replace(scenarios=left)))
     return found

@@ -1,4 +1,4 @@
-"""Expands a cell that names no service or aim into one cell for each service and aim."""
+"""Expands a scenario that names no service or aim into one scenario for each service and aim."""
 
 from __future__ import annotations
 
@@ -11,9 +11,9 @@ from kbroker.drills.wording import names_text
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from kbroker.drills.troubles.cells import Cell
     from kbroker.drills.troubles.moments import CallMoment
     from kbroker.drills.troubles.profile import Profile
+    from kbroker.drills.troubles.scenarios import Scenario
 
 
 def services_of(profile: Profile) -> list[str]:
@@ -21,24 +21,24 @@ def services_of(profile: Profile) -> list[str]:
     return list(profile.services) or [""]
 
 
-def variants(cells: Sequence[Cell], profile: Profile) -> list[tuple[Cell, ...]]:
-    """Return a copy of a sequence of cells for each service and aim that it leaves open.
+def variants(scenarios: Sequence[Scenario], profile: Profile) -> list[tuple[Scenario, ...]]:
+    """Return a copy of a sequence of scenarios for each service and aim that it leaves open.
 
-    Within one copy, all such cells hit the same service, and the same group, producer and topic.
-    The copies are not checked for being possible.
+    Within one copy, all such scenarios hit the same service, and the same group, producer and
+    topic. The copies are not checked for being possible.
     """
-    found: list[tuple[Cell, ...]] = []
+    found: list[tuple[Scenario, ...]] = []
     for service in services_of(profile):
-        found += _aimed([each.in_service(each.service or service) for each in cells], profile)
+        found += _aimed([each.in_service(each.service or service) for each in scenarios], profile)
     return list(dict.fromkeys(found))
 
 
-def at_each_aim(cell: Cell, profile: Profile) -> list[Cell]:
-    """Return a copy of a cell for each group, producer or topic that it could aim at.
+def at_each_aim(scenario: Scenario, profile: Profile) -> list[Scenario]:
+    """Return a copy of a scenario for each group, producer or topic that it could aim at.
 
-    Returns only the cell itself if it already has an aim, or there is nothing to choose from.
+    Returns only the scenario itself if it already has an aim, or there is nothing to choose from.
     """
-    return [cell.aimed(each) for each in _open_aims(cell, profile)] or [cell]
+    return [scenario.aimed(each) for each in _open_aims(scenario, profile)] or [scenario]
 
 
 def why_no_aim(moment: CallMoment, profile: Profile) -> str | None:
@@ -61,15 +61,15 @@ def _aims(moment: CallMoment, profile: Profile) -> tuple[str, ...]:
     return profile.aims.get(site, ()) if isinstance(site, Site) else ()
 
 
-def _open_aims(cell: Cell, profile: Profile) -> tuple[str, ...]:
-    return () if cell.moment.aim else _aims(cell.moment, profile.of(cell.service))
+def _open_aims(scenario: Scenario, profile: Profile) -> tuple[str, ...]:
+    return () if scenario.moment.aim else _aims(scenario.moment, profile.of(scenario.service))
 
 
-def _aimed(cells: Sequence[Cell], profile: Profile) -> Iterator[tuple[Cell, ...]]:
-    keys = {e: (e.service, e.moment.party) for e in cells if _open_aims(e, profile)}
+def _aimed(scenarios: Sequence[Scenario], profile: Profile) -> Iterator[tuple[Scenario, ...]]:
+    keys = {e: (e.service, e.moment.party) for e in scenarios if _open_aims(e, profile)}
     choices: dict[object, dict[str, None]] = {key: {} for key in keys.values()}
-    for cell, key in keys.items():
-        choices[key].update(dict.fromkeys(_open_aims(cell, profile)))
+    for scenario, key in keys.items():
+        choices[key].update(dict.fromkeys(_open_aims(scenario, profile)))
     for aims in product(*choices.values()):
         chosen = dict(zip(choices, aims, strict=True))
-        yield tuple(each.aimed(chosen[keys[each]]) if each in keys else each for each in cells)
+        yield tuple(each.aimed(chosen[keys[each]]) if each in keys else each for each in scenarios)

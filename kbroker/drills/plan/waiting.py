@@ -15,8 +15,8 @@ from kbroker.drills.troubles.profile import TIMER_S
 
 if TYPE_CHECKING:
     from kbroker.drills.events.observations import End
-    from kbroker.drills.troubles.cells import Cell
     from kbroker.drills.troubles.profile import Pace
+    from kbroker.drills.troubles.scenarios import Scenario
 
 EXITS_MAX: Final = 4  # in a row without progress
 GAPS: Final = 4  # a silence counts once it is so many times what the calm run took
@@ -68,14 +68,14 @@ def limits_of(pace: Pace, patience_s: float | None, *, is_thorough: bool) -> Lim
     return Limits(*(max(each, pause_s) for each in waits))
 
 
-def timeout_of(timeout_s: float | None, cell: Cell) -> float | None:
-    """Return the user's --timeout, extended for a cell with larger sizes than the defaults."""
+def timeout_of(timeout_s: float | None, scenario: Scenario) -> float | None:
+    """Return the user's --timeout, extended for a scenario with larger sizes than the defaults."""
     if timeout_s is None:
         return None
-    usual = cell.plain
-    share = max(cell.backlog_copies / (usual.backlog_copies or 1), 1.0)
+    usual = scenario.plain
+    share = max(scenario.backlog_copies / (usual.backlog_copies or 1), 1.0)
     # The waits after a long outage are longer by as much again.
-    return share * timeout_s + 2 * max(cell.lasts_s - usual.lasts_s, 0.0) + cell.load.wait_s
+    return share * timeout_s + 2 * max(scenario.lasts_s - usual.lasts_s, 0.0) + scenario.load.wait_s
 
 
 def calm_end(state: State, pace: Pace, stuck_s: float, silence_s: float) -> End | None:

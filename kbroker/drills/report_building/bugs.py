@@ -31,17 +31,22 @@ if TYPE_CHECKING:
 
 def with_bugs(report: DrillReport, options: Options, verdicts: FinalVerdicts) -> DrillReport:
     """Return the report with its list of bugs, and the state of each `[[accept]]` entry."""
-    named = {str(cell): each for cell, each in verdicts.items()}
-    rounds = {str(cell): verdicts.on_rounds(cell) for cell in verdicts}
-    always = {*options.kept, *(cell for each in report.essential for cell in each.cells)}
+    named = {str(scenario): each for scenario, each in verdicts.items()}
+    rounds = {str(scenario): verdicts.on_rounds(scenario) for scenario in verdicts}
+    always = {
+        *options.kept,
+        *(scenario for each in report.essential for scenario in each.scenarios),
+    }
     occurrences = occurrences_of(report, options, rounds)
 
     def simplest_first(group: list[Occurrence]) -> list[Occurrence]:
-        """Make the round that a bug's entry names its example, so that both tell of one cell."""
+        """Make the round that a bug's entry names its example, so that both tell of one
+        scenario.
+        """
 
         def rank(each: Occurrence) -> tuple[bool, bool, int]:
             verdict = occurrences[each]
-            count = len(verdict.observed.cell.troubles) if verdict and verdict.failures else 0
+            count = len(verdict.observed.scenario.troubles) if verdict and verdict.failures else 0
             return each.key != group[0].key, not count, count
 
         return sorted(group, key=rank)
@@ -56,7 +61,12 @@ def with_bugs(report: DrillReport, options: Options, verdicts: FinalVerdicts) ->
 
     def doubts_in(drills: Iterable[DrillResult]) -> list[Accepted]:
         """Propose `[[accept]]` entries for unconfirmed errors, which a later run may confirm."""
-        found = (e for drill in drills for cell in drill.cells for e in rounds.get(cell.name, ()))
+        found = (
+            e
+            for drill in drills
+            for scenario in drill.scenarios
+            for e in rounds.get(scenario.name, ())
+        )
         doubts = entries_to_accept(known, [e for each in found for e in unconfirmed_errors(each)])
         known.extend(doubts)  # so that no later bug or drill repeats them
         return doubts
@@ -80,9 +90,13 @@ def with_bugs(report: DrillReport, options: Options, verdicts: FinalVerdicts) ->
         )
 
     def finished(drill: DrillResult) -> DrillResult:
-        accepted = {e.name for e in drill.cells if e.result == "ok" and named[e.name].is_accepted}
-        cells = [replace(e, result="accepted") if e.name in accepted else e for e in drill.cells]
-        drill = replace(drill, cells=cells)
+        accepted = {
+            e.name for e in drill.scenarios if e.result == "ok" and named[e.name].is_accepted
+        }
+        scenarios = [
+            replace(e, result="accepted") if e.name in accepted else e for e in drill.scenarios
+        ]
+        drill = replace(drill, cells=scenarios)
         if drill.outcome == "accepted":
             return replace(drill, reason=reason_of(drill))
         if drill.result != "failed":

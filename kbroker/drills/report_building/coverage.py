@@ -1,4 +1,6 @@
-"""Describes what a run has covered: essential troubles, cells, groups, producers and services."""
+"""Describes what a run has covered: essential troubles, scenarios, groups, producers and
+services.
+"""
 
 from __future__ import annotations
 
@@ -29,10 +31,10 @@ if TYPE_CHECKING:
     from kbroker.drills.plan.fixed import Fixed
     from kbroker.drills.plan.schedule import Schedule
     from kbroker.drills.round_verdicts import Account, FinalVerdicts, Verdict
-    from kbroker.drills.troubles.cells import Cell
+    from kbroker.drills.troubles.scenarios import Scenario
 
 
-def never_hit(profile: Profile, happened: Collection[Cell]) -> list[str]:
+def never_hit(profile: Profile, happened: Collection[Scenario]) -> list[str]:
     """List the groups and transactional producers that no trouble has hit.
 
     Each item is a phrase such as "the group audit of payments". If the drill has one service with
@@ -41,11 +43,11 @@ def never_hit(profile: Profile, happened: Collection[Cell]) -> list[str]:
     """
     found = []
     for service, own in (profile.services or {UNNAMED: profile}).items():
-        cells = [each for each in happened if each.service == service]
+        scenarios = [each for each in happened if each.service == service]
         for party, names in ((Party.GROUP, own.groups), (Party.PRODUCER, own.producers)):
             if len(names) > 1:
-                hit = {each.moment.aim for each in cells if each.moment.party is party}
-            elif not service or any(_concerns(each, party) for each in cells):
+                hit = {each.moment.aim for each in scenarios if each.moment.party is party}
+            elif not service or any(_concerns(each, party) for each in scenarios):
                 continue
             else:
                 hit = set()
@@ -54,39 +56,41 @@ def never_hit(profile: Profile, happened: Collection[Cell]) -> list[str]:
     return found
 
 
-def _concerns(cell: Cell, party: Party) -> bool:
-    """Return True if a cell hits a call of the only group or producer, or the whole service."""
-    return cell.moment.party is party or cell.of(Target.SYSTEM) is not None
+def _concerns(scenario: Scenario, party: Party) -> bool:
+    """Return True if a scenario hits a call of the only group or producer, or the whole service."""
+    return scenario.moment.party is party or scenario.of(Target.SYSTEM) is not None
 
 
 def essential_results(
     schedule: Schedule,
-    verdicts: Mapping[Cell, Verdict],
+    verdicts: Mapping[Scenario, Verdict],
     interrupted: str,
-    missed_histories: Mapping[tuple[Cell, ...], str] | None = None,
-    reached: Collection[Cell] = (),
+    missed_histories: Mapping[tuple[Scenario, ...], str] | None = None,
+    reached: Collection[Scenario] = (),
 ) -> list[EssentialResult]:
     """Return for each essential trouble and kept failure whether it happened, or why not.
 
-    `reached` are the cells that happened in at least one round, even if their final verdict is on
-    another round.
+    `reached` are the scenarios that happened in at least one round, even if their final verdict is
+    on another round.
     """
     found = []
     missed = {
-        cell
-        for cell, each in verdicts.items()
-        if each.observed.unreached is not None and cell not in reached
+        scenario
+        for scenario, each in verdicts.items()
+        if each.observed.unreached is not None and scenario not in reached
         if not (each.errors or each.is_reached)
     }
     for each in schedule.fixed:
         state, reason = _state(each, schedule, verdicts, missed)
-        if each.is_kept and missed_histories and each.cells in missed_histories:
-            reason = missed_histories[each.cells]
+        if each.is_kept and missed_histories and each.scenarios in missed_histories:
+            reason = missed_histories[each.scenarios]
             state = "not reached" if reason else "untried"
-        to_skip = (cell for cell in each.cells if state == "not reached" and cell in missed)
+        to_skip = (
+            scenario for scenario in each.scenarios if state == "not reached" and scenario in missed
+        )
         result = EssentialResult(
             name=each.name,
-            cells=[str(cell) for cell in each.cells],
+            cells=[str(scenario) for scenario in each.scenarios],
             state=state,
             reason=(interrupted or reason) if state == "untried" else reason,
             is_kept=each.is_kept,
@@ -96,21 +100,21 @@ def essential_results(
     return found
 
 
-def part_results(cells: Sequence[Cell], tried: Collection[Cell]) -> list[PartResult]:
-    """Count the planned and the tried cells and troubles, in two groups.
+def part_results(scenarios: Sequence[Scenario], tried: Collection[Scenario]) -> list[PartResult]:
+    """Count the planned and the tried scenarios and troubles, in two groups.
 
     The groups are the troubles that the application must handle, and the troubles that its client
     library should handle alone.
     """
 
-    def troubles_in(some: Sequence[Cell], is_absorbed: bool) -> int:
+    def troubles_in(some: Sequence[Scenario], is_absorbed: bool) -> int:
         return len(
             {t.plain for each in some for t in each.troubles if t.is_absorbed == is_absorbed}
         )
 
     found = []
     for is_absorbed in (False, True):
-        planned = [each for each in cells if each.is_absorbed == is_absorbed]
+        planned = [each for each in scenarios if each.is_absorbed == is_absorbed]
         done = [each for each in planned if each in tried]
         result = PartResult(
             name="library" if is_absorbed else "application",
@@ -124,21 +128,24 @@ def part_results(cells: Sequence[Cell], tried: Collection[Cell]) -> list[PartRes
 
 
 def _state(
-    fixed: Fixed, schedule: Schedule, verdicts: Mapping[Cell, Verdict], missed: Collection[Cell]
+    fixed: Fixed,
+    schedule: Schedule,
+    verdicts: Mapping[Scenario, Verdict],
+    missed: Collection[Scenario],
 ) -> tuple[EssentialState, str]:
-    """Return the state of an essential trouble and the reason, from its cells in this shard."""
+    """Return the state of an essential trouble and the reason, from its scenarios in this shard."""
     if fixed in schedule.elsewhere:
         return "other shard", "another shard runs it"
-    if not fixed.cells:
+    if not fixed.scenarios:
         return "not applicable", fixed.reason
-    if skipped := [str(each) for each in fixed.cells if each not in schedule.essential]:
+    if skipped := [str(each) for each in fixed.scenarios if each not in schedule.essential]:
         return "skipped", f"--only or --skip left out {names_text(skipped)}"
-    for cell in fixed.cells:
-        if (verdict := verdicts.get(cell)) is None:
-            return "untried", f"{cell} was not tried"
-        if cell in missed:
+    for scenario in fixed.scenarios:
+        if (verdict := verdicts.get(scenario)) is None:
+            return "untried", f"{scenario} was not tried"
+        if scenario in missed:
             # A correct service may be unable to start while its frozen instance holds a lock.
-            is_due = fixed.is_kept or not cell.does(Does.TAKE_OVER)
+            is_due = fixed.is_kept or not scenario.does(Does.TAKE_OVER)
             return "not reached" if is_due else "not applicable", verdict.observed.unreached or ""
     return "happened", ""
 
@@ -175,7 +182,7 @@ def promised_by(options: Options) -> list[PromiseName]:
 def promise_results(verdicts: FinalVerdicts) -> list[PromiseResult]:
     """Add up the accounts of all rounds, for each promise that applies to any result."""
     total: Counter[tuple[PromiseName, str, str]] = Counter()
-    for each in (verdict for cell in verdicts for verdict in verdicts.on_rounds(cell)):
+    for each in (verdict for scenario in verdicts for verdict in verdicts.on_rounds(scenario)):
         total.update(each.account)
     found = []
     for promise in get_args(PromiseName):

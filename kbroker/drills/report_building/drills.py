@@ -1,4 +1,4 @@
-"""Combines the verdicts on a drill's cells into the `DrillResult` that reports show."""
+"""Combines the verdicts on a drill's scenarios into the `DrillResult` that reports show."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from kbroker.drills.judge.compare.varying import field_text
 from kbroker.drills.judge.explain.story import after_rounds
 from kbroker.drills.judge.grade.levels import failing_warnings, new_warnings
 from kbroker.drills.own_findings import clause_of, worst_first
-from kbroker.drills.report_types import CellResult, DrillResult
+from kbroker.drills.report_types import DrillResult, ScenarioResult
 from kbroker.drills.troubles.trouble import Target
 from kbroker.drills.wording import TROUBLES_MAX, mistake_of, names_text
 
@@ -26,9 +26,9 @@ if TYPE_CHECKING:
     from kbroker.drills.judge.inputs import Reference
     from kbroker.drills.options import Options
     from kbroker.drills.plan.planning import Planned
-    from kbroker.drills.report_types import CellOutcome, DrillFinding
+    from kbroker.drills.report_types import DrillFinding, ScenarioOutcome
     from kbroker.drills.round_verdicts import Verdict
-    from kbroker.drills.troubles.cells import Cell
+    from kbroker.drills.troubles.scenarios import Scenario
 
 UNTRIED: Final = "the budget left no time for it"
 BACKLOG_RESULTS: Final = (
@@ -66,39 +66,41 @@ def drill_result(
     options: Options,
     reference: Reference,
     planned: Planned,
-    verdicts: Mapping[Cell, Verdict],
+    verdicts: Mapping[Scenario, Verdict],
     known: Sequence[DrillFinding],
-    essential: Collection[Cell] = (),
+    essential: Collection[Scenario] = (),
     interrupted: str = "",
 ) -> DrillResult:
-    """Combine the verdicts on a drill's cells into the drill's result.
+    """Combine the verdicts on a drill's scenarios into the drill's result.
 
     `known` are the findings of the calm run, whose warnings are not held against the drill.
-    `interrupted` says why cells were not tried, and is empty if the budget ran out.
+    `interrupted` says why scenarios were not tried, and is empty if the budget ran out.
     """
     drill, expected_results = planned.drill, reference.expected_results
     is_ordered = options.is_ordered or any(e.is_ordered for e in options.services)
     if not (is_ordered and expected_results.has_order):
         drill = drill._replace(questions=tuple(q for q in drill.questions if q != "order"))
-    found = [verdicts[each] for each in drill.cells if each in verdicts]
+    found = [verdicts[each] for each in drill.scenarios if each in verdicts]
     result = _result(options, drill, found, known)
-    cells = [
-        replace(_cell_result(each, verdicts.get(each), known), is_essential=each in essential)
-        for each in drill.cells
+    scenarios = [
+        replace(_scenario_result(each, verdicts.get(each), known), is_essential=each in essential)
+        for each in drill.scenarios
     ]
-    result = replace(result, cells=cells, is_essential=any(each.is_essential for each in cells))
+    result = replace(
+        result, scenarios=scenarios, is_essential=any(each.is_essential for each in scenarios)
+    )
     if not found:
         return replace(result, reason=planned.reason or interrupted or UNTRIED)
-    if result.result == "ok" and not result.has_warning and len(found) < len(cells):
+    if result.result == "ok" and not result.has_warning and len(found) < len(scenarios):
         why = f"{interrupted} after" if interrupted else "the budget left time for"
-        share = f"{why} {len(found)} of its {len(cells)} cells"
+        share = f"{why} {len(found)} of its {len(scenarios)} scenarios"
         return replace(result, reason="; ".join(filter(None, [result.reason, share])))
-    if not drill.cells[0].backlog_copies:
+    if not drill.scenarios[0].backlog_copies:
         return result
     if not reference.profile.separates_copies:
         result = replace(result, unchecked=[*result.unchecked, BACKLOG_RESULTS])
     if result.records_per_second is not None and not result.reason:
-        count = drill.cells[0].backlog_copies * reference.profile.seed_records
+        count = drill.scenarios[0].backlog_copies * reference.profile.seed_records
         return replace(
             result, reason=f"{count} records at {result.records_per_second:.0f} per second"
         )
@@ -109,7 +111,9 @@ def round_result(
     options: Options, drill: DrillResult, verdict: Verdict, known: Sequence[DrillFinding]
 ) -> DrillResult:
     """Return the result that a drill would have if `verdict` were on its only round."""
-    alone = NamedDrill(drill.name, drill.trouble, tuple(drill.questions), (verdict.observed.cell,))
+    alone = NamedDrill(
+        drill.name, drill.trouble, tuple(drill.questions), (verdict.observed.scenario,)
+    )
     return _result(options, alone, [verdict], known)
 
 
@@ -145,8 +149,8 @@ def _result(
     by_mistake = {mistake_of(f): f for each in ranked[::-1] for f in each.findings[::-1]}
     findings = [f for each in ranked for f in each.findings if by_mistake[mistake_of(f)] is f]
     is_proved = any(each.is_reached for each in verdicts)
-    # Confirming a pair of troubles has reduced it to this cell.
-    is_reduced_to = worst.same_as == str(observed.cell)
+    # Confirming a pair of troubles has reduced it to this scenario.
+    is_reduced_to = worst.same_as == str(observed.scenario)
     result = replace(
         result,
         result="failed" if outcome == "failed" else "ok" if is_proved else "not reached",
@@ -160,7 +164,7 @@ def _result(
         has_warning=outcome == "warning" and is_proved,
         failures=worst.failures,
         repeats=worst.repeats,
-        confirmed_in=str(observed.cell) if worst.failures or is_reduced_to else None,
+        confirmed_in=str(observed.scenario) if worst.failures or is_reduced_to else None,
         same_as=None if is_reduced_to else worst.same_as,
     )
     if worst.history:
@@ -173,13 +177,15 @@ def _result(
                 for each in result.findings
             ],
             repeat=history_command(options, [str(each) for each in worst.history]),
-            trouble=f"{observed.cell.sentence} {_need_of_history(worst)}"
-            + _in_production(observed.cell),
+            trouble=f"{observed.scenario.sentence} {_need_of_history(worst)}"
+            + _in_production(observed.scenario),
         )
-    if outcome in ("failed", "warning") and drill.cells:
+    if outcome in ("failed", "warning") and drill.scenarios:
         # A failure may have been reduced to fewer troubles than the drill has.
-        result = replace(result, repeat=repeat_command(options, str(observed.cell)))
-        return replace(result, trouble=observed.cell.sentence + _in_production(observed.cell))
+        result = replace(result, repeat=repeat_command(options, str(observed.scenario)))
+        return replace(
+            result, trouble=observed.scenario.sentence + _in_production(observed.scenario)
+        )
     return result
 
 
@@ -202,13 +208,13 @@ def _need_of_history(verdict: Verdict) -> str:
     )
 
 
-def _in_production(cell: Cell) -> str:
-    """Return " In production, this happens when ..." for a cell, or "" if no cause is known."""
-    causes = ", and when ".join(e.in_production for e in cell.troubles if e.in_production)
+def _in_production(scenario: Scenario) -> str:
+    """Return " In production, this happens when ..." for a scenario, or "" if no cause is known."""
+    causes = ", and when ".join(e.in_production for e in scenario.troubles if e.in_production)
     return f" In production, this happens when {causes}." if causes else ""
 
 
-def _outcome(verdict: Verdict | None, known: Sequence[DrillFinding]) -> CellOutcome:
+def _outcome(verdict: Verdict | None, known: Sequence[DrillFinding]) -> ScenarioOutcome:
     if verdict is None:
         return "untried"
     if verdict.errors:
@@ -243,12 +249,14 @@ def _reason(worst: Verdict, verdicts: Sequence[Verdict], known: Sequence[DrillFi
     return "; ".join(filter(None, remarks))
 
 
-def _cell_result(cell: Cell, verdict: Verdict | None, known: Sequence[DrillFinding]) -> CellResult:
-    return CellResult(
-        name=str(cell),
-        moment=str(cell.moment),
-        fault=str(cell.of(Target.CALL) or ""),
-        incident=str(cell.of(Target.SYSTEM) or ""),
-        service=cell.service,
+def _scenario_result(
+    scenario: Scenario, verdict: Verdict | None, known: Sequence[DrillFinding]
+) -> ScenarioResult:
+    return ScenarioResult(
+        name=str(scenario),
+        moment=str(scenario.moment),
+        fault=str(scenario.of(Target.CALL) or ""),
+        incident=str(scenario.of(Target.SYSTEM) or ""),
+        service=scenario.service,
         result=_outcome(verdict, known),
     )

@@ -25,15 +25,15 @@ def occurrences_of(
 ) -> dict[Occurrence, Verdict | None]:
     """Map each error of the failed drills to the verdict on its round, or None without one.
 
-    `rounds` has the verdicts on all rounds of each cell, by the cell's name.
+    `rounds` has the verdicts on all rounds of each scenario, by the scenario's name.
     """
     calm = report.drills[0]
     failed = [each for each in report.drills if each.result == "failed"]
     drills_of: dict[str, list[DrillResult]] = {}
     for drill in failed:
-        for result in drill.cells:
+        for result in drill.scenarios:
             drills_of.setdefault(result.name, []).append(drill)
-    verdicts = [(cell, each) for cell in drills_of for each in rounds.get(cell, ())]
+    verdicts = [(scenario, each) for scenario in drills_of for each in rounds.get(scenario, ())]
     confirmed = {
         bug_of(each.observed, error)
         for _, each in verdicts
@@ -45,7 +45,7 @@ def occurrences_of(
         key = bug_of(verdict.observed, finding)
         if key in confirmed or any(each.id for each in finding.diagnoses[:1]):
             return key
-        # The search has attributed this symptom to the failure of another cell.
+        # The search has attributed this symptom to the failure of another scenario.
         others = rounds.get(verdict.same_as or "", ())
         alike = (bug_of(e.observed, f) for e in others for f in e.errors if f.rule == finding.rule)
         return next(alike, key)
@@ -62,11 +62,11 @@ def occurrences_of(
         return out_of_group.get(key, key)
 
     found: dict[Occurrence, Verdict | None] = {}
-    for cell, verdict in verdicts:
+    for scenario, verdict in verdicts:
         findings = [*verdict.errors, *failing_warnings(options, verdict.findings, calm.findings)]
         if not findings:
             continue
-        drills = sorted(drills_of[cell], key=lambda each: each.confirmed_in != cell)
+        drills = sorted(drills_of[scenario], key=lambda each: each.confirmed_in != scenario)
         run = round_result(options, drills[0], verdict, calm.findings)
         # The result's stories also tell of the earlier rounds of a history.
         stories = {(each.rule, each.message): each.story for each in run.findings}
@@ -77,7 +77,7 @@ def occurrences_of(
                 finding=replace(each, story=story),
                 run=run,
                 drills=[drill.name for drill in drills],
-                cells=[verdict.name],
+                scenarios=[verdict.name],
             )
             found[occurrence] = verdict
     listed = {name for each in found for name in each.drills}

@@ -16,24 +16,24 @@ if TYPE_CHECKING:
 def tolerated_harms(drills: Sequence[DrillResult], verdicts: Mapping[str, Verdict]) -> list[str]:
     """Return a noun for each such harm in the drills that have passed with a warning.
 
-    `verdicts` has the verdict on each cell, by the cell's name.
+    `verdicts` has the verdict on each scenario, by the scenario's name.
     """
-    cells = (cell for each in drills if each.has_warning for cell in each.cells)
-    warned = (verdicts[each.name] for each in cells if each.result == "warning")
+    scenarios = (scenario for each in drills if each.has_warning for scenario in each.scenarios)
+    warned = (verdicts[each.name] for each in scenarios if each.result == "warning")
     return list(dict.fromkeys(name for each in warned for name in _harms_in(each)))
 
 
 def _harms_in(verdict: Verdict) -> Iterator[str]:
-    cell = verdict.observed.cell
+    scenario = verdict.observed.scenario
     rules = {each.rule for each in verdict.findings if each.level == "warning"}
     rules -= {each.rule for each in verdict.suspected}  # these are warnings for another reason
     if (
         "repeated" in rules
-        and cell.does(Does.STOP_GRACEFULLY)
-        and not cell.exempts(Exemption.REPEATS)
+        and scenario.does(Does.STOP_GRACEFULLY)
+        and not scenario.exempts(Exemption.REPEATS)
     ):
         yield "duplicates at a clean restart"
-    if "stuck" in rules and cell.bad_record is not None:
-        is_valid = not cell.has_unreadable_record
+    if "stuck" in rules and scenario.bad_record is not None:
+        is_valid = not scenario.has_unreadable_record
         record = "an unusual but valid record" if is_valid else "an unreadable record"
         yield f"getting stuck at {record}"

@@ -16,29 +16,30 @@ if TYPE_CHECKING:
     )
 
 SERVICES_MAX: Final = 12  # that are named
-SCENARIO: Final = "failure scenario"  # the summary's term for a cell, or for a drill of a suite
 _PASSED: Final = ("ok", "warning", "accepted")
 
 
 def scenarios_tried(report: DrillReport) -> int:
-    """Count the cells of a service, or the drills of a test suite, that have passed or failed."""
+    """Count the scenarios that have passed or failed. Each drill of a test suite is one."""
     names: set[str] = set()
     for drill in report.drills:
         if drill.name != CALM and drill.result != "not reached":
-            cells = [each.name for each in drill.cells if each.result in (*_PASSED, "failed")]
-            names.update(cells or [drill.name])
+            scenarios = [
+                each.name for each in drill.scenarios if each.result in (*_PASSED, "failed")
+            ]
+            names.update(scenarios or [drill.name])
     return len(names)
 
 
 def is_unplanned(drill: DrillResult) -> bool:
     """Return True for a service's drill that the calm run has shown to be impossible."""
-    return drill.result == "not reached" and not drill.cells and drill.name != CALM
+    return drill.result == "not reached" and not drill.scenarios and drill.name != CALM
 
 
 def services_without_own(report: DrillReport) -> list[str]:
     """Return the services of a system that have met no trouble of their own."""
-    cells = (cell for each in report.drills for cell in each.cells)
-    hit = {each.service for each in cells if each.result in (*_PASSED, "failed")}
+    scenarios = (scenario for each in report.drills for scenario in each.scenarios)
+    hit = {each.service for each in scenarios if each.result in (*_PASSED, "failed")}
     return [each.name for each in report.services if each.name not in hit and report.services[1:]]
 
 
@@ -50,19 +51,19 @@ def coverage(report: DrillReport) -> str:
     happened = [each for each in due if each.state == "happened"]
     kept = sum(each.is_kept for each in happened)
     count, total = len(happened) - kept, sum(not each.is_kept for each in due)
-    cells = (cell for each in report.drills for cell in each.cells)
-    searched = {each.name for each in cells if each.result in _PASSED}
-    searched -= {cell for each in happened for cell in each.cells}
+    scenarios = (scenario for each in report.drills for scenario in each.scenarios)
+    searched = {each.name for each in scenarios if each.result in _PASSED}
+    searched -= {scenario for each in happened for scenario in each.scenarios}
     share = "the" if count == total else f"{count} of the"
     troubles = f"{count_text(total, 'essential trouble')} that this {subject_of(report)} can meet"
     parts = [
         f"{share} {troubles}",
         count_text(kept, "kept failure") if kept else "",
-        count_text(len(searched), "other cell") if searched else "no other cell",
+        count_text(len(searched), "other scenario") if searched else "no other scenario",
     ]
     covered = names_text([each for each in parts if each])
     if is_without_essentials := total > 0 and not happened:
-        others = f"{count_text(len(searched), 'cell')}, but " if searched else ""
+        others = f"{count_text(len(searched), 'scenario')}, but " if searched else ""
         covered = f"{others}none of the {troubles}"
     sentence = f"This result covers {covered}"
     if failing := sum(each.state == "still fails" for each in report.accepted):
@@ -108,18 +109,18 @@ def _services_text(report: DrillReport) -> str:
 
 
 def essential_text(trouble: EssentialResult) -> str:
-    """Return the cells of an essential trouble, or why it has not happened."""
-    text = one_line(trouble.reason or ", ".join(trouble.cells))
+    """Return the scenarios of an essential trouble, or why it has not happened."""
+    text = one_line(trouble.reason or ", ".join(trouble.scenarios))
     if trouble.to_skip and not trouble.is_kept:
         return f"{text.removesuffix('.')}. To pass without it, add --skip {trouble.to_skip}"
     return text
 
 
 def accepted_title(entry: AcceptedResult) -> str:
-    """Return the harm of an accepted failure, and its id, cause, symptom or else cells."""
+    """Return the harm of an accepted failure, and its id, cause, symptom or else scenarios."""
     where = f" in {names_text(entry.where)}" if entry.where else ""
     name = entry.id or entry.cause or entry.symptom
-    cause = f": {name}" if name else f", after {names_text(entry.cells)}"
+    cause = f": {name}" if name else f", after {names_text(entry.scenarios)}"
     return of_service(entry.service, one_line(f"{entry.harm}{where}{cause}"))
 
 
@@ -131,7 +132,7 @@ def accepted_state_text(entry: AcceptedResult) -> str:
     if entry.state == "no longer fails":
         passed = f"{names_text(entry.passed_in)}. It passed {rounds}"
         return one_line(f"It no longer fails in {passed}. If you have fixed it, remove the entry.")
-    rest = names_text([each for each in entry.cells if each not in entry.passed_in])
+    rest = names_text([each for each in entry.scenarios if each not in entry.passed_in])
     if not rest:
         return f"It was not checked: it passed {rounds}, which a race may do by luck."
     return one_line(f"It was not checked: this run has no clean result for {rest}.")

@@ -1,7 +1,8 @@
-"""Draws a service's cells as tables, in which a row and a column together give a cell's name.
+"""Draws a service's scenarios as tables, in which a row and a column together give a scenario's
+name.
 
 One table of all moments and all troubles would be mostly empty and too wide for a phone. So each
-kind of trouble has its own, and pairs have another. Cells with drawn sizes or loads are a list.
+kind of trouble has its own, and pairs have another. Scenarios with drawn sizes or loads are a list.
 Each service of a system has its own tables, which are folded unless they show harm.
 """
 
@@ -22,11 +23,11 @@ if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
     from xml.etree.ElementTree import Element
 
-    from kbroker.drills.report_types import CellOutcome, DrillReport
+    from kbroker.drills.report_types import DrillReport, ScenarioOutcome
 
 # Each outcome has a sign, so that it can be told without its colour. The worst comes first.
-# The style sheet draws a small ring for an untried cell.
-SIGNS: Final[dict[CellOutcome, str]] = {
+# The style sheet draws a small ring for an untried scenario.
+SIGNS: Final[dict[ScenarioOutcome, str]] = {
     "failed": "✕",
     "warning": "!",
     "accepted": "\N{MULTIPLICATION X}",
@@ -48,7 +49,7 @@ _MOMENT: Final = re.compile(r"(?:(first|start|stop)\.)?(.*?)(?:\.([0-9]{1,4}))?"
 
 class _Square(NamedTuple):
     name: str
-    outcome: CellOutcome
+    outcome: ScenarioOutcome
     target: str | None = None  # the link to its failure
 
     @property
@@ -76,19 +77,19 @@ class _Square(NamedTuple):
 
 
 def grid(report: DrillReport, targets: Mapping[str, str]) -> Element | None:
-    """Return the legend and the tables, or None if the report has no cells.
+    """Return the legend and the tables, or None if the report has no scenarios.
 
-    `targets` has the link to the bug of each failed drill and cell.
+    `targets` has the link to the bug of each failed drill and scenario.
     """
     squares = _squares(report, targets)
     if not squares:
         return None
     hint = (
-        "A cell is one or more troubles at one moment. Its row and its column give the name that "
-        "--only takes. A gap is a cell that was not planned for this service."
+        "A scenario is one or more troubles at one moment. Its row and its column give the name "
+        "that --only takes. A gap is a scenario that was not planned for this service."
     )
     if any(each.service for each in squares):
-        hint += " A service's cells begin with its name and a colon."
+        hint += " A service's scenarios begin with its name and a colon."
         names = [*(e.name for e in report.services), *sorted({e.service for e in squares} - {""})]
         shares = {name: [e for e in squares if e.service == name] for name in (*names, "")}
         parts = [_service(name, own) for name, own in shares.items() if own]
@@ -111,7 +112,7 @@ def _service(name: str, squares: Sequence[_Square]) -> Element:
 
 
 def _tables(squares: Sequence[_Square]) -> list[Element]:
-    """Return the tables of one service, and the list of its drawn cells."""
+    """Return the tables of one service, and the list of its drawn scenarios."""
     tables: dict[str, list[_Square]] = {each: [] for each in (CALLS, INCIDENTS, INPUTS, PAIRS)}
     for each in (each for each in squares if each.caption != DRAWN):
         tables[each.caption].append(each)
@@ -123,16 +124,16 @@ def _tables(squares: Sequence[_Square]) -> list[Element]:
 
 
 def _squares(report: DrillReport, targets: Mapping[str, str]) -> list[_Square]:
-    """Return each cell once, with its worst outcome."""
+    """Return each scenario once, with its worst outcome."""
     found: list[_Square] = []
     for drill in report.drills:
-        outcomes = {each.result for each in drill.cells}
-        # With --fail-on warning, a drill fails for a cell that has only warned.
+        outcomes = {each.result for each in drill.scenarios}
+        # With --fail-on warning, a drill fails for a scenario that has only warned.
         blamed = "failed" if "failed" in outcomes else "warning"
         target = targets.get(drill.name)
         found += [
             _Square(e.name, e.result, targets.get(e.name, target) if e.result == blamed else None)
-            for e in drill.cells
+            for e in drill.scenarios
         ]
     found += [_Square(name, "untried") for name in report.untried]
     found.sort(key=lambda each: (list(SIGNS).index(each.outcome), each.target is None))
@@ -201,8 +202,8 @@ def _mark(square: _Square | None) -> Element | None:
     return element("a", sign, class_=style, title=label, href=square.target, aria_label=label)
 
 
-def _style(outcome: CellOutcome) -> str:
-    return f"cell {outcome.replace(' ', '-')}"
+def _style(outcome: ScenarioOutcome) -> str:
+    return f"scenario {outcome.replace(' ', '-')}"
 
 
 def _row_rank(row: str) -> tuple[object, ...]:

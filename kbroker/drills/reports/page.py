@@ -1,4 +1,4 @@
-"""The report as one HTML page: the bugs, the six questions, the system, cells and drills."""
+"""The report as one HTML page: the bugs, the six questions, the system, scenarios and drills."""
 
 from __future__ import annotations
 
@@ -75,10 +75,10 @@ def html_text(report: DrillReport) -> str:
         element("p", covered, class_="coverage") if (covered := coverage(report)) else None,
         _promises(report),
     )
-    # A failed drill or cell links to its worst bug.
+    # A failed drill or scenario links to its worst bug.
     targets: dict[str, str] = {}
     for number, bug in enumerate(report.bugs, 1):
-        for name in (*bug.drills, *(each.partition(",")[0] for each in bug.cells)):
+        for name in (*bug.drills, *(each.partition(",")[0] for each in bug.scenarios)):
             targets.setdefault(name, f"#{_id(number)}")
     titles = [wording.bug_title(report, number) for number in range(1, len(report.bugs) + 1)]
     cards = (_card(each, report.bugs, targets) for each in answers(report))
@@ -260,9 +260,9 @@ def _story_line(line: StoryLine) -> Element:
 
 
 def _overview(report: DrillReport, targets: Mapping[str, str]) -> Iterator[Element]:
-    """Yield the grid, if there are cells, and the list of drills."""
-    cells = grid(report, targets)
-    if cells is None:
+    """Yield the grid, if there are scenarios, and the list of drills."""
+    scenarios = grid(report, targets)
+    if scenarios is None:
         yield element("h2", "All drills")
         yield element("section", _rows(report.drills, targets), class_="card list")
         return
@@ -276,8 +276,8 @@ def _overview(report: DrillReport, targets: Mapping[str, str]) -> Iterator[Eleme
         for name, drills in folds.items()
         if drills
     ]
-    yield element("h2", "All cells")
-    yield cells
+    yield element("h2", "All scenarios")
+    yield scenarios
     yield element("h2", "All drills")
     yield element("section", shown, *folded, class_="card list")
 

@@ -10,7 +10,7 @@ from kbroker.drills.judge.account import PROMISES
 from kbroker.drills.report_types import Harm, PromiseName
 from kbroker.drills.wording import CALM, OWN_RULES, errors_in, names_text
 
-from .coverage import SCENARIO, scenarios_tried
+from .coverage import scenarios_tried
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
@@ -102,7 +102,7 @@ def _unbroken(
     if report.failed_essentials:
         return _line(name, "UNPROVEN", detail="kbroker could not cause a required scenario")
     if not scenarios_tried(report):
-        return _line(name, "not checked", detail=f"no {SCENARIO} was tried")
+        return _line(name, "not checked", detail="no scenario was tried")
     if accepted:
         but = ", except for accepted bugs" + " and the warnings above" * bool(warned)
         return _line(name, _held(report), but, _harms_text([*warned, *accepted]))
@@ -140,7 +140,7 @@ def _of_runs(
     if failed:
         return _line(name, "BROKEN", f" in {count_text(len(failed), 'scenario')}")
     if not scenarios_tried(report):
-        return _line(name, "not checked", detail=f"no {SCENARIO} was tried")
+        return _line(name, "not checked", detail="no scenario was tried")
     return _line(name, _held(report), detail=meaning)
 
 

@@ -1,6 +1,6 @@
 """The end of a report: the verdict, a line for each promise, what was not tested, and what to do.
 
-It is written for a reader who has not seen the manual, and so has none of the manual's terms.
+It is written for a reader who has not seen the manual.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from kbroker.drills import wording
 from kbroker.drills.bug_grouping import setup_problem
 from kbroker.drills.wording import names_text
 
-from .coverage import SCENARIO, scenarios_tried
+from .coverage import scenarios_tried
 from .promises import promise_lines
 from .untested import TITLE, untested
 
@@ -43,20 +43,20 @@ def summary_lines(report: DrillReport) -> list[str]:
 def _verdict(report: DrillReport) -> str:
     """Return a sentence whose first words stand for the exit status."""
     count, found = scenarios_tried(report), _found_text(report)
-    tried = f"tried {count_text(count, SCENARIO)} and found {found}"
+    tried = f"tried {count_text(count, 'scenario')} and found {found}"
     if report.interrupted_by:
-        so_far = tried if count else f"no {SCENARIO} was tried"
+        so_far = tried if count else "no scenario was tried"
         return f"INTERRUPTED by {report.interrupted_by}: {so_far}."
     if report.has_failed and not count and report.bugs:
-        return f"FAILED: found {found} before any {SCENARIO} was tried."
+        return f"FAILED: found {found} before any scenario was tried."
     if setup_problem(report) is not None:
         return "FAILED: a problem of the set-up keeps kbroker from testing anything."
     if report.has_failed:
         return f"FAILED: {tried}{'' if report.bugs else ', but left a required check undone'}."
     if report.has_shown_nothing:
-        return f"FAILED: the run ended before any {SCENARIO} had happened."
+        return "FAILED: the run ended before any scenario had happened."
     if not count:
-        return f"INCONCLUSIVE: nothing failed, but no {SCENARIO} was tried."
+        return "INCONCLUSIVE: nothing failed, but no scenario was tried."
     return f"PASSED: {tried}."
 
 

@@ -96,7 +96,7 @@ def drawing(services: Sequence[ServiceResult], bug: DrillBug | None = None) -> E
     starts = [places[each] for each in inputs if each in places]
 
     told = [each.sentence for each in marks[:LIST_MAX]]
-    if bug and bug.cells and not services_hit(bug):
+    if bug and bug.scenarios and not services_hit(bug):
         told.append("The trouble hit the whole system.")
     label = " ".join([f"{len(services)} services and their topics, which follow as text.", *told])
     picture = _picture(drawn, edges[:ARROWS_MAX], starts, one_line(label))
@@ -120,8 +120,8 @@ def drawing(services: Sequence[ServiceResult], bug: DrillBug | None = None) -> E
 
 def services_hit(bug: DrillBug) -> list[str]:
     """Return the services that the troubles of a bug's story have hit, each on its own."""
-    cells = (cell.strip() for each in bug.cells[:1] for cell in each.split(","))
-    return [*dict.fromkeys(filter(None, (split_service(each)[0] for each in cells)))]
+    scenarios = (scenario.strip() for each in bug.scenarios[:1] for scenario in each.split(","))
+    return [*dict.fromkeys(filter(None, (split_service(each)[0] for each in scenarios)))]
 
 
 def _marks(bug: DrillBug) -> Iterator[_Mark]:

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from kbroker.drills.report_types import DrillFinding, DrillResult, StoryLine
 
 NAME_WIDTH: Final = 19
-CELL_WIDTH: Final = 34  # for a service, whose cells have longer names
+SCENARIO_WIDTH: Final = 34  # for a service, whose scenarios have longer names
 REASON_CHARACTERS_MAX: Final = 160
 FULL_FAILURES_MAX: Final = 4  # further ones lack the troubles and the output
 FINDINGS_MAX: Final = 5  # errors of one drill

@@ -9,7 +9,7 @@ from kbroker.drills import wording
 from kbroker.drills.judge.account import EXPLANATIONS
 from kbroker.drills.wording import NO_ACTION, names_text, one_line
 
-from .coverage import SCENARIO, essential_text, is_unplanned, scenarios_tried, services_without_own
+from .coverage import essential_text, is_unplanned, scenarios_tried, services_without_own
 from .promises import promises_in
 
 if TYPE_CHECKING:
@@ -69,9 +69,9 @@ def _left_out(report: DrillReport, names_max: int) -> Iterator[str]:
     if skipped := [each.name for each in report.missing_essentials if each.state == "skipped"]:
         yield f"{_names(skipped, 'basic scenario', names_max)}. {_UNRESTRICTED}"
     if count := len(report.untried):
-        yield f"{count:,} other {SCENARIO}{'s' * (count > 1)}. {advice}"
+        yield f"{count:,} other scenario{'s' * (count > 1)}. {advice}"
     elif not report.drills[1:] and not skipped:
-        yield f"All {SCENARIO}s. {advice}"
+        yield f"All scenarios. {advice}"
     if report.shard:
         yield f"The scenarios outside shard {report.shard}. Run the other shards too."
 
@@ -90,8 +90,10 @@ def _not_reached(report: DrillReport, missed: Sequence[DrillResult]) -> Iterator
         partial = (e for e in report.drills if e.result == "ok" and e.reason.startswith("WARNING"))
         yield from _by_reason([*missed, *partial])
         return
-    told = {cell for each in report.missing_essentials for cell in each.cells}
-    if tried := [each for each in missed if not told.issuperset(cell.name for cell in each.cells)]:
+    told = {scenario for each in report.missing_essentials for scenario in each.scenarios}
+    if tried := [
+        each for each in missed if not told.issuperset(scenario.name for scenario in each.scenarios)
+    ]:
         why = "kbroker could not carry them out" if tried[1:] else tried[0].reason
         yield f"{_scenarios(tried)}: {_ended(why)} Try again with --only {tried[0].name}."
 

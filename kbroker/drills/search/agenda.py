@@ -1,8 +1,8 @@
-"""Gives each job of a search its next cell.
+"""Gives each job of a search its next scenario.
 
-Cells that wait for minutes have a queue of their own. A few jobs take them from the beginning of
-the search, so that they end within the budget and delay nothing else. The other jobs take them only
-when no short cell is left.
+Scenarios that wait for minutes have a queue of their own. A few jobs take them from the beginning
+of the search, so that they end within the budget and delay nothing else. The other jobs take them
+only when no short scenario is left.
 """
 
 from __future__ import annotations
@@ -20,48 +20,48 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator, Sequence
 
     from kbroker.drills.run.services.description import System
-    from kbroker.drills.troubles.cells import Cell
+    from kbroker.drills.troubles.scenarios import Scenario
 
     from .budget import Budget
 
 JOBS_A_QUOTA: Final = 4  # one job in four may take long waits, and one in four may run a cluster
-AHEAD_MAX: Final = 16  # cells that a job may skip to find another one for its running cluster
+AHEAD_MAX: Final = 16  # scenarios that a job may skip to find another one for its running cluster
 
 
 class Agenda:
     def __init__(
         self,
         system: System,
-        cells: Sequence[Cell],
-        essential: Collection[Cell],
+        scenarios: Sequence[Scenario],
+        essential: Collection[Scenario],
         budget: Budget,
-        is_foreseeable: Callable[[Cell], bool],
+        is_foreseeable: Callable[[Scenario], bool],
     ) -> None:
-        """Queue the cells in their order.
+        """Queue the scenarios in their order.
 
-        A cell for which `is_foreseeable` returns True, because a similar one has already failed, is
-        moved to the end of its queue once.
+        A scenario for which `is_foreseeable` returns True, because a similar one has already
+        failed, is moved to the end of its queue once.
         """
         self._jobs, self._turns = system.options.jobs, system.turns
         self._is_sequence = system.options.is_sequence
         self._essential, self._budget, self._is_foreseeable = essential, budget, is_foreseeable
-        self._short = deque(each for each in cells if not self._is_long(each))
-        self._long = deque(each for each in cells if self._is_long(each))
-        self._postponed: set[Cell] = set()
+        self._short = deque(each for each in scenarios if not self._is_long(each))
+        self._long = deque(each for each in scenarios if self._is_long(each))
+        self._postponed: set[Scenario] = set()
         self._quota = max(self._jobs // JOBS_A_QUOTA, 1)
         self._cluster_jobs: set[trio.lowlevel.Task] = set()
         self._waiting_jobs = 0
 
-    def put_first(self, *cells: Cell) -> None:
-        for each in reversed(cells):
+    def put_first(self, *scenarios: Scenario) -> None:
+        for each in reversed(scenarios):
             self._queue_of(each).appendleft(each)
 
-    def discard(self, cell: Cell) -> None:
-        if cell in (queue := self._queue_of(cell)):
-            queue.remove(cell)
+    def discard(self, scenario: Scenario) -> None:
+        if scenario in (queue := self._queue_of(scenario)):
+            queue.remove(scenario)
 
-    def take(self, fits: Callable[[Cell], bool]) -> Cell | None:
-        """Take the next short cell that can end within the budget.
+    def take(self, fits: Callable[[Scenario], bool]) -> Scenario | None:
+        """Take the next short scenario that can end within the budget.
 
         Returns None if there is none, or if `fits` says that the running service cannot run it.
         """
@@ -73,10 +73,10 @@ class Agenda:
                 return self._short.popleft() if fits(self._short[0]) else None
         return None
 
-    def take_long(self) -> Cell | None:
-        """Take the next cell that waits for minutes and can end within the budget.
+    def take_long(self) -> Scenario | None:
+        """Take the next scenario that waits for minutes and can end within the budget.
 
-        Returns None if there is none, or if this job is needed for the short cells.
+        Returns None if there is none, or if this job is needed for the short scenarios.
         """
         has_room = self._jobs > 1 and not self._turns.is_serial and self._waiting_jobs < self._quota
         is_needed = trio.lowlevel.current_task() in self._cluster_jobs
@@ -96,32 +96,37 @@ class Agenda:
         finally:
             self._waiting_jobs -= 1
 
-    def _is_long(self, cell: Cell) -> bool:
-        return is_long_wait(cell) and cell not in self._essential and not self._is_sequence
+    def _is_long(self, scenario: Scenario) -> bool:
+        return is_long_wait(scenario) and scenario not in self._essential and not self._is_sequence
 
-    def _queue_of(self, cell: Cell) -> deque[Cell]:
-        return self._long if self._is_long(cell) else self._short
+    def _queue_of(self, scenario: Scenario) -> deque[Scenario]:
+        return self._long if self._is_long(scenario) else self._short
 
-    def _keeps_first(self, queue: deque[Cell]) -> bool:
-        """Return True if the first cell of a queue should be run now.
+    def _keeps_first(self, queue: deque[Scenario]) -> bool:
+        """Return True if the first scenario of a queue should be run now.
 
         Otherwise drop it if it would exceed the budget, or move it to the end if its outcome is
         foreseeable.
         """
-        cell = queue[0]
-        if not self._budget.admits(cell):
+        scenario = queue[0]
+        if not self._budget.admits(scenario):
             queue.popleft()
             return False
-        if cell in self._postponed or cell in self._essential or not self._is_foreseeable(cell):
+        if (
+            scenario in self._postponed
+            or scenario in self._essential
+            or not self._is_foreseeable(scenario)
+        ):
             return True
-        self._postponed.add(cell)
+        self._postponed.add(scenario)
         queue.rotate(-1)
         return False
 
     def _keep_to_own_brokers(self) -> None:
-        """Move a cell to the front that suits the calling job's brokers: a cluster or one node.
+        """Move a scenario to the front that suits the calling job's brokers: a cluster or one node.
 
-        Clusters are expensive, so only the first few jobs that meet a cell for one take such cells.
+        Clusters are expensive, so only the first few jobs that meet a scenario for one take such
+        scenarios.
         """
         head, job = self._short[0], trio.lowlevel.current_task()
         if self._jobs - self._waiting_jobs == 1 or head in self._essential:
@@ -131,5 +136,5 @@ class Agenda:
         has_cluster = job in self._cluster_jobs
         ahead = islice(self._short, AHEAD_MAX if has_cluster else None)
         own = (each for each in ahead if each.wants_cluster == has_cluster)
-        self._short.remove(cell := next(own, head))
-        self._short.appendleft(cell)
+        self._short.remove(scenario := next(own, head))
+        self._short.appendleft(scenario)

@@ -12,22 +12,27 @@ if TYPE_CHECKING:
 
     from kbroker.drills.bug_keys import BugKey
     from kbroker.drills.round_verdicts import Verdict
-    from kbroker.drills.troubles.cells import Cell
+    from kbroker.drills.troubles.scenarios import Scenario
 
 
 class Announcer:
     def __init__(self, tell: Callable[[str], None]) -> None:
         self._tell = tell
-        self._open: dict[Cell, set[BugKey]] = {}  # announced, and without a final verdict
+        self._open: dict[Scenario, set[BugKey]] = {}  # announced, and without a final verdict
 
     def announce(self, suspect: Verdict) -> None:
-        """Name the cell and the worst harm of a round, unless its bugs are already announced."""
-        cell, bugs = suspect.observed.cell, {bug_of(suspect.observed, e) for e in suspect.errors}
-        if cell not in self._open and bugs.difference(*self._open.values()):
-            self._open[cell] = bugs
-            self._tell(f"{SUSPECTED} {cell}: {harm_clause(suspect.errors[0])}. Confirming it.")
+        """Name the scenario and the worst harm of a round, unless its bugs are already
+        announced.
+        """
+        scenario, bugs = (
+            suspect.observed.scenario,
+            {bug_of(suspect.observed, e) for e in suspect.errors},
+        )
+        if scenario not in self._open and bugs.difference(*self._open.values()):
+            self._open[scenario] = bugs
+            self._tell(f"{SUSPECTED} {scenario}: {harm_clause(suspect.errors[0])}. Confirming it.")
 
-    def close(self, cell: Cell, *, has_failed: bool) -> None:
-        """Take back what was announced for a cell, unless it has led to a failure."""
-        if self._open.pop(cell, None) and not has_failed:
-            self._tell(f"{SUSPECTED} {cell}, but not confirmed.")
+    def close(self, scenario: Scenario, *, has_failed: bool) -> None:
+        """Take back what was announced for a scenario, unless it has led to a failure."""
+        if self._open.pop(scenario, None) and not has_failed:
+            self._tell(f"{SUSPECTED} {scenario}, but not confirmed.")

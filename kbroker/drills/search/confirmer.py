@@ -21,7 +21,7 @@ from kbroker.drills.bug_keys import bug_of
 from kbroker.drills.plan.planning import why_impossible
 from kbroker.drills.plan.ranking import is_long_wait
 from kbroker.drills.plan.waiting import PATIENCE_S
-from kbroker.drills.troubles.cells import why_illegal
+from kbroker.drills.troubles.scenarios import why_illegal
 
 from .allowance import Allowance
 from .announcing import Announcer
@@ -44,11 +44,11 @@ if TYPE_CHECKING:
     from kbroker.drills.report_types import DrillFinding
     from kbroker.drills.round_verdicts import Verdict
     from kbroker.drills.run.services.description import System
-    from kbroker.drills.troubles.cells import Cell
+    from kbroker.drills.troubles.scenarios import Scenario
 
     from .budget import Budget
-    from .cell_runner import CellRunner
     from .reproducing import Rerun, Rerunner
+    from .scenario_runner import ScenarioRunner
     from .suspicions import Suspicions
     from .worklog import Worklog
 
@@ -60,29 +60,31 @@ class Confirmer:
     def __init__(
         self,
         system: System,
-        cell_runner: CellRunner,
+        scenario_runner: ScenarioRunner,
         suspicions: Suspicions,
-        verdicts: Mapping[Cell, Verdict],
+        verdicts: Mapping[Scenario, Verdict],
         budget: Budget,
         worklog: Worklog,
-        kept: Collection[tuple[Cell, ...]],
+        kept: Collection[tuple[Scenario, ...]],
     ) -> None:
-        """Create a confirmer. `kept` are the sequences of cells that the user has kept."""
+        """Create a confirmer. `kept` are the sequences of scenarios that the user has kept."""
         self.announcer, self._kept = Announcer(system.options.on_long_work), kept
-        self._system, self._cell_runner, self._suspicions = system, cell_runner, suspicions
+        self._system, self._scenario_runner, self._suspicions = system, scenario_runner, suspicions
         self._verdicts, self._budget, self._worklog = verdicts, budget, worklog
 
     def time_s(self, suspect: Verdict) -> float:
         """Return how many seconds the reruns of a failed round may take, or 0 if it gets none."""
-        cell, earlier = suspect.observed.cell, suspect.observed.earlier
+        scenario, earlier = suspect.observed.scenario, suspect.observed.earlier
         # A regression test must not pass because its earlier rounds take long.
-        if earlier and any(each[: len(earlier) + 1] == (*earlier, cell) for each in self._kept):
+        if earlier and any(each[: len(earlier) + 1] == (*earlier, scenario) for each in self._kept):
             return math.inf
         # A short --patience makes no rerun that passes any faster.
         patience_s = max(self._system.options.patience_s or 0.0, PATIENCE_S)
         return min(
-            PATIENCES * patience_s + RERUNS * self._rerun_s(cell),
-            self._suspicions.time_to_confirm_s(suspect, self._needed_s(cell), self._budget.left_s),
+            PATIENCES * patience_s + RERUNS * self._rerun_s(scenario),
+            self._suspicions.time_to_confirm_s(
+                suspect, self._needed_s(scenario), self._budget.left_s
+            ),
         )
 
     def announce(self, suspect: Verdict) -> None:
@@ -97,9 +99,9 @@ class Confirmer:
         Errors of bugs that are already confirmed need no reruns. Any other error becomes a warning
         unless a rerun fails too.
         """
-        cell, known = suspect.observed.cell, self._suspicions.known_errors(suspect)
+        scenario, known = suspect.observed.scenario, self._suspicions.known_errors(suspect)
         if len(known) == len(suspect.errors):
-            self._suspicions.note_known(cell)
+            self._suspicions.note_known(scenario)
             return Ruling(self.without_reruns(suspect))
         # A known bug would fail every rerun, and so seem to confirm the round's other errors too.
         old = self._known_bugs(suspect)
@@ -109,8 +111,8 @@ class Confirmer:
             self.announcer.announce(new)
             allowance = Allowance(limit_s, self._rerun_s)
             ruling = await self._confirm(new, self._rerunner(new, old, allowance), allowance)
-            self._suspicions.note_attempt(cell, ruling, self._budget.left_s)
-        self.announcer.close(cell, has_failed=bool(ruling.verdict.errors or ruling.elsewhere))
+            self._suspicions.note_attempt(scenario, ruling, self._budget.left_s)
+        self.announcer.close(scenario, has_failed=bool(ruling.verdict.errors or ruling.elsewhere))
         return ruling._replace(verdict=_with_known(known, ruling.verdict))
 
     def without_reruns(self, suspect: Verdict) -> Verdict:
@@ -129,27 +131,33 @@ class Confirmer:
     def _rerunner(
         self, suspect: Verdict, bugs: Collection[BugKey], allowance: Allowance
     ) -> Rerunner:
-        """Return a function that reruns cells, and removes errors of `bugs` from the verdict."""
+        """Return a function that reruns scenarios, and removes errors of `bugs` from the
+        verdict.
+        """
 
-        async def rerun(*cells: Cell, is_thorough: bool) -> Rerun:
+        async def rerun(*scenarios: Scenario, is_thorough: bool) -> Rerun:
             # What looked like a stall may be a crawl through a backlog, which can go on for hours.
             # The rerun still gets well past the point at which the suspect has stalled.
             crawl_s = max(allowance.left_s, 2 * suspect.observed.transcript.seconds)
             cut_s = trio.current_time() + crawl_s if is_stall(suspect) else math.inf
-            again = await self._cell_runner.rerun(*cells, is_thorough=is_thorough, cut_s=cut_s)
+            again = await self._scenario_runner.rerun(
+                *scenarios, is_thorough=is_thorough, cut_s=cut_s
+            )
             return again._replace(verdict=_without(bugs, again.verdict))
 
         return rerun
 
     async def _confirm(self, suspect: Verdict, rerun: Rerunner, allowance: Allowance) -> Ruling:
-        """Rerun a failed cell by itself, and if it passes, after the cells that came before it."""
-        cell, earlier, blamed = suspect.observed.cell, suspect.observed.earlier, None
-        turns, before_s = self._system.turns, self._worklog.seconds(cell)
-        self._worklog.begin(cell, f"confirming the failure in {cell}")
+        """Rerun a failed scenario by itself, and if it passes, after the scenarios that came before
+        it.
+        """
+        scenario, earlier, blamed = suspect.observed.scenario, suspect.observed.earlier, None
+        turns, before_s = self._system.turns, self._worklog.seconds(scenario)
+        self._worklog.begin(scenario, f"confirming the failure in {scenario}")
         overlaps = turns.overlaps
         found, slow_s = await self._confirm_smallest(suspect, rerun, allowance)
         if slow_s is not None:
-            self._cell_runner.wait_longer(slow_s)
+            self._scenario_runner.wait_longer(slow_s)
         elif earlier and not found.errors:
             blamed = await reproduce_history(suspect, found.repeats, rerun, allowance)
             if blamed is None and allowance.has_run_out:
@@ -161,8 +169,8 @@ class Confirmer:
                     found, blamed = unconfirmed(replace(suspect, repeats=failure.repeats)), None
         self._worklog.end()
         if blamed is not None and blamed.history:
-            spent_s = self._worklog.seconds(cell) - before_s
-            self._worklog.hand_over(spent_s, cell, blamed.observed.cell)
+            spent_s = self._worklog.seconds(scenario) - before_s
+            self._worklog.hand_over(spent_s, scenario, blamed.observed.scenario)
             return self._suspicions.blame_history(suspect, found, blamed)
         found = blamed or found
         if not found.errors and slow_s is None:
@@ -174,11 +182,11 @@ class Confirmer:
     ) -> Rerun:
         """Rerun a failure with the mildest trouble that showed it, such as the shortest outage.
 
-        If that passes its reruns, the original cell is rerun instead.
+        If that passes its reruns, the original scenario is rerun instead.
         """
         least, passed = await self._reduce(suspect, rerun, allowance)
         for each in [least, suspect] if least is not suspect else [suspect]:
-            parts = (e for e in each.observed.cell.parts if e not in {*self._verdicts, *passed})
+            parts = (e for e in each.observed.scenario.parts if e not in {*self._verdicts, *passed})
             cheap = [e for e in parts if self._is_possible(e) and not is_long_wait(e)]
             if (found := await reproduce(each, cheap, rerun, allowance)).verdict.errors:
                 break
@@ -186,15 +194,15 @@ class Confirmer:
 
     async def _reduce(
         self, suspect: Verdict, rerun: Rerunner, allowance: Allowance
-    ) -> tuple[Verdict, set[Cell]]:
-        """Try a failed cell with less input, and with other smaller sizes while there is time.
+    ) -> tuple[Verdict, set[Scenario]]:
+        """Try a failed scenario with less input, and with other smaller sizes while there is time.
 
-        Returns the verdict on the smallest cell that shows the harm, and the smaller cells that
-        did not.
+        Returns the verdict on the smallest scenario that shows the harm, and the smaller scenarios
+        that did not.
         """
-        cell, least, passed = suspect.observed.cell, suspect, set()
+        scenario, least, passed = suspect.observed.scenario, suspect, set()
 
-        async def fails(other: Cell, deadline: float = math.inf) -> bool:
+        async def fails(other: Scenario, deadline: float = math.inf) -> bool:
             nonlocal least
             if self._has_passed(other) or not self._is_possible(other):
                 return False
@@ -208,46 +216,46 @@ class Confirmer:
             return False
 
         # Less input makes each rerun faster, so it is tried even if the budget has no time left.
-        for each in smaller_backlogs(cell) if self._suspicions.may_reduce(cell) else ():
-            if not allowance.admits([each, cell]) or await fails(each):
+        for each in smaller_backlogs(scenario) if self._suspicions.may_reduce(scenario) else ():
+            if not allowance.admits([each, scenario]) or await fails(each):
                 break
-        needed_s = self._needed_s(least.observed.cell)
+        needed_s = self._needed_s(least.observed.scenario)
         time_s = min(
-            self._suspicions.time_to_reduce_s(cell, needed_s, self._budget.left_s),
+            self._suspicions.time_to_reduce_s(scenario, needed_s, self._budget.left_s),
             allowance.left_s - needed_s,
         )
         if time_s > 0:
             with trio.move_on_after(time_s) as scope:
-                await smallest(least.observed.cell, partial(fails, deadline=scope.deadline))
+                await smallest(least.observed.scenario, partial(fails, deadline=scope.deadline))
         return least, passed
 
-    def _needed_s(self, cell: Cell) -> float:
-        """Estimate how many seconds all reruns of a cell will take."""
-        return rerun_count(cell) * self._rerun_s(cell)
+    def _needed_s(self, scenario: Scenario) -> float:
+        """Estimate how many seconds all reruns of a scenario will take."""
+        return rerun_count(scenario) * self._rerun_s(scenario)
 
-    def _rerun_s(self, *cells: Cell) -> float:
-        """Estimate how many seconds it takes to start the service and run cells once."""
-        return self._system.profile.pace.start_s + sum(map(self._budget.round_s, cells))
+    def _rerun_s(self, *scenarios: Scenario) -> float:
+        """Estimate how many seconds it takes to start the service and run scenarios once."""
+        return self._system.profile.pace.start_s + sum(map(self._budget.round_s, scenarios))
 
-    def _has_passed(self, cell: Cell) -> bool:
-        verdict = self._verdicts.get(cell)
+    def _has_passed(self, scenario: Scenario) -> bool:
+        verdict = self._verdicts.get(scenario)
         return verdict is not None and not (verdict.errors or verdict.observed.unreached)
 
-    def _is_possible(self, cell: Cell) -> bool:
+    def _is_possible(self, scenario: Scenario) -> bool:
         profile, has_cluster = self._system.profile, self._system.options.allows_cluster
-        return not (why_illegal(cell) or why_impossible(cell, profile, has_cluster))
+        return not (why_illegal(scenario) or why_impossible(scenario, profile, has_cluster))
 
 
 def _shows_harm_of(suspect: Verdict, error: DrillFinding) -> bool:
-    """Return True if an error of a smaller cell can be confirmed in place of a suspect's.
+    """Return True if an error of a smaller scenario can be confirmed in place of a suspect's.
 
     A service that is slow in a backlog looks stuck, which hides what it does to the results.
     """
-    is_hidden = suspect.observed.cell.backlog_copies and is_stall(suspect)
+    is_hidden = suspect.observed.scenario.backlog_copies and is_stall(suspect)
     return error.rule in (suspect.errors[0].rule, *(("lost", "wrong") if is_hidden else ()))
 
 
-def _with_known(known: Sequence[tuple[DrillFinding, Cell]], found: Verdict) -> Verdict:
+def _with_known(known: Sequence[tuple[DrillFinding, Scenario]], found: Verdict) -> Verdict:
     """Add the errors of already confirmed bugs to the verdict on the rest of their round."""
     if not known:
         return found

@@ -12,7 +12,7 @@ import trio
 from kbroker.drills.accepting.suggesting import with_advice
 from kbroker.drills.bug_grouping import bugs_in
 from kbroker.drills.catalogue import NAMED, drill_of
-from kbroker.drills.plan.fixed import kept_cells
+from kbroker.drills.plan.fixed import kept_scenarios
 from kbroker.drills.plan.planning import Planned, chosen_drills
 from kbroker.drills.plan.schedule import schedule_of
 from kbroker.drills.report_building.bugs import with_bugs
@@ -42,9 +42,9 @@ if TYPE_CHECKING:
     from kbroker.drills.options import Options
     from kbroker.drills.plan.schedule import Schedule
     from kbroker.drills.report_types import DrillResult
-    from kbroker.drills.troubles.cells import Cell
+    from kbroker.drills.troubles.scenarios import Scenario
 
-    # Is called with the unit of progress (such as "cells"), the number done, and the total.
+    # Is called with the unit of progress (such as "scenarios"), the number done, and the total.
     OnProgress: TypeAlias = Callable[[str, int, int], None]
 
 PROGRESS_EVERY_S: Final = 1.0
@@ -65,7 +65,7 @@ async def drill_service(
     services = [each.name for each in options.named_services]
     chosen_drills(options.only, options.skip, options.link_names, services)
     for entry in options.kept:
-        kept_cells(entry, options.link_names, services)
+        kept_scenarios(entry, options.link_names, services)
     template = Template(options.seed, options.encode_seed, options.inputs)
     report = DrillReport(
         command=options.command, is_service=True, drills=[], promised=promised_by(options)
@@ -89,10 +89,10 @@ async def drill_service(
     if options.allows_cluster and any(each.wants_cluster for each in schedule.essential):
         launcher.prepare()  # so that nodes import their code while earlier rounds run
     drills = list(schedule.drills)
-    drills_of: dict[Cell, list[Planned]] = {}
+    drills_of: dict[Scenario, list[Planned]] = {}
     for each in drills:
-        for cell in each.drill.cells:
-            drills_of.setdefault(cell, []).append(each)
+        for scenario in each.drill.scenarios:
+            drills_of.setdefault(scenario, []).append(each)
     shown: dict[str, tuple[str, bool]] = {}
 
     def show(planned: Planned) -> DrillResult:
@@ -111,16 +111,20 @@ async def drill_service(
             on_result(result)
         return result
 
-    def on_verdict(cell: Cell) -> None:
-        if cell not in drills_of:  # it is the smaller form of a planned cell that has failed
-            drills.append(Planned(drill_of(cell)))
-            drills_of[cell] = drills[-1:]
-        for each in drills_of[cell]:
-            if search.verdicts[cell].errors or search.verdicts.keys() >= set(each.drill.cells):
+    def on_verdict(scenario: Scenario) -> None:
+        if (
+            scenario not in drills_of
+        ):  # it is the smaller form of a planned scenario that has failed
+            drills.append(Planned(drill_of(scenario)))
+            drills_of[scenario] = drills[-1:]
+        for each in drills_of[scenario]:
+            if search.verdicts[scenario].errors or search.verdicts.keys() >= set(
+                each.drill.scenarios
+            ):
                 show(each)
 
     listed = [each for each in drills if each.drill.name in NAMED or options.only]
-    detailed = {cell for each in listed for cell in each.drill.cells}
+    detailed = {scenario for each in listed for scenario in each.drill.scenarios}
     search = Search(system, schedule, detailed, on_verdict)
     untroubled = None
     with interruption.scope():
@@ -141,14 +145,16 @@ async def drill_service(
     else:
         untroubled.clear(search.verdicts)
         on_result(calm := with_advice(untroubled.in_place_of(system, verdict)))
-    tried = (each for each in drills if each in listed or each.drill.cells[0] in search.verdicts)
+    tried = (
+        each for each in drills if each in listed or each.drill.scenarios[0] in search.verdicts
+    )
     report = replace(
         report,
         drills=[calm, *map(show, tried)],
-        untried=[str(each) for each in schedule.cells if each not in search.verdicts],
+        untried=[str(each) for each in schedule.scenarios if each not in search.verdicts],
         essential=essential,
         never_hit=[] if options.is_sequence else never_hit(system.profile, search.verdicts.reached),
-        parts=part_results(schedule.cells, search.verdicts),
+        parts=part_results(schedule.scenarios, search.verdicts),
         promises=promise_results(search.verdicts),
         order=schedule.order,
         shard=None if options.shard is None else str(options.shard),
@@ -160,15 +166,15 @@ async def drill_service(
 async def _follow(search: Search, schedule: Schedule, on_progress: OnProgress) -> None:
     """Report the progress of the search to `on_progress` once a second.
 
-    It is counted in cells until all required ones have run. After that it is counted in seconds of
-    the budget, since most other cells stay untried.
+    It is counted in scenarios until all required ones have run. After that it is counted in seconds
+    of the budget, since most other scenarios stay untried.
     """
     is_whole = schedule.search_s == math.inf
-    cells = schedule.cells if is_whole else schedule.essential
+    scenarios = schedule.scenarios if is_whole else schedule.essential
     while True:
-        done = sum(each in search.verdicts for each in cells)
-        if is_whole or done < len(cells) or not schedule.search_s:
-            on_progress("cells" if is_whole else "essential cells", done, len(cells))
+        done = sum(each in search.verdicts for each in scenarios)
+        if is_whole or done < len(scenarios) or not schedule.search_s:
+            on_progress("scenarios" if is_whole else "essential scenarios", done, len(scenarios))
         else:
             spent_s = schedule.search_s - max(search.left_s, 0.0)
             on_progress("seconds of search", math.ceil(spent_s), math.ceil(schedule.search_s))

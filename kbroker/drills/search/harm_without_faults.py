@@ -21,10 +21,10 @@ from kbroker.drills.plan.waiting import limits_of
 from kbroker.drills.report_building.drills import calm_result
 from kbroker.drills.round_verdicts import Verdict
 from kbroker.drills.run.system.system_start import start_system
-from kbroker.drills.troubles.cells import Cell
+from kbroker.drills.troubles.scenarios import Scenario
 from kbroker.drills.troubles.trouble import Exemption
 
-from .cell_runner import Rounds
+from .scenario_runner import Rounds
 
 if TYPE_CHECKING:
     from kbroker.drills.events.observations import Observations
@@ -64,20 +64,20 @@ class Untroubled:
     def clear(self, verdicts: FinalVerdicts) -> None:
         """Remove this kind of harm from the verdicts on troubles, since they did not cause it.
 
-        A cell keeps its error if it failed in every rerun, and sooner after the service's start
+        A scenario keeps its error if it failed in every rerun, and sooner after the service's start
         than the harm came without a trouble.
         """
         rule, calm = self.verdict.errors[0].rule, self.verdict.observed
         sure = {
-            str(cell)
-            for cell, each in verdicts.items()
+            str(scenario)
+            for scenario, each in verdicts.items()
             if any(error.rule == rule for error in each.errors) and each.failures
             if not _is_doubtful(each) and each.observed.age_s < calm.began_s - calm.started_s
         }
 
         def cleared(verdict: Verdict) -> Verdict:
             observed = verdict.observed
-            if sure & {str(observed.cell), verdict.same_as} or _rereads(observed):
+            if sure & {str(observed.scenario), verdict.same_as} or _rereads(observed):
                 return verdict
             kept = [e for e in verdict.findings if e.rule != rule or e.level == "note"]
             if len(kept) == len(verdict.findings):
@@ -98,7 +98,9 @@ async def try_without_trouble(system: System, verdicts: FinalVerdicts) -> Untrou
     Returns the harm that these rounds show, or None if they pass or are not needed. Raises
     UserError.
     """
-    suspects = [e for cell in verdicts for e in verdicts.on_rounds(cell) if _is_unexplained(e)]
+    suspects = [
+        e for scenario in verdicts for e in verdicts.on_rounds(scenario) if _is_unexplained(e)
+    ]
     if not suspects:
         return None
     first = min(suspects, key=lambda each: each.observed.age_s)
@@ -108,7 +110,7 @@ async def try_without_trouble(system: System, verdicts: FinalVerdicts) -> Untrou
     options = system.options
     options.on_long_work(
         f"Playing calm rounds for {seconds:.0f} s, to see whether the harm in "
-        f"{first.observed.cell} needs any trouble."
+        f"{first.observed.scenario} needs any trouble."
     )
     found = await _first_harm(system, seconds)
     return None if found is None else Untroubled(found, _repeat_command(options, first))
@@ -124,13 +126,17 @@ def _is_unexplained(verdict: Verdict) -> bool:
     is_disturbed = any(
         e.summary.has_failures or e.exit is not None for e in observed.services.values()
     )
-    if is_disturbed or observed.cell.exempts(Exemption.REPEATS) or observed.cell.aborts_input:
+    if (
+        is_disturbed
+        or observed.scenario.exempts(Exemption.REPEATS)
+        or observed.scenario.aborts_input
+    ):
         return False
     return any(each.rule == "repeated" and each.level != "note" for each in verdict.findings)
 
 
 def _is_doubtful(verdict: Verdict) -> bool:
-    """Return True if a cell failed only after earlier rounds, or in only some of its reruns."""
+    """Return True if a scenario failed only after earlier rounds, or in only some of its reruns."""
     return bool(verdict.history) or verdict.failures < verdict.repeats
 
 
@@ -147,12 +153,12 @@ async def _first_harm(system: System, seconds: float) -> Verdict | None:
     """
     limits = limits_of(system.profile.pace, system.options.patience_s, is_thorough=True)
     async with start_system(system, limits) as live:
-        rounds, deadline = Rounds(system, live, [Cell()]), trio.current_time() + seconds
+        rounds, deadline = Rounds(system, live, [Scenario()]), trio.current_time() + seconds
         so_far: list[Verdict] = []
         has_repeats = False
         while rounds.can_go_on and not has_repeats and trio.current_time() < deadline:
             next_s = trio.current_time() + ROUND_S_MIN
-            so_far.append(await rounds.run_round(Cell()))
+            so_far.append(await rounds.run_round(Scenario()))
             has_repeats = _needless_repeats(live, so_far) is not None
             await trio.sleep_until(next_s)
         if not system.can_share_start and live.has_read:  # its timers run without input too
@@ -202,5 +208,5 @@ def _failed(observed: Observations, finding: DrillFinding) -> Verdict:
 
 def _repeat_command(options: Options, suspect: Verdict) -> str:
     """Return the shell command that runs the suspected round again, with those before it."""
-    cells = suspect.history or [*suspect.observed.earlier, suspect.observed.cell]
-    return history_command(options, [str(each) for each in cells])
+    scenarios = suspect.history or [*suspect.observed.earlier, suspect.observed.scenario]
+    return history_command(options, [str(each) for each in scenarios])

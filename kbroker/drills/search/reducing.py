@@ -1,4 +1,4 @@
-"""Finds the smallest sizes, such as the length of an outage, with which a cell still fails."""
+"""Finds the smallest sizes, such as the length of an outage, with which a scenario still fails."""
 
 from __future__ import annotations
 
@@ -10,60 +10,62 @@ from kbroker.drills.troubles.trouble import Target
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
-    from kbroker.drills.troubles.cells import Cell
+    from kbroker.drills.troubles.scenarios import Scenario
     from kbroker.drills.troubles.sizes import Size
     from kbroker.drills.troubles.trouble import Trouble
 
 
-def smaller_backlogs(cell: Cell) -> list[Cell]:
-    """Return a cell with each backlog that is smaller than its own and the default, least first.
+def smaller_backlogs(scenario: Scenario) -> list[Scenario]:
+    """Return a scenario with each backlog that is smaller than its own and the default, least
+    first.
 
-    The time of a round grows with its backlog, so all of these together cost less than the cell.
+    The time of a round grows with its backlog, so all of these together cost less than the
+    scenario.
     """
     return [
-        cell.resized(trouble, size, value)
-        for trouble in cell.troubles
+        scenario.resized(trouble, size, value)
+        for trouble in scenario.troubles
         for size in trouble.sizes
         for value in size.steps
         if size.unit is Unit.COPIES and value < min(trouble.size(size), size.default)
     ]
 
 
-async def smallest(cell: Cell, fails: Callable[[Cell], Awaitable[bool]]) -> Cell:
-    """Return the simplest form of a failed cell for which `fails` is still True.
+async def smallest(scenario: Scenario, fails: Callable[[Scenario], Awaitable[bool]]) -> Scenario:
+    """Return the simplest form of a failed scenario for which `fails` is still True.
 
-    If the cell combines troubles with a load, each part is first tried alone. Then each size is
-    reduced in turn. The cell is returned unchanged if nothing simpler fails.
+    If the scenario combines troubles with a load, each part is first tried alone. Then each size is
+    reduced in turn. The scenario is returned unchanged if nothing simpler fails.
     """
-    for part in cell.parts if cell.of(Target.LOAD) else ():
+    for part in scenario.parts if scenario.of(Target.LOAD) else ():
         if await fails(part):
-            cell = part
+            scenario = part
             break
-    for trouble in cell.troubles:
+    for trouble in scenario.troubles:
         for size in trouble.chosen:
-            cell = await _smallest_value(cell, trouble, size, fails)
-    return cell
+            scenario = await _smallest_value(scenario, trouble, size, fails)
+    return scenario
 
 
 async def _smallest_value(
-    cell: Cell, trouble: Trouble, size: Size, fails: Callable[[Cell], Awaitable[bool]]
-) -> Cell:
-    """Return the cell with one size set to the smallest value that fails, found by bisection.
+    scenario: Scenario, trouble: Trouble, size: Size, fails: Callable[[Scenario], Awaitable[bool]]
+) -> Scenario:
+    """Return the scenario with one size set to the smallest value that fails, found by bisection.
 
     If the default value fails, it is taken even if a smaller one would, since every search has the
-    cell with the default. A backlog below the default is left to `smaller_backlogs`.
+    scenario with the default. A backlog below the default is left to `smaller_backlogs`.
     """
     value = trouble.size(size)
     if size.unit is Unit.COPIES and value < size.default:
-        return cell
-    if await fails(usual := cell.resized(trouble, size, size.default)):
+        return scenario
+    if await fails(usual := scenario.resized(trouble, size, size.default)):
         return usual
     # Values on the other side of the default would fail for another reason.
     left = [e for e in size.steps if e < value and (e > size.default or value < size.default)]
     while left:
         at = (len(left) - 1) // 2
-        if await fails(cell.resized(trouble, size, left[at])):
+        if await fails(scenario.resized(trouble, size, left[at])):
             value, left = left[at], left[:at]
         else:
             left = left[at + 1 :]
-    return cell.resized(trouble, size, value)
+    return scenario.resized(trouble, size, value)

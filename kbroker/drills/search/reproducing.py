@@ -1,4 +1,4 @@
-"""Reruns a failed cell on fresh services, and counts how often it fails again.
+"""Reruns a failed scenario on fresh services, and counts how often it fails again.
 
 It also finds the fewest troubles, and the fewest earlier rounds, that the failure needs. These
 functions know nothing of the budget, other jobs or known bugs; `confirmer.py` adds those.
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Sequence
 
     from kbroker.drills.round_verdicts import Verdict
-    from kbroker.drills.troubles.cells import Cell
+    from kbroker.drills.troubles.scenarios import Scenario
 
     from .allowance import Allowance
 
@@ -37,23 +37,23 @@ _OF_WAITS: Final = ("lost", *_STALLS)  # a service that is only slow also gets t
 
 
 class Rerun(NamedTuple):
-    """The outcome of running cells again on a fresh service."""
+    """The outcome of running scenarios again on a fresh service."""
 
     verdict: Verdict
     slow_s: float | None = None  # the service's longest silence, if it exceeds the search's limit
 
 
 class Rerunner(Protocol):
-    async def __call__(self, *cells: Cell, is_thorough: bool) -> Rerun:
-        """Run cells in order on one fresh service, and return the verdict on the last.
+    async def __call__(self, *scenarios: Scenario, is_thorough: bool) -> Rerun:
+        """Run scenarios in order on one fresh service, and return the verdict on the last.
 
         With `is_thorough`, wait for the service as long as the user's --patience allows.
         """
 
 
-def rerun_count(*cells: Cell) -> int:
-    """Return how often failed cells are rerun: only once if any of them waits for minutes."""
-    return 1 if any(map(is_long_wait, cells)) else RERUNS
+def rerun_count(*scenarios: Scenario) -> int:
+    """Return how often failed scenarios are rerun: only once if any of them waits for minutes."""
+    return 1 if any(map(is_long_wait, scenarios)) else RERUNS
 
 
 def is_stall(suspect: Verdict) -> bool:
@@ -62,11 +62,11 @@ def is_stall(suspect: Verdict) -> bool:
 
 
 async def reproduce(
-    suspect: Verdict, parts: Sequence[Cell], rerun: Rerunner, allowance: Allowance
+    suspect: Verdict, parts: Sequence[Scenario], rerun: Rerunner, allowance: Allowance
 ) -> Rerun:
-    """Rerun a failed cell, and return a verdict that says how often it has failed again.
+    """Rerun a failed scenario, and return a verdict that says how often it has failed again.
 
-    `parts` are cells with only one of its troubles. They are tried first, and one that fails by
+    `parts` are scenarios with only one of its troubles. They are tried first, and one that fails by
     itself is reported instead.
 
     A service that is only slower than the search had expected passes, but not before all reruns
@@ -78,26 +78,27 @@ async def reproduce(
             if found.verdict.errors:
                 others = [*found.verdict.other_rounds, suspect]
                 return Rerun(replace(found.verdict, other_rounds=others))
-    return await _count_failures(suspect, [suspect.observed.cell], rerun, allowance)
+    return await _count_failures(suspect, [suspect.observed.scenario], rerun, allowance)
 
 
 async def reproduce_history(
     suspect: Verdict, passes: int, rerun: Rerunner, allowance: Allowance
 ) -> Verdict | None:
-    """Rerun a failed cell after the earlier cells of its start. It has passed `passes` times alone.
+    """Rerun a failed scenario after the earlier scenarios of its start. It has passed `passes`
+    times alone.
 
     Returns None if it still passes, or if there is no time to try. Otherwise the verdict names the
-    first earlier cell that is needed, since that one has left the service broken, and its `history`
-    lists the sequence. If the last cell turns out to fail alone now and then, the verdict is on
-    that cell and has no history.
+    first earlier scenario that is needed, since that one has left the service broken, and its
+    `history` lists the sequence. If the last scenario turns out to fail alone now and then, the
+    verdict is on that scenario and has no history.
     """
-    last, earlier = suspect.observed.cell, suspect.observed.earlier
+    last, earlier = suspect.observed.scenario, suspect.observed.earlier
 
-    async def fails(cells: Sequence[Cell]) -> bool:
-        return bool((await rerun(*cells, last, is_thorough=False)).verdict.errors)
+    async def fails(scenarios: Sequence[Scenario]) -> bool:
+        return bool((await rerun(*scenarios, last, is_thorough=False)).verdict.errors)
 
-    async def fails_in_time(cells: Sequence[Cell]) -> bool:
-        return allowance.admits([*cells, last]) and await fails(cells)
+    async def fails_in_time(scenarios: Sequence[Scenario]) -> bool:
+        return allowance.admits([*scenarios, last]) and await fails(scenarios)
 
     if earlier[1:] and await fails_in_time(earlier[-1:]):  # the most likely cause, and the cheapest
         needed = earlier[-1:]
@@ -119,71 +120,76 @@ async def reproduce_history(
         if alone.errors:
             return replace(alone, repeats=passes + alone.repeats)
     return replace(
-        found, observed=replace(found.observed, cell=history[0], unreached=None), history=history
+        found,
+        observed=replace(found.observed, scenario=history[0], unreached=None),
+        history=history,
     )
 
 
 async def recurs(failure: Verdict, rerun: Rerunner) -> bool:
     """Rerun a confirmed failure a few times, and return True as soon as it fails the same way."""
-    cells, rules = failure.history or [failure.observed.cell], {e.rule for e in failure.errors}
+    scenarios, rules = (
+        failure.history or [failure.observed.scenario],
+        {e.rule for e in failure.errors},
+    )
     # Wait long once more, since other jobs may have slowed the service down during the first wait.
     is_thorough = not rules.isdisjoint(_OF_WAITS)
     # Without a full count of failures it gets twice as many tries, or races would be dropped.
-    count = rerun_count(*cells)
+    count = rerun_count(*scenarios)
     for _ in range(count if failure.failures == count else 2 * count):
-        again = (await rerun(*cells, is_thorough=is_thorough)).verdict
+        again = (await rerun(*scenarios, is_thorough=is_thorough)).verdict
         if any(each.rule in rules for each in again.errors):
             return True
     return False
 
 
 async def _reduced(
-    cells: Sequence[Cell], fails: Callable[[Sequence[Cell]], Awaitable[bool]]
-) -> Sequence[Cell]:
-    """Return a shorter list of cells for which `fails` is still True.
+    scenarios: Sequence[Scenario], fails: Callable[[Sequence[Scenario]], Awaitable[bool]]
+) -> Sequence[Scenario]:
+    """Return a shorter list of scenarios for which `fails` is still True.
 
     It tries to leave out each half of the list, then each quarter, and so on.
     """
-    size, start = (len(cells) + 1) // 2, 0
+    size, start = (len(scenarios) + 1) // 2, 0
     for _ in range(REDUCTIONS_MAX):
-        if start >= len(cells) and size > 1:
+        if start >= len(scenarios) and size > 1:
             size, start = (size + 1) // 2, 0
-        if start >= len(cells) or len(cells) == 1:
+        if start >= len(scenarios) or len(scenarios) == 1:
             break
-        if await fails(rest := [*cells[:start], *cells[start + size :]]):
-            cells = rest
-            if size > (half := (len(cells) + 1) // 2):
+        if await fails(rest := [*scenarios[:start], *scenarios[start + size :]]):
+            scenarios = rest
+            if size > (half := (len(scenarios) + 1) // 2):
                 size, start = half, 0
         else:
             start += size
-    return cells
+    return scenarios
 
 
 async def _count_failures(
     suspect: Verdict,
-    cells: Sequence[Cell],
+    scenarios: Sequence[Scenario],
     rerun: Rerunner,
     allowance: Allowance,
     *,
     has_recurred: bool = False,
 ) -> Rerun:
-    """Rerun a sequence of cells several times, and return a verdict with the count of failures.
+    """Rerun a sequence of scenarios several times, and return a verdict with the count of failures.
 
     If no rerun fails, the suspect's errors become warnings, or are dropped if the service turns out
     to be only slow. After a failure, it goes on only while there is time for another as slow. If
-    the failure `has_recurred` in these cells, the time cannot run out before that.
+    the failure `has_recurred` in these scenarios, the time cannot run out before that.
     """
     failed: list[Verdict] = []
     slow: Rerun | None = None
     may_be_late = suspect.errors[0].rule in _OF_WAITS or suspect.observed.violation is not None
-    count, misses, repeats, failure_s = 0, 0, rerun_count(*cells), 0.0
+    count, misses, repeats, failure_s = 0, 0, rerun_count(*scenarios), 0.0
     while count < repeats:
         is_needed = not (count or misses) or (has_recurred and not failed)
-        if not (is_needed or allowance.admits(cells, failure_s)):
+        if not (is_needed or allowance.admits(scenarios, failure_s)):
             break
         began_s = trio.current_time()
         # Once a long wait has shown that the results never come, short waits are enough.
-        again = await rerun(*cells, is_thorough=not failed)
+        again = await rerun(*scenarios, is_thorough=not failed)
         if again.verdict.errors:
             failed.append(again.verdict)
             failure_s = trio.current_time() - began_s
@@ -209,9 +215,9 @@ def _cleared(suspect: Verdict, slow: Rerun, *, is_out_of_time: bool) -> Rerun:
     first, observed = suspect.errors[0], slow.verdict.observed
     until = f" before {_OUT_OF_TIME}" if is_out_of_time else ""
     doubt = (
-        f"In {suspect.observed.cell}, one round ended with this: {first.rule}: {first.message}. "
-        f"No rerun did{until}, but one took {slow.slow_s:.0f} s to go on, so this counts as "
-        f"slowness. To be sure, try again with --only {suspect.observed.cell}."
+        f"In {suspect.observed.scenario}, one round ended with this: {first.rule}: "
+        f"{first.message}. No rerun did{until}, but one took {slow.slow_s:.0f} s to go on, so this "
+        f"counts as slowness. To be sure, try again with --only {suspect.observed.scenario}."
     )
     return slow._replace(verdict=replace(slow.verdict, observed=observed.with_unchecked([doubt])))
 

@@ -3,9 +3,9 @@
 An error in one round is only a suspicion, since a busy machine or another job may have caused it.
 It fails the run once reruns on a fresh service show it again. Each bug is confirmed only once.
 
-The outcome of the essential cells must not depend on the budget, and a loss must not stay a warning
-because a hang was found first. So the reruns of essential cells, and those of each new kind of
-harm, may exceed the budget. Others get reruns only if these should fit into it.
+The outcome of the essential scenarios must not depend on the budget, and a loss must not stay a
+warning because a hang was found first. So the reruns of essential scenarios, and those of each new
+kind of harm, may exceed the budget. Others get reruns only if these should fit into it.
 """
 
 from __future__ import annotations
@@ -25,27 +25,32 @@ if TYPE_CHECKING:
     from kbroker.drills.bug_keys import BugKey
     from kbroker.drills.report_types import DrillFinding
     from kbroker.drills.round_verdicts import Verdict
-    from kbroker.drills.troubles.cells import Cell
+    from kbroker.drills.troubles.scenarios import Scenario
 
 CONFIRMATIONS_MAX: Final = 8  # in the search; further suspicions stay warnings
 REDUCTION_S: Final = 60.0  # to find the first failure's smallest sizes, even beyond the budget
-OCCURRENCES_MAX: Final = 2  # once troubles have shown known bugs so often, their cells come last
+OCCURRENCES_MAX: Final = (
+    2  # once troubles have shown known bugs so often, their scenarios come last
+)
 
 
 class Ruling(NamedTuple):
     """The final verdict on a round that had an error."""
 
     verdict: Verdict
-    # The failure, if it is reported under another cell: an earlier one, or one with smaller sizes.
+    # The failure, if it is reported under another scenario: an earlier one, or one with smaller
+    # sizes.
     elsewhere: Verdict | None = None
 
 
 class Suspicions:
-    def __init__(self, essential: Collection[Cell], verdicts: Mapping[Cell, Verdict]) -> None:
+    def __init__(
+        self, essential: Collection[Scenario], verdicts: Mapping[Scenario, Verdict]
+    ) -> None:
         """Start with no suspicions. The search adds its final verdicts to `verdicts`."""
         self._essential, self._verdicts = essential, verdicts
-        self._suspects: set[Cell] = set()  # that have failed, and have not been cleared
-        self._bugs: dict[BugKey, Cell] = {}  # with the cell in which each was confirmed
+        self._suspects: set[Scenario] = set()  # that have failed, and have not been cleared
+        self._bugs: dict[BugKey, Scenario] = {}  # with the scenario in which each was confirmed
         self._harms: set[str] = set()  # the rules of the confirmed bugs, such as "lost"
         self._occurrences: Counter[object] = Counter()
         self._confirmations = 0
@@ -56,35 +61,38 @@ class Suspicions:
     def note_round(self, verdict: Verdict) -> None:
         """Record the provisional verdict on a round, before any rerun."""
         observed = verdict.observed
-        if observed.cell.has_unreadable_record and observed.end != "finished":
+        if observed.scenario.has_unreadable_record and observed.end != "finished":
             self._is_blocked_by_bad_record = True
         if verdict.errors:
-            self._suspects.add(observed.cell)
+            self._suspects.add(observed.scenario)
 
-    def note_cleared(self, cell: Cell) -> None:
-        self._suspects.discard(cell)
+    def note_cleared(self, scenario: Scenario) -> None:
+        self._suspects.discard(scenario)
 
-    def is_foreseeable(self, cell: Cell) -> bool:
-        """Return True if a similar cell has already failed, so that this one would add little."""
-        if cell.has_unreadable_record:
+    def is_foreseeable(self, scenario: Scenario) -> bool:
+        """Return True if a similar scenario has already failed, so that this one would add
+        little.
+        """
+        if scenario.has_unreadable_record:
             return self._is_blocked_by_bad_record
-        if any(each != cell and cell.includes(each) for each in self._suspects):
+        if any(each != scenario and scenario.includes(each) for each in self._suspects):
             return True
-        if self._occurrences[_troubles_of(cell)] >= OCCURRENCES_MAX:
+        if self._occurrences[_troubles_of(scenario)] >= OCCURRENCES_MAX:
             return True
-        return any(each.is_accepted for each in self._verdicts_on_parts(cell))
+        return any(each.is_accepted for each in self._verdicts_on_parts(scenario))
 
     def is_new(self, verdict: Verdict) -> bool:
         """Return True if a round has an error whose bug is not confirmed yet."""
         return len(self.known_errors(verdict)) < len(verdict.errors)
 
-    def known_errors(self, suspect: Verdict) -> list[tuple[DrillFinding, Cell]]:
-        """Return a round's errors that need no reruns, each with the cell that has confirmed it.
+    def known_errors(self, suspect: Verdict) -> list[tuple[DrillFinding, Scenario]]:
+        """Return a round's errors that need no reruns, each with the scenario that has confirmed
+        it.
 
-        That cell has shown the same bug, or has done the same harm with only some of this round's
-        troubles.
+        That scenario has shown the same bug, or has done the same harm with only some of this
+        round's troubles.
         """
-        parts = self._verdicts_on_parts(suspect.observed.cell) if suspect.errors else []
+        parts = self._verdicts_on_parts(suspect.observed.scenario) if suspect.errors else []
         of_parts = {
             error.rule: self._bugs.get(bug_of(each.observed, error))
             for each in reversed(parts)
@@ -94,11 +102,11 @@ class Suspicions:
             (each, self._bugs.get(bug_of(suspect.observed, each)) or of_parts.get(each.rule))
             for each in suspect.errors
         )
-        return [(error, cell) for error, cell in found if cell is not None]
+        return [(error, scenario) for error, scenario in found if scenario is not None]
 
-    def note_known(self, cell: Cell) -> None:
+    def note_known(self, scenario: Scenario) -> None:
         """Count a round whose errors all belong to bugs that are already confirmed."""
-        self._occurrences[_troubles_of(cell)] += 1
+        self._occurrences[_troubles_of(scenario)] += 1
 
     def time_to_confirm_s(self, suspect: Verdict, needed_s: float, left_s: float) -> float:
         """Return the seconds that the budget leaves to the reruns of a failed round, or 0.
@@ -106,7 +114,7 @@ class Suspicions:
         `needed_s` is their estimated time, and `left_s` is the rest of the budget.
         """
         is_new_harm = any(each.rule not in self._harms for each in suspect.errors)
-        if suspect.observed.cell in self._essential:
+        if suspect.observed.scenario in self._essential:
             return math.inf
         if self._confirmations >= CONFIRMATIONS_MAX:
             return 0.0
@@ -114,23 +122,25 @@ class Suspicions:
             return math.inf
         return left_s if needed_s <= left_s else 0.0
 
-    def may_reduce(self, cell: Cell) -> bool:
-        """Return True if a failure in a cell may be reported with smaller sizes."""
+    def may_reduce(self, scenario: Scenario) -> bool:
+        """Return True if a failure in a scenario may be reported with smaller sizes."""
         # A kept failure is essential, and has been reduced by the run that found it.
-        return bool(cell.is_drawn or cell.backlog_copies) and cell not in self._essential
+        return (
+            bool(scenario.is_drawn or scenario.backlog_copies) and scenario not in self._essential
+        )
 
-    def time_to_reduce_s(self, cell: Cell, needed_s: float, left_s: float) -> float:
-        """Return how many seconds may be spent on trying a failed cell with smaller sizes.
+    def time_to_reduce_s(self, scenario: Scenario, needed_s: float, left_s: float) -> float:
+        """Return how many seconds may be spent on trying a failed scenario with smaller sizes.
 
         `needed_s` of the budget's `left_s` are reserved for the reruns that follow.
         """
-        if not self.may_reduce(cell):
+        if not self.may_reduce(scenario):
             return 0.0
         return max(left_s - needed_s, 0.0 if self._bugs else REDUCTION_S)
 
-    def note_attempt(self, cell: Cell, ruling: Ruling, left_s: float) -> None:
+    def note_attempt(self, scenario: Scenario, ruling: Ruling, left_s: float) -> None:
         """Count an attempt to confirm a failure against the limit, even if it ran out of time."""
-        if cell not in self._essential:
+        if scenario not in self._essential:
             self._confirmations += 1
             self._is_overdue |= left_s <= 0 and not (ruling.verdict.errors or ruling.elsewhere)
 
@@ -140,18 +150,21 @@ class Suspicions:
         The bugs that they have confirmed are recorded, so that later rounds need no reruns for
         them.
         """
-        cell = suspect.observed.cell
+        scenario = suspect.observed.scenario
         if not found.errors:
-            self.note_cleared(cell)
+            self.note_cleared(scenario)
             return Ruling(found)
         known = None if self.is_new(found) else self.known_errors(found)[0][1]
-        self._note_confirmed(found, known or found.observed.cell)
+        self._note_confirmed(found, known or found.observed.scenario)
         # The reruns may name another cause, or none. A harm that they lack is not confirmed.
         rules = {each.rule for each in found.errors}
         alike = [each for each in suspect.errors if each.rule in rules]
-        self._note_confirmed(replace(suspect, findings=alike), known or found.observed.cell)
+        self._note_confirmed(replace(suspect, findings=alike), known or found.observed.scenario)
         found = replace(found, same_as=None if known is None else str(known))
-        if not (cell.is_drawn or cell.backlog_copies) or (reduced := found.observed.cell) == cell:
+        if (
+            not (scenario.is_drawn or scenario.backlog_copies)
+            or (reduced := found.observed.scenario) == scenario
+        ):
             return Ruling(found)
         self._suspects.add(reduced)
         own = replace(suspect, same_as=str(known or reduced)) if alike else unconfirmed(suspect)
@@ -160,28 +173,30 @@ class Suspicions:
     def blame_history(self, suspect: Verdict, alone: Verdict, blamed: Verdict) -> Ruling:
         """Move a failure to the earlier round that has caused it, and return both verdicts.
 
-        The suspect has passed its reruns `alone`. `blamed` is the verdict on the sequence of cells
-        after which it fails.
+        The suspect has passed its reruns `alone`. `blamed` is the verdict on the sequence of
+        scenarios after which it fails.
         """
-        self._suspects.add(blamed.observed.cell)
-        self._note_confirmed(blamed, blamed.observed.cell)
-        self.note_cleared(suspect.observed.cell)
+        self._suspects.add(blamed.observed.scenario)
+        self._note_confirmed(blamed, blamed.observed.scenario)
+        self.note_cleared(suspect.observed.scenario)
         # Its errors had become warnings, and now belong to the earlier round.
         return Ruling(replace(alone, findings=alone.findings[len(suspect.errors) :]), blamed)
 
-    def _note_confirmed(self, verdict: Verdict, cell: Cell) -> None:
+    def _note_confirmed(self, verdict: Verdict, scenario: Scenario) -> None:
         for each in verdict.errors:
-            self._bugs.setdefault(bug_of(verdict.observed, each), cell)
+            self._bugs.setdefault(bug_of(verdict.observed, each), scenario)
             self._harms.add(each.rule)
 
-    def _verdicts_on_parts(self, cell: Cell) -> list[Verdict]:
-        """Return the verdicts on cells with only some of a cell's troubles, or smaller sizes."""
-        return [self._verdicts[e] for e in self._verdicts if e != cell and cell.includes(e)]
+    def _verdicts_on_parts(self, scenario: Scenario) -> list[Verdict]:
+        """Return the verdicts on scenarios with only some of a scenario's troubles, or smaller
+        sizes.
+        """
+        return [self._verdicts[e] for e in self._verdicts if e != scenario and scenario.includes(e)]
 
 
-def _troubles_of(cell: Cell) -> object:
-    """Return a key that is equal for cells that are likely to show the same bug.
+def _troubles_of(scenario: Scenario) -> object:
+    """Return a key that is equal for scenarios that are likely to show the same bug.
 
     It consists of the troubles without their sizes and, for a fault, the call that it hits.
     """
-    return cell.plain.troubles, cell.moment.callee if cell.call_fault else None
+    return scenario.plain.troubles, scenario.moment.callee if scenario.call_fault else None

@@ -1,4 +1,4 @@
-"""Records the time that is spent on each cell, and tells the user when some work takes long."""
+"""Records the time that is spent on each scenario, and tells the user when some work takes long."""
 
 from __future__ import annotations
 

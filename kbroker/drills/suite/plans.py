@@ -23,8 +23,8 @@ from kbroker.harness.control.triggers.steps import Trigger
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from kbroker.drills.troubles.cells import Cell
     from kbroker.drills.troubles.moments import CallMoment
+    from kbroker.drills.troubles.scenarios import Scenario
     from kbroker.drills.troubles.trouble import Question, Trouble
     from kbroker.harness.control.triggers.steps import Do
 
@@ -80,27 +80,40 @@ def _drill(
 ) -> SuiteDrill:
     """Give `triggers` the troubles of a named drill. The last three replace those of a service."""
     named = catalogue.NAMED[name]
-    ways = [(cell, t.in_suites) for cell in named.cells for t in cell.troubles if t.in_suites]
-    evidence = (way.evidence.get(cell.moment.callee) for cell, way in ways)
+    ways = [
+        (scenario, t.in_suites)
+        for scenario in named.scenarios
+        for t in scenario.troubles
+        if t.in_suites
+    ]
+    evidence = (way.evidence.get(scenario.moment.callee) for scenario, way in ways)
     return SuiteDrill(
         name=name,
         trouble=trouble or named.trouble,
         questions=questions or named.questions,
         needs=needs,
         unreached=unreached,
-        settings={key: text for each in named.cells for key, text in each.broker_settings.items()},
+        settings={
+            key: text for each in named.scenarios for key, text in each.broker_settings.items()
+        },
         opening=tuple(step for _, way in ways for step in way.opening),
-        triggers=tuple(armed for each in triggers for armed in _armed(each, named.cells, lasts_s)),
+        triggers=tuple(
+            armed for each in triggers for armed in _armed(each, named.scenarios, lasts_s)
+        ),
         evidence=tuple(dict.fromkeys(filter(None, evidence))),
     )
 
 
-def _armed(trigger: Trigger, cells: Sequence[Cell], lasts_s: float) -> list[Trigger]:
-    """Give a trigger the troubles of the cells at its request, or else those of the first cell."""
+def _armed(trigger: Trigger, scenarios: Sequence[Scenario], lasts_s: float) -> list[Trigger]:
+    """Give a trigger the troubles of the scenarios at its request, or else those of the first
+    scenario.
+    """
     site, found = SITE_OF_API.get(trigger.apis[0]), [trigger]
-    for cell in [each for each in cells if each.moment.callee is site] or cells[:1]:
-        for trouble in cell.troubles:
-            found = [new for each in found for new in _with(each, trouble, cell.moment, lasts_s)]
+    for scenario in [each for each in scenarios if each.moment.callee is site] or scenarios[:1]:
+        for trouble in scenario.troubles:
+            found = [
+                new for each in found for new in _with(each, trouble, scenario.moment, lasts_s)
+            ]
     return found
 
 

@@ -1,6 +1,6 @@
 """Tells apart the groups, the transactional producers and the output topics of one service.
 
-A cell may aim at one of them, as `commit@billing+eviction` does. Their names can differ between
+A scenario may aim at one of them, as `commit@billing+eviction` does. Their names can differ between
 starts, jobs and instances, so an aim is a pattern with `*` for the numbers and the random parts.
 """
 

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 
 class Unreached(Exception):
-    """The trouble of a cell could not be made. The message is a clause that says why."""
+    """The trouble of a scenario could not be made. The message is a clause that says why."""
 
 
 class Run(NamedTuple):
@@ -264,13 +264,13 @@ class Context(Protocol):
         """The Kafka request that `reach` has held, or None, as for a call on a link."""
 
     def size(self, which: Size) -> float:
-        """Return the value that the cell has for a size of one of its troubles."""
+        """Return the value that the scenario has for a size of one of its troubles."""
 
     async def reach(self, *, needs_fetch: bool = True) -> None:
-        """Wait until the cell's moment has come: its call is held, or its outage has begun."""
+        """Wait until the scenario's moment has come: its call is held, or its outage has begun."""
 
     async def release(self) -> None:
-        """Release the held call with the cell's fault, and wait until the fault is over."""
+        """Release the held call with the scenario's fault, and wait until the fault is over."""
 
     def holding(self, site: Site | None) -> AbstractContextManager[Hold]:
         """Hold the next request of this kind until the block ends. With None, hold nothing."""

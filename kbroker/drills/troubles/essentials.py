@@ -8,27 +8,27 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from .cells import Cell, why_illegal
 from .moments import Link
-from .names import parse_cell
+from .names import parse_scenario
+from .scenarios import Scenario, why_illegal
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
     from .profile import Profile
 
-EACH_LINK: Final = Link("db")  # a cell at this link stands for one at each link of a service
+EACH_LINK: Final = Link("db")  # a scenario at this link stands for one at each link of a service
 
 
 class Essential(NamedTuple):
-    """An essential trouble, with alternative lists of cells that cause it.
+    """An essential trouble, with alternative lists of scenarios that cause it.
 
-    The first of the `choices` that has any possible cell is used, and its possible cells are
-    run.
+    The first of the `choices` that has any possible scenario is used, and its possible scenarios
+    are run.
     """
 
     name: str  # a noun
-    choices: tuple[tuple[Cell, ...], ...]
+    choices: tuple[tuple[Scenario, ...], ...]
     preposition: str  # before the name of a system's service
     # A setting that makes the trouble essential, since it would break the service's promise.
     setting: str = ""  # a clause for the reference
@@ -39,14 +39,16 @@ class Essential(NamedTuple):
 
 
 def _essential(name: str, *choices: str, preposition: str = "of") -> Essential:
-    return Essential(name, tuple(tuple(map(_cell, each.split())) for each in choices), preposition)
+    return Essential(
+        name, tuple(tuple(map(_scenario, each.split())) for each in choices), preposition
+    )
 
 
-def _cell(name: str) -> Cell:
-    cell = parse_cell(name, [EACH_LINK.name])
-    assert cell is not None, f"{name} is misspelled"
-    assert why_illegal(cell) is None, f"{name} is illegal"
-    return cell
+def _scenario(name: str) -> Scenario:
+    scenario = parse_scenario(name, [EACH_LINK.name])
+    assert scenario is not None, f"{name} is misspelled"
+    assert why_illegal(scenario) is None, f"{name} is illegal"
+    return scenario
 
 
 # They run in this order. The first needs a new broker and the last a cluster, so that one start of

@@ -1,4 +1,6 @@
-"""Finds a cell by its name, such as `db.2+down:lasts=48s+sigkill`, and explains a misspelling."""
+"""Finds a scenario by its name, such as `db.2+down:lasts=48s+sigkill`, and explains a
+misspelling.
+"""
 
 from __future__ import annotations
 
@@ -7,9 +9,9 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.common.text import suggestion
 
-from .cells import Cell, why_illegal
 from .definitions import TROUBLES
 from .moments import CallMoment, Link, Site, parse_moment
+from .scenarios import Scenario, why_illegal
 
 if TYPE_CHECKING:
     from collections.abc import Collection
@@ -37,10 +39,10 @@ def why_unknown_service(name: str, services: Collection[str]) -> str | None:
     return f"Unknown service {service[:200]!r} in {name[:200]!r}.{suggestion(service, services)}"
 
 
-def parse_cell(name: str, links: Collection[str]) -> Cell | None:
-    """Return the cell with this name, or None if a moment, trouble or size is unknown.
+def parse_scenario(name: str, links: Collection[str]) -> Scenario | None:
+    """Return the scenario with this name, or None if a moment, trouble or size is unknown.
 
-    The caller must still check the cell with `why_illegal`, and its service with
+    The caller must still check the scenario with `why_illegal`, and its service with
     `why_unknown_service`.
     """
     service, rest = split_service(name)
@@ -48,7 +50,7 @@ def parse_cell(name: str, links: Collection[str]) -> Cell | None:
     moment, troubles = parse_moment(first, links), tuple(filter(None, map(_parse_trouble, words)))
     if moment is None or not words or len(troubles) < len(words):
         return None
-    return Cell(moment, troubles, service)
+    return Scenario(moment, troubles, service)
 
 
 def _parse_trouble(word: str) -> Trouble | None:
@@ -64,7 +66,7 @@ def _parse_trouble(word: str) -> Trouble | None:
 
 
 def why_misspelled(name: str, links: Collection[str]) -> str | None:
-    """Return an error message for the first invalid part of a cell's name.
+    """Return an error message for the first invalid part of a scenario's name.
 
     Returns None for a single word that is not a trouble, since it may be a misspelled drill.
     """
@@ -84,11 +86,13 @@ def why_misspelled(name: str, links: Collection[str]) -> str | None:
     return None
 
 
-def _example(trouble: Trouble, links: Collection[str]) -> Cell:
-    """Return a cell with only this trouble at a legal moment, for use in an error message."""
+def _example(trouble: Trouble, links: Collection[str]) -> Scenario:
+    """Return a scenario with only this trouble at a legal moment, for use in an error message."""
     callees: list[Callee] = [*Site, Link(next(iter(links), "db"))]
-    cells = (Cell(CallMoment(each, phase=min(trouble.phases)), (trouble,)) for each in callees)
-    return min(cells, key=lambda each: bool(why_illegal(each.plain)))
+    scenarios = (
+        Scenario(CallMoment(each, phase=min(trouble.phases)), (trouble,)) for each in callees
+    )
+    return min(scenarios, key=lambda each: bool(why_illegal(each.plain)))
 
 
 def _hint_at_moment(name: str, links: Collection[str]) -> str:

@@ -56,11 +56,11 @@ class Size:
         return sorted({*self.values, self.default})
 
     def spelled(self, value: float) -> str:
-        """Format a value for a cell's name, such as "48s"."""
+        """Format a value for a scenario's name, such as "48s"."""
         return _digits(value) + "s" * (self.unit is Unit.SECONDS)
 
     def parse(self, text: str) -> float | None:
-        """Parse a value from a cell's name, or return None if it is not valid for this unit.
+        """Parse a value from a scenario's name, or return None if it is not valid for this unit.
 
         A duration must be whole milliseconds, since `spelled` would otherwise print another value.
         """

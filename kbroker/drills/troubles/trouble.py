@@ -50,7 +50,7 @@ PACED_S: Final = 1.5  # of each, unless two gaps are longer
 
 
 class Target(Enum):
-    """What a trouble happens to. A cell has its troubles in this order."""
+    """What a trouble happens to. A scenario has its troubles in this order."""
 
     CALL = auto()
     SYSTEM = auto()  # the service's processes, its group, or the cluster
@@ -170,8 +170,10 @@ class Load(NamedTuple):
         return PACED_PORTIONS * self.paced_records * self.gap_s
 
 
-class CellView(Protocol):
-    """The parts of `Cell` that a trouble's definition may use. See `Cell` for their meaning."""
+class ScenarioView(Protocol):
+    """The parts of `Scenario` that a trouble's definition may use. See `Scenario` for their
+    meaning.
+    """
 
     @property
     def moment(self) -> CallMoment: ...
@@ -199,7 +201,7 @@ class Need(NamedTuple):
     """A requirement that a service's calm run must meet for a trouble to be planned."""
 
     missing: str  # a clause
-    is_met: Callable[[CellView, Profile], object]
+    is_met: Callable[[ScenarioView, Profile], object]
     is_of_all: bool = False  # services of a system, since the trouble would rightly harm any other
 
 
@@ -236,7 +238,7 @@ INPUT_WAS_WRITTEN: Final = proof("the unusual input was not written", UnusualInp
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CallFault:
-    """What happens to the call that is held at a cell's moment, and to those after it."""
+    """What happens to the call that is held at a scenario's moment, and to those after it."""
 
     effect: EffectOf = lambda _: Effect()  # on a request to Kafka
     condition: Condition | None = None  # which has that effect, and chooses what else it hits
@@ -302,11 +304,11 @@ class Pairing(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True, eq=False, repr=False)
 class Trouble:
-    name: str  # in the names of cells
+    name: str  # in the names of scenarios
     target: Target
 
     # Its words
-    clause: str  # for a cell's sentence; that of a `call_fault` has the call as its subject
+    clause: str  # for a scenario's sentence; that of a `call_fault` has the call as its subject
     manual: str  # its row in the reference
     past: str = ""  # the clause for a story, unless its action makes remarks of its own
     # Its cause, as a clause after "In production, this happens when". A failure is printed with it.
@@ -317,7 +319,7 @@ class Trouble:
     # Where it applies
     at: Collection[Callee]
     phases: Collection[Phase] = (Phase.WORKING, Phase.FIRST)
-    goes_with: Callable[[CellView], object] = lambda _: True  # the cell's other troubles
+    goes_with: Callable[[ScenarioView], object] = lambda _: True  # the scenario's other troubles
     is_alone: bool = False  # it goes with no other trouble, and not even with a load
     # In a system, it concerns one service's processes, links, groups, producers or results, even
     # between two portions of the input. Leave it out if `hits_one_service` tells that anyway.
@@ -351,7 +353,7 @@ class Trouble:
     exemptions: Exemption = Exemption.REPEATS
     concerns: Concerns = Concerns.GIVEN
 
-    # Which of its legal cells a default run tries, and how early
+    # Which of its legal scenarios a default run tries, and how early
     planned: Callable[[CallMoment], object] = lambda moment: moment.phase is not Phase.FIRST
     pairing: Pairing = field(default_factory=Pairing)
     # How likely it is to expose a bug, relative to the others. It is only an estimate.

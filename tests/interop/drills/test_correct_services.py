@@ -27,13 +27,13 @@ UNREACHABLE = {
     services.confluent_kafka: NEED_TRANSACTIONS | NEED_WRITES,
 }
 
-# The cells that a client fails with any settings: see docs/found.md.
+# The scenarios that a client fails with any settings: see docs/found.md.
 FAILED = {services.kafkajs: ["idle+first-node-silent"]}
 
-# The troubles at which a client loses records in any cell, in this version: see docs/found.md.
+# The troubles at which a client loses records in any scenario, in this version: see docs/found.md.
 LOSING = {services.confluent_kafka: {"format-1"}}
 
-# The troubles after which a service is rightly warned, in any cell.
+# The troubles after which a service is rightly warned, in any scenario.
 WARNED = {
     services.spring_kafka: {
         "damaged-batch",  # it never seeks past it: see docs/found.md
@@ -83,7 +83,9 @@ def test_a_correct_service_passes_the_essential_troubles_and_a_default_search(
     assert [e for e in failed if LOSING.get(service, set()).isdisjoint(re.split("[+:]", e))] == []
     assert report.missing_essentials == []
     named = [each for each in report.drills if each.name in NAMED]
-    tried = [each for each in named if all(cell.result != "untried" for cell in each.cells)]
+    tried = [
+        each for each in named if all(scenario.result != "untried" for scenario in each.scenarios)
+    ]
     # On a busy machine, the budget may end within a backlog.
     unreached = {e.name for e in tried if e.result == "not reached" and e.reason != CUT_SHORT}
     assert unreached <= UNREACHABLE[service] | NEED_TWO_TOPICS | NEED_TEXTS

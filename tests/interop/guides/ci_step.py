@@ -50,7 +50,7 @@ def run(top, number, variant):
     began_s = time.monotonic()
     done = shell(first_bug()[0]["essential"], parent, RUN_S, **AS_EQUALS)
     (parent / "output.txt").write_text(output := done.stdout + done.stderr)
-    forecast = re.search(r"essential cells, for about (\d+) s", output)
+    forecast = re.search(r"essential scenarios, for about (\d+) s", output)
     times = (f"{time.monotonic() - began_s:.0f}", forecast and forecast[1])
     return number, variant, done.returncode, *times, f"{os.getloadavg()[0]:.1f}"
 

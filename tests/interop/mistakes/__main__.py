@@ -98,8 +98,8 @@ def print_table(mistakes, modes, runs):
         )
         verdicts = [each.verdict(mistake) for each in faulty.values()] or [NOT_RUN] * len(modes)
         twin = "; ".join(f"{mode}: {each.blame()}" for mode, each in twins.items() if each.blame())
-        cells = [mistake.id, mistake.family, *verdicts, twin or ("ok" if twins else NOT_RUN)]
-        print(f"| {' | '.join(cells)} |", flush=True)
+        scenarios = [mistake.id, mistake.family, *verdicts, twin or ("ok" if twins else NOT_RUN)]
+        print(f"| {' | '.join(scenarios)} |", flush=True)
         is_named = any(each.startswith("named") for each in verdicts)
         named += is_named
         errors += any(each.startswith("named (error") for each in verdicts)

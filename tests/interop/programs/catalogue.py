@@ -22,8 +22,8 @@ PATIENCE_S = 15  # a hang is awaited in full, and the default is a minute
 
 # test_jvm.py has the others that are tested, since it also checks each framework's advice.
 TESTED = [each for each in KNOWN_BUGS if each.test and each.program not in jvm.PROGRAMS]
-# A program that has a fix, the cell that shows its bug, and the rule of the finding.
-FINDINGS = [(e.program, e.cells[0], e.harms[0]) for e in TESTED if e.test == "fix"]
+# A program that has a fix, the scenario that shows its bug, and the rule of the finding.
+FINDINGS = [(e.program, e.scenarios[0], e.harms[0]) for e in TESTED if e.test == "fix"]
 
 
 def drill_program(name, **keys):

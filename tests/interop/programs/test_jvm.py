@@ -1,4 +1,6 @@
-"""Each finding on a JVM framework comes again in its cell, and the fix in its report avoids it."""
+"""Each finding on a JVM framework comes again in its scenario, and the fix in its report avoids
+it.
+"""
 
 from typing import NamedTuple
 
@@ -14,7 +16,7 @@ pytestmark = pytest.mark.full
 
 class Case(NamedTuple):
     program: str
-    cell: str  # as `--only` takes it
+    scenario: str  # as `--only` takes it
     rule: str
     fix: str  # a part of the fix that the report names
 
@@ -31,7 +33,7 @@ CASES = (
 
 def test_each_known_bug_of_a_framework_that_claims_a_test_has_a_case():
     tested = (each for each in KNOWN_BUGS if each.test and each.program in PROGRAMS)
-    assert {(e.program, e.cells[0], e.harms[0]) for e in tested} <= {each[:3] for each in CASES}
+    assert {(e.program, e.scenarios[0], e.harms[0]) for e in tested} <= {each[:3] for each in CASES}
 
 
 each_case = pytest.mark.parametrize("case", CASES, ids=lambda case: case.program)
@@ -39,7 +41,7 @@ each_case = pytest.mark.parametrize("case", CASES, ids=lambda case: case.program
 
 @each_case
 def test_the_report_of_a_finding_names_the_fix_of_the_framework(case):
-    result = drill_cell(case.program, case.cell)
+    result = drill_scenario(case.program, case.scenario)
 
     (finding,) = [each for each in result.findings if each.rule == case.rule]
     assert case.fix in finding.fix
@@ -47,15 +49,15 @@ def test_the_report_of_a_finding_names_the_fix_of_the_framework(case):
 
 @each_case
 def test_a_program_with_the_suggested_fix_passes_its_drill_without_a_warning(case):
-    result = drill_cell(f"{case.program}-fixed", case.cell)
+    result = drill_scenario(f"{case.program}-fixed", case.scenario)
 
     assert result.result == "ok"
     assert not result.has_warning
 
 
-def drill_cell(program, cell):
-    """Drill a program in one cell, and return the result of that cell."""
-    report = drill_program(program, only=[cell])
+def drill_scenario(program, scenario):
+    """Drill a program in one scenario, and return the result of that scenario."""
+    report = drill_program(program, only=[scenario])
     calm, result = report.drills[0], report.drills[-1]
     assert calm.result == "ok"
     return result

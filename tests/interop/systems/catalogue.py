@@ -28,7 +28,7 @@ class Bug(NamedTuple):
     system: str
     service: str
     mistake: str
-    cell: str  # which exposes it
+    scenario: str  # which exposes it
     harm: str
 
 

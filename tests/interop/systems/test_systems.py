@@ -26,7 +26,7 @@ def test_a_correct_system_passes_the_essential_troubles(name):
 
 @pytest.mark.parametrize("bug", BUGS, ids=lambda each: f"{each.system}-{each.service}")
 def test_the_first_bug_names_the_faulty_service_and_its_harm(bug):
-    report = drill(program(bug.system, bug.service), only=[bug.cell], patience=20).report
+    report = drill(program(bug.system, bug.service), only=[bug.scenario], patience=20).report
 
     assert report.drills[0].result == "ok", "the calm run must not show it"
     assert report.bugs, f"{bug.service} {bug.mistake}"

@@ -125,7 +125,7 @@ def test_a_command_from_the_options_file_is_not_repeated(options_of, tmp_path, g
     )
 
 
-def test_the_list_of_a_service_describes_a_cell_on_a_link(capsys):
+def test_the_list_of_a_service_describes_a_scenario_on_a_link(capsys):
     words = "drill --list --service --link db=localhost:5432 --only db.2+reset"
     assert main(words.split()) == 0
     assert capsys.readouterr().out.startswith("db.2+reset  Call 2 to db loses its connection")

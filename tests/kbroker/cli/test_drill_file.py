@@ -167,11 +167,12 @@ def test_the_allowed_rules_of_the_file_and_the_command_line_add_up(read):
     assert got.set[-1] == "kbroker.check.allow=a,b,c"
 
 
-ENTRY = '[[accept]]\nreason = "r"\nharm = "lost"\ncells = ["db.2+reset"]\n'
+ENTRY = '[[accept]]\nreason = "r"\nharm = "lost"\nscenarios = ["db.2+reset"]\n'
 
 
 @pytest.mark.parametrize(
-    "start", [FILE, FILE.rstrip(), f"{FILE}# a comment", f'{FILE}{ENTRY}[env.more]\n"cells" = 1']
+    "start",
+    [FILE, FILE.rstrip(), f"{FILE}# a comment", f'{FILE}{ENTRY}[env.more]\n"scenarios" = 1'],
 )
 def test_the_lines_of_a_failure_can_be_appended_to_any_file(read, start):
     cause = 'It says "é\\" 🙂.'
@@ -191,8 +192,8 @@ def test_a_printed_entry_is_refused_until_it_has_a_reason_of_the_team(read):
     assert read(printed.replace(REASON, "TODO: SHOP-12")).accepted[0].reason == "TODO: SHOP-12"
 
 
-def test_a_cell_may_name_a_link_of_the_command_line(read):
-    assert read(ENTRY, "--link", "db=localhost:1").accepted[0].cells == ["db.2+reset"]
+def test_a_scenario_may_name_a_link_of_the_command_line(read):
+    assert read(ENTRY, "--link", "db=localhost:1").accepted[0].scenarios == ["db.2+reset"]
 
 
 @pytest.mark.parametrize(
@@ -208,10 +209,10 @@ def test_a_cell_may_name_a_link_of_the_command_line(read):
         (f'{ENTRY}frequency = "often"', "frequency must count failed reruns"),
         (ENTRY.replace("lost", "loss"), "Unknown harm 'loss'. Did you mean lost?"),
         (ENTRY.replace("lost", "command-failed"), "Unknown harm 'command-failed'"),
-        (ENTRY.replace("cells", "cell"), "Unknown key 'cell'. Did you mean cells?"),
-        (ENTRY.replace('"db.2+reset"', ""), "cells must be a list of texts that is not empty"),
+        (ENTRY.replace("scenarios", "scenario"), "Unknown key 'scenario'. Did you mean scenarios?"),
+        (ENTRY.replace('"db.2+reset"', ""), "scenarios must be a list of texts that is not empty"),
         (ENTRY.replace("db.2", "bd.2"), "Unknown moment 'bd.2' in 'bd.2+reset'"),
-        (ENTRY.replace("db.2+reset", "zombie"), "zombie is a drill. Name one of its cells"),
+        (ENTRY.replace("db.2+reset", "zombie"), "zombie is a drill. Name one of its scenarios"),
         (ENTRY.replace("db.2", "idle"), "do not go together"),
         (ENTRY.replace("lost", "stored-twice") + 'cause = "x"', "stored-twice is a cause itself"),
         (f"{ENTRY}where = 3", "where must be a list of texts"),
@@ -219,7 +220,7 @@ def test_a_cell_may_name_a_link_of_the_command_line(read):
         (ENTRY.replace("[[accept]]", "[accept]"), "with the line [[accept]]"),
         (ENTRY.replace("accept", "acept"), "Did you mean accept?"),
         ('keep = ["commit+sigkill"]', "with the line [[keep]]"),
-        ('[[keep]]\ncells = ["commit+sigkill,"]', "[[keep]] number 1: Unknown cell ''"),
+        ('[[keep]]\nscenarios = ["commit+sigkill,"]', "[[keep]] number 1: Unknown scenario ''"),
     ],
 )
 def test_a_wrong_entry_is_refused_with_its_place(read, entry, message):

@@ -158,7 +158,7 @@ def test_the_templates_of_a_single_service_are_in_its_directory_too():
 
 
 SIGNAL = 'signal-command = "docker compose kill -s {signal}"\n'
-ACCEPT = '[[accept]]\nreason = "r"\nharm = "lost"\ncells = "commit+sigkill"\n'
+ACCEPT = '[[accept]]\nreason = "r"\nharm = "lost"\nscenarios = "commit+sigkill"\n'
 MISTAKES = [
     ("[services]", "a table for each service"),
     ('services = ["a"]', "a table for each service"),
@@ -210,8 +210,8 @@ MISTAKES = [
     (f'{A}{B}{ACCEPT}service = "bb"', "Unknown service 'bb'. Did you mean b"),
     (f'command = "x"\n{ACCEPT}service = "a"', r"service needs \[services\]"),
     (f"{A}{ACCEPT}service = true", r"service is below \[\[accept\]\]"),
-    (f'{A}[[keep]]\ncells = "aa:commit+sigkill"', "Unknown service 'aa'.*Did you mean a"),
-    (f'{A}[[keep]]\ncells = "a:crash-after-commit"', r"is a drill.*a:commit\+sigkill"),
+    (f'{A}[[keep]]\nscenarios = "aa:commit+sigkill"', "Unknown service 'aa'.*Did you mean a"),
+    (f'{A}[[keep]]\nscenarios = "a:crash-after-commit"', r"is a drill.*a:commit\+sigkill"),
     (f'invariant = ""\n{A}', "--invariant is empty"),
     (f'exactly-once = "paid"\nignore = "p*"\n{A}', "cannot check paid"),
 ]
@@ -260,14 +260,14 @@ def test_the_function_raises_invalid_argument_for_wrong_services(services):
 
 
 def test_known_failures_may_name_a_service_its_links_and_an_aim():
-    cells = ["orders:pay.2+reset", "pay-2:commit@billing+eviction"]
-    tables = f'{ACCEPT}service = "pay-2"\n[[keep]]\ncells = {cells}'
+    scenarios = ["orders:pay.2+reset", "pay-2:commit@billing+eviction"]
+    tables = f'{ACCEPT}service = "pay-2"\n[[keep]]\nscenarios = {scenarios}'
     options = options_of(with_file, FILE + tables)
-    assert (options.accepted[0].service, options.kept) == ("pay-2", cells)
-    assert from_python(keep=[{"cells": cells}]).kept == cells
+    assert (options.accepted[0].service, options.kept) == ("pay-2", scenarios)
+    assert from_python(keep=[{"scenarios": scenarios}]).kept == scenarios
 
 
-def test_the_list_takes_the_cells_of_a_system(capsys):
+def test_the_list_takes_the_scenarios_of_a_system(capsys):
     assert with_file(FILE, "--list", "--only", "orders:pay.2+reset") == 0
     assert run("--example", "system", "--list", "--only", example.SYSTEM_DRILL) == 0
     names = [each.split()[0] for each in capsys.readouterr().out.splitlines()]

@@ -36,19 +36,24 @@ def report_on(verdicts, essential=(), rounds=1, **asked):
     def judged(each):
         return replace(each, findings=[_accepted(given, each.observed, f) for f in each.findings])
 
-    by_cell = FinalVerdicts()
+    by_scenario = FinalVerdicts()
     for each in verdicts:
-        by_cell.add(each.observed.cell, [*each.observed.earlier, *each.history], judged(each), 1)
+        by_scenario.add(
+            each.observed.scenario, [*each.observed.earlier, *each.history], judged(each), 1
+        )
         for _ in range(rounds - 1):
-            by_cell.add_repeat(each.observed.cell, judged(each), 1)
+            by_scenario.add_repeat(each.observed.scenario, judged(each), 1)
     reference = reference_with(expected_results_of(records("1")))
     calm = calm_result(given, None, Verdict(observed()))
     drills = [
         calm,
-        *(drill_result(given, reference, Planned(drill_of(e)), by_cell, []) for e in by_cell),
+        *(
+            drill_result(given, reference, Planned(drill_of(e)), by_scenario, [])
+            for e in by_scenario
+        ),
     ]
     report = DrillReport(command=["x"], is_service=True, drills=drills, essential=list(essential))
-    return with_bugs(report, given, by_cell)
+    return with_bugs(report, given, by_scenario)
 
 
 def failure(name, *findings, same_as=None, **fields):

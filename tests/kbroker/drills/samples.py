@@ -24,11 +24,11 @@ from kbroker.drills.options.services import UNNAMED, ServiceOptions
 from kbroker.drills.own_findings import own_finding
 from kbroker.drills.seed.ids import Ids
 from kbroker.drills.seed.inputs import Copy, Input
-from kbroker.drills.troubles.cells import Cell, why_illegal
 from kbroker.drills.troubles.definitions import TROUBLES, calls
 from kbroker.drills.troubles.moments import CallMoment, Link, Phase, Site
-from kbroker.drills.troubles.names import parse_cell
+from kbroker.drills.troubles.names import parse_scenario
 from kbroker.drills.troubles.profile import Pace, Profile
+from kbroker.drills.troubles.scenarios import Scenario, why_illegal
 from kbroker.drills.troubles.trouble import Target
 from kbroker.harness.control.seed import Seed
 
@@ -78,18 +78,18 @@ def checked(rule, level="error", fix="its fix", **fields):
     return own_finding(rule, "", level=level, cause=f"cause of {rule}", fix=fix, **fields)
 
 
-def cell(name):
-    found = parse_cell(name, ["db", "cache"])
-    assert found is not None, f"{name} is no cell"
+def scenario(name):
+    found = parse_scenario(name, ["db", "cache"])
+    assert found is not None, f"{name} is no scenario"
     return found
 
 
 def observed(name="work.30+sigkill", **fields):
     """Return a round whose troubles have happened, and whose service took input afterwards."""
-    found = cell(name)
+    found = scenario(name)
     proved = {(trouble, proof): 1.0 for trouble in found.troubles for proof in trouble.evidence}
     summary = replace(fields.pop("summary", RoundSummary(())), proved=proved, input_s=2.0)
-    return round_with(cell=found, summary=summary, **fields)
+    return round_with(scenario=found, summary=summary, **fields)
 
 
 def round_with(**fields):
@@ -120,20 +120,20 @@ def verdict_on(asked, round_, differences=None, its_profile=None, books=None, st
 
 
 @cache
-def legal_cells():
-    """Return every cell that can be named, up to its sizes, its number and its link's name.
+def legal_scenarios():
+    """Return every scenario that can be named, up to its sizes, its number and its link's name.
 
     A load is combined only with single troubles.
     """
-    cells = []
+    scenarios = []
     for callee, phase in product([*Site, DB], Phase):
         moment = CallMoment(callee, 30 if callee is Site.WORK else 1, phase)
         there = [e for e in TROUBLES.values() if moment.is_among(e.at) and phase in e.phases]
         *others, loads = ([e for e in there if e.target is each] for each in Target)
         lists = [tuple(filter(None, each)) for each in product(*([None, *e] for e in others))]
         lists += [(*each, load) for each in lists if len(each) < 2 for load in loads]
-        cells += [Cell(moment, each) for each in lists if each]
-    return [each for each in cells if why_illegal(each) is None]
+        scenarios += [Scenario(moment, each) for each in lists if each]
+    return [each for each in scenarios if why_illegal(each) is None]
 
 
 def working(*callees, count=1):

@@ -23,7 +23,7 @@ HANGS = own_finding("stuck", "It has stopped.", cause="Hangs.", causes=["Hangs."
 
 def listed(bugs):
     return [
-        (each.harm, [one.rule for one in each.example.findings], each.cells or each.drills)
+        (each.harm, [one.rule for one in each.example.findings], each.scenarios or each.drills)
         for each in bugs
     ]
 
@@ -61,7 +61,7 @@ def test_a_failed_calm_run_comes_first(rule, title):
     assert bug_title(outcome, 1) == f"Bug 1 of 2{title}, without any trouble"
 
 
-def test_each_bug_of_a_round_has_its_own_cells_command_and_lines():
+def test_each_bug_of_a_round_has_its_own_scenarios_command_and_lines():
     verdicts = [
         failure("write+sigkill", EARLY, same_as="commit+sigkill"),
         failure("commit+eviction", HANGS, EARLY),
@@ -75,7 +75,7 @@ def test_each_bug_of_a_round_has_its_own_cells_command_and_lines():
     assert "--only commit+eviction" in stuck.repeat
     accepted = [[e["harm"] for e in tomllib.loads(each.to_accept)["accept"]] for each in bugs]
     assert accepted == [["lost"], ["stuck"]]
-    assert tomllib.loads(lost.to_keep) == {"keep": [{"cells": ["commit+eviction"]}]}
+    assert tomllib.loads(lost.to_keep) == {"keep": [{"scenarios": ["commit+eviction"]}]}
 
 
 def test_a_failure_of_a_pair_that_was_reduced_to_one_trouble_is_listed_with_that_bug():
@@ -90,7 +90,7 @@ def test_a_warning_is_a_bug_only_if_it_fails_the_run(fail_on, harms):
     assert [each.harm for each in report_on([warned], fail_on=fail_on).bugs] == harms
 
 
-def test_two_bugs_in_many_cells_take_about_fifty_lines():
+def test_two_bugs_in_many_scenarios_take_about_fifty_lines():
     told = {"headline": "o1 was lost.", "story": [StoryLine(time=1, text="x")] * 5, "fix": "y"}
     lost, hangs = replace(EARLY, **told), replace(HANGS, **told)
     verdicts = [failure(f"db.{at}+reset", lost) for at in range(1, 9)]
@@ -111,12 +111,12 @@ def test_a_stall_is_one_bug_whether_or_not_its_consumer_is_still_in_the_group():
         stall("db.1+reset", {}),
     ]
     of_consumer, of_link = report_on(stalls).bugs
-    assert (len(of_consumer.cells), of_link.cells) == (2, ["db.1+reset"])
+    assert (len(of_consumer.scenarios), of_link.scenarios) == (2, ["db.1+reset"])
     (entry,) = tomllib.loads(of_consumer.to_accept)["accept"]
     assert {entry["id"], *entry["also"]} == {"left-group", "stands-still:consumer"}
 
 
-def test_a_stall_that_the_search_has_put_down_to_another_cell_is_listed_with_that_bug():
+def test_a_stall_that_the_search_has_put_down_to_another_scenario_is_listed_with_that_bug():
     later = stall("write+move", {"is_polling": False}, same_as="write+reset")
     (bug,) = report_on([stall("write+reset", {}), later]).bugs
-    assert bug.cells == ["write+reset", "write+move"]
+    assert bug.scenarios == ["write+reset", "write+move"]

@@ -1,4 +1,4 @@
-"""One bug has one identity in all cells, and another bug with the same harm has another."""
+"""One bug has one identity in all scenarios, and another bug with the same harm has another."""
 
 from dataclasses import replace
 

@@ -13,7 +13,9 @@ def test_the_names_of_earlier_releases_keep_working():
     assert NAMED.keys() >= {*DRILLS, *OF_SERVICES.split()}
 
 
-def test_each_cell_of_a_named_drill_can_be_chosen_by_the_name_that_a_report_gives():
-    cells = list(dict.fromkeys(cell for each in NAMED.values() for cell in each.cells))
-    drills = chosen_drills([str(each) for each in cells], [], [])
-    assert [each.cells for each in drills] == [(each,) for each in cells]
+def test_each_scenario_of_a_named_drill_can_be_chosen_by_the_name_that_a_report_gives():
+    scenarios = list(
+        dict.fromkeys(scenario for each in NAMED.values() for scenario in each.scenarios)
+    )
+    drills = chosen_drills([str(each) for each in scenarios], [], [])
+    assert [each.scenarios for each in drills] == [(each,) for each in scenarios]

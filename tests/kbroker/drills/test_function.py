@@ -78,14 +78,14 @@ def test_a_disk_that_a_drill_has_filled_logs_no_error(monkeypatch, caplog, tmp_p
 
 
 def test_the_tables_of_an_options_file_are_taken_as_dictionaries(options_of_drill):
-    entry = {"reason": "known", "harm": "lost", "cells": ["db.2+reset"]}
-    known = {"accept": [entry], "keep": [{"cells": ["db.1+down, db.2+reset"]}]}
+    entry = {"reason": "known", "harm": "lost", "scenarios": ["db.2+reset"]}
+    known = {"accept": [entry], "keep": [{"scenarios": ["db.1+down, db.2+reset"]}]}
     options = options_of_drill(["x"], service=True, seed=SEED, links={"db": "localhost:1"}, **known)
     assert (options.accepted, options.kept) == ([Accepted(**entry)], ["db.1+down,db.2+reset"])
     with pytest.raises(InvalidArgument, match="accept must be a list of tables"):
         drill(["x"], service=True, seed=SEED, accept=entry)
     with pytest.raises(InvalidArgument, match=r"keep.. is only for a service"):
-        drill(["x"], keep=[{"cells": ["commit+sigkill"]}])
+        drill(["x"], keep=[{"scenarios": ["commit+sigkill"]}])
 
 
 def test_the_report_has_no_password_of_the_environment(monkeypatch):

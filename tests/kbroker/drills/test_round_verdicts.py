@@ -1,4 +1,4 @@
-"""Which verdict counts for a cell that has had several rounds."""
+"""Which verdict counts for a scenario that has had several rounds."""
 
 from dataclasses import replace
 
@@ -6,9 +6,9 @@ import pytest
 
 from kbroker.drills.round_verdicts import FinalVerdicts, Verdict
 from tests.kbroker.drills.samples import (
-    cell,
     checked,
     observed,
+    scenario,
 )
 
 LOST = replace(checked("lost"), message="1 result is missing")
@@ -17,16 +17,16 @@ LOST = replace(checked("lost"), message="1 result is missing")
 WARNED = replace(checked("stuck", "warning"), message="It blocks a partition")
 
 
-@pytest.mark.parametrize("others", [(), (cell("write+down"),)])
-def test_a_later_round_of_a_cell_does_not_hide_an_unconfirmed_loss(others):
-    verdicts, tried = FinalVerdicts(), observed().cell
+@pytest.mark.parametrize("others", [(), (scenario("write+down"),)])
+def test_a_later_round_of_a_scenario_does_not_hide_an_unconfirmed_loss(others):
+    verdicts, tried = FinalVerdicts(), observed().scenario
     verdicts.add(tried, (), Verdict(observed(), [replace(LOST, level="warning")]), 1.0)
     verdicts.add(tried, others, Verdict(observed(), [WARNED]), 2.0)
     assert verdicts[tried].has_loss
 
 
-def test_a_failure_of_a_cell_replaces_its_unconfirmed_loss():
-    verdicts, tried = FinalVerdicts(), observed().cell
+def test_a_failure_of_a_scenario_replaces_its_unconfirmed_loss():
+    verdicts, tried = FinalVerdicts(), observed().scenario
     verdicts.add(tried, (), Verdict(observed(), [replace(LOST, level="warning")]), 1.0)
     verdicts.add(tried, (), Verdict(observed(), [LOST], failures=3, repeats=3), 2.0)
     assert verdicts[tried].errors == [LOST]

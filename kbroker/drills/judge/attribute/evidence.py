@@ -30,7 +30,7 @@ class Evidence:
     @property
     def bad_value(self) -> str | None:
         """The kind of bad record that the round inserted into the input, or None."""
-        return self.observed.cell.bad_record if self.observed.unreached is None else None
+        return self.observed.scenario.bad_record if self.observed.unreached is None else None
 
     @property
     def is_of_one_input(self) -> bool:

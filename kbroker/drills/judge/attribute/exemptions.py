@@ -37,10 +37,10 @@ _FACTS: Final = {
 
 def exemptions_in(part: Part) -> Fact:
     """Return the `MAY_*` facts: the kinds of harm that the round's troubles excuse."""
-    cell, profile = part.observed.cell, part.profile
-    found = Fact.of({fact: cell.exempts(exemption) for exemption, fact in _FACTS.items()})
+    scenario, profile = part.observed.scenario, part.profile
+    found = Fact.of({fact: scenario.exempts(exemption) for exemption, fact in _FACTS.items()})
     # A backlog can cause evictions without any bad record, and they are no orderly stop at one.
-    stoppers = (each for each in cell.troubles if Exemption.STOPS in each.exemptions)
+    stoppers = (each for each in scenario.troubles if Exemption.STOPS in each.exemptions)
     if part.observed.is_evicted_in_backlog(part.service) and all(e.bad_record for e in stoppers):
         found &= ~Fact.MAY_STOP
     # The text may be a code, and a service may stop at an unknown one as at any bad record.
@@ -49,7 +49,7 @@ def exemptions_in(part: Part) -> Fact:
     return found | Fact.of(
         {
             # If two copies had the same results on one start, no result depends on an offset.
-            Fact.MAY_SHIFT: cell.exempts(Exemption.SHIFTS) and not profile.separates_copies,
+            Fact.MAY_SHIFT: scenario.exempts(Exemption.SHIFTS) and not profile.separates_copies,
             Fact.MAY_STOP_UNSEEN: Fact.MAY_STOP in found and not shows_progress,
         }
     )
@@ -62,7 +62,7 @@ def hit_by_trouble(part: Part, exemption: Exemption, outputs: Sequence[Output]) 
     """
     tests = [
         _test_of(part, exemption, each.concerns, outputs)
-        for each in part.observed.cell.troubles
+        for each in part.observed.scenario.troubles
         if outputs and exemption in each.exemptions
     ]
     return {each for each in outputs if any(is_hit(each) for is_hit in tests)}

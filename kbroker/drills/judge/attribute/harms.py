@@ -31,7 +31,7 @@ def cases_in(part: Part) -> list[Case]:
         Fact.NOTHING_MISSING: not part.differences.missing,
         Fact.REQUEST_FAILED: summary.has_failures,
         Fact.FETCHED_AGAIN: summary.rewinds,
-        Fact.BAD_RECORD: observed.cell.bad_record is not None,
+        Fact.BAD_RECORD: observed.scenario.bad_record is not None,
     }
     allowed = Case(Kind.REPEATED, part.allowed_repeats, Fact.NO_PROMISE_THERE)
     cases = [
@@ -96,7 +96,7 @@ def _repeats(part: Part) -> Iterator[Case]:
     if not (repeated or additional):
         return
     unavoidable = Fact.of({Fact.UNAVOIDABLE: _is_unavoidable(part)})
-    of_aborted = Fact.of({Fact.OF_ABORTED_INPUT: part.observed.cell.aborts_input})
+    of_aborted = Fact.of({Fact.OF_ABORTED_INPUT: part.observed.scenario.aborts_input})
     for outputs, facts in ((repeated, Fact.NONE), (additional, Fact.ADDITIONAL | of_aborted)):
         if outputs:
             hit = hit_by_trouble(part, Exemption.REPLAYS, outputs)
@@ -105,18 +105,18 @@ def _repeats(part: Part) -> Iterator[Case]:
 
 def _is_unavoidable(part: Part) -> bool:
     """Return True if a service that promises at-least-once could not have avoided its repeats."""
-    cell, service, differences = part.observed.cell, part.service, part.differences
+    scenario, service, differences = part.observed.scenario, part.service, part.differences
     if service.has_new_group or service.shares_no_group:
         return False
     # Without ids, a result for an aborted record looks like a repeat of its committed twin.
-    if cell.aborts_input and not part.profile.separates_copies:
+    if scenario.aborts_input and not part.profile.separates_copies:
         return False
     if part.profile.never_commits and part.rereads_all:
         return False
     if service.errors and part.evidence(differences.repeated).has_started_over:
         return False
     is_disturbed = service.summary.has_failures or service.exit is not None
-    if cell.exempts(Exemption.REPEATS) or is_disturbed or part.repeated_in:
+    if scenario.exempts(Exemption.REPEATS) or is_disturbed or part.repeated_in:
         return True
     repeats, traces = differences.repeated or differences.additional, part.traces
     if traces and all(traces.is_left_over(part.observed, each) for each in repeats[:TRACED_MAX]):

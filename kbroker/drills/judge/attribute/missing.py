@@ -33,7 +33,7 @@ def unfinished_work(part: Part) -> list[Case]:
     if not missing:
         # The results of a backlog or of a failed --feed are not counted, so none is missing even if
         # the service hangs.
-        is_uncounted = observed.cell.backlog_copies or observed.feed_failure is not None
+        is_uncounted = observed.scenario.backlog_copies or observed.feed_failure is not None
         return [Case(Kind.STUCK)] if is_waiting and is_uncounted else []
     # Without commits, only the results of the last records show that the service is not hanging.
     may_hang = differences.lacks_end and not (part.profile.commits_all or part.service.has_skipped)

@@ -100,7 +100,7 @@ class SystemTraces(Traces):
             steps, locations = steps_of(wide, known, observed.began_s, observed.ended_s)
             # A trouble of the brokers is in one service's log, but it has hit all of them.
             remarks = [each for each in steps if isinstance(each, Remarked)]
-            if remarks and not observed.cell.service:
+            if remarks and not observed.scenario.service:
                 hops.append(Trace(steps=remarks))
                 steps = [each for each in steps if not isinstance(each, Remarked)]
             hops.append(Trace(service=name, subject=wide, steps=steps, locations=locations))

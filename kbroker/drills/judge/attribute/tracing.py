@@ -62,7 +62,7 @@ class Traces:
         """
         found = (each for output in outputs[:CANDIDATES_MAX] for each in self._subjects(output))
         subjects = [*islice(found, CANDIDATES_MAX)] or [Subject()]
-        if observed.cell.aborts_input and not self._ledger.separates_copies:
+        if observed.scenario.aborts_input and not self._ledger.separates_copies:
             subjects = [each._replace(has_aborted_twin=True) for each in subjects]
         traces = [self._trace(observed, each, until_s) for each in subjects]
         return max(traces, key=self._preference)
@@ -122,7 +122,7 @@ class Traces:
         return bool(deliveries) and any(
             each.began_s <= deliveries[-1].time_s <= each.ended_s
             for each in earlier
-            if each.cell.exempts(Exemption.REPEATS)
+            if each.scenario.exempts(Exemption.REPEATS)
         )
 
     def _location_of(self, page: Page, output: Output) -> Location | None:

@@ -224,7 +224,7 @@ def _held_back(observed: Observations, case: Case, waited: Waited, level: Level)
         message += "That is right only if it joins or merges its topics."
     mistake = why_held_back(waited)
     mistake = mistake._replace(fix="") if level == "note" else mistake
-    service = observed.cell.service if waited.is_avoidable else ""
+    service = observed.scenario.service if waited.is_avoidable else ""
     return finding_of(case.rule, message, mistake, waited.results, service=service)
 
 

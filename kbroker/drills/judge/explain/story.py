@@ -38,8 +38,8 @@ if TYPE_CHECKING:
 
     from kbroker.client.cluster import TopicPartition
     from kbroker.drills.events.trace import Location, Trace
-    from kbroker.drills.troubles.cells import Cell
     from kbroker.drills.troubles.events import Step
+    from kbroker.drills.troubles.scenarios import Scenario
 
 FIRST_LINES: Final = 10  # of a long story
 LAST_LINES: Final = 5
@@ -140,7 +140,7 @@ def errors_text(errors: Sequence[tuple[str, str]]) -> str:
     return f"Kafka returned {'; '.join(first_of(named, ERRORS_MAX))}" if named else ""
 
 
-def after_rounds(story: Sequence[StoryLine], earlier: Sequence[Cell]) -> list[StoryLine]:
+def after_rounds(story: Sequence[StoryLine], earlier: Sequence[Scenario]) -> list[StoryLine]:
     """Prefix a story with the earlier rounds that the failure needs, and highlight only them."""
     before = [
         StoryLine(time=None, text=f"the service had been through {each}", is_trouble=True)

@@ -11,9 +11,9 @@ import trio
 
 from kbroker.drills.seed.inputs import NO_POSITION, Input, in_batches, visible
 from kbroker.drills.seed.texts import Insertion
-from kbroker.drills.troubles.cells import Cell
 from kbroker.drills.troubles.context import Unreached
 from kbroker.drills.troubles.events import UnusualInputWritten
+from kbroker.drills.troubles.scenarios import Scenario
 from kbroker.harness.control.entries import Gap, Transaction
 from kbroker.harness.control.link import plain_nursery
 from kbroker.harness.control.seed import records_of, with_records
@@ -49,7 +49,7 @@ class RoundFeed:
     def __init__(
         self, live: LiveSystem, page: Page, portions: Portions, load: RoundLoad | None = None
     ) -> None:
-        self.load = load or RoundLoad(live, Cell(), [page])
+        self.load = load or RoundLoad(live, Scenario(), [page])
         _, self.during, self.meanwhile, self.after = portions
         self.work_share = 0.0  # how much of the copy `begin_work` has written
         self.ends: dict[TopicPartition, int] = {}  # as of `note_ends`

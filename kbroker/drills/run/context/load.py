@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from kbroker.drills.run.system.backlog import Change
     from kbroker.drills.run.system.live_system import LiveSystem
     from kbroker.drills.seed.inputs import Input
-    from kbroker.drills.troubles.cells import Cell
+    from kbroker.drills.troubles.scenarios import Scenario
 
 PADDING_HEADER: Final = "kbroker-drill-padding"
 PADDING_BYTES_MAX: Final = 32 << 20  # in one round; further records stay as they are
@@ -29,15 +29,15 @@ BATCH_PADDING_BYTES_MAX: Final = 900_000  # in a batch that cannot be split, wit
 
 
 class RoundLoad:
-    def __init__(self, live: LiveSystem, cell: Cell, pages: list[Page]) -> None:
+    def __init__(self, live: LiveSystem, scenario: Scenario, pages: list[Page]) -> None:
         """Create the load of a round whose counted `pages` a backlog adds to."""
-        self.gap_s, self.paced_records = cell.load.gap_s, cell.load.paced_records
-        self._live, self._cell, self._pages = live, cell, pages
+        self.gap_s, self.paced_records = scenario.load.gap_s, scenario.load.paced_records
+        self._live, self._scenario, self._pages = live, scenario, pages
         # Random text, since compression would shrink anything else to nothing.
-        size = cell.load.padding_bytes
+        size = scenario.load.padding_bytes
         self._padding = random.Random(0).randbytes((size + 1) // 2).hex().encode()[:size]
         self._padded_bytes = 0
-        self._lacks_backlog = bool(cell.backlog_copies) and not cell.begins_with_backlog
+        self._lacks_backlog = bool(scenario.backlog_copies) and not scenario.begins_with_backlog
         self._is_kept_back = self._is_noted = False
         self._change: Change | None = None
 
@@ -84,7 +84,7 @@ class RoundLoad:
         """Write the backlog, if one is still to come and is not kept back."""
         if self._lacks_backlog and not self._is_kept_back:
             self._lacks_backlog = False
-            await add_backlog(self._live, self._cell, self._pages, self._change)
+            await add_backlog(self._live, self._scenario, self._pages, self._change)
 
     async def add_copy(self) -> bool:
         """Write a whole copy amid the round's own. Return False if its results would look alike."""
@@ -110,6 +110,6 @@ class RoundLoad:
         return given._replace(entry=entry)
 
     def _note(self, began_s: float) -> None:
-        if not self._is_noted and (trouble := self._cell.of(Target.LOAD)):
+        if not self._is_noted and (trouble := self._scenario.of(Target.LOAD)):
             self._is_noted = True
             self._live.log.add(UnusualInputWritten(began_s, trouble))

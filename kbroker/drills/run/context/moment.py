@@ -1,4 +1,4 @@
-"""Brings about the moment of a cell.
+"""Brings about the moment of a scenario.
 
 The call is held while the trouble is set up, so that nothing depends on a millisecond. Only a
 service that calls nothing while it works needs a timed moment.
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 
     from kbroker.drills.run.services.interceptor import Call, Trap
     from kbroker.drills.run.system.live_system import LiveSystem
-    from kbroker.drills.troubles.cells import Cell
+    from kbroker.drills.troubles.scenarios import Scenario
 
     from .feed import RoundFeed
     from .processes import RoundProcesses
@@ -42,13 +42,13 @@ class MomentFinder:
     def __init__(
         self,
         live: LiveSystem,
-        cell: Cell,
+        scenario: Scenario,
         feed: RoundFeed,
         processes: RoundProcesses,
         traps: ExitStack,
     ) -> None:
         """Create a finder. A call stays held until it is released, or `traps` is closed."""
-        self._live, self._cell, self._feed = live, cell, feed
+        self._live, self._scenario, self._feed = live, scenario, feed
         self._processes, self._traps = processes, traps
         self._pace = live.pace
         # It grows in a thorough start, since a missed essential trouble fails the run.
@@ -56,7 +56,7 @@ class MomentFinder:
 
     async def reach(self, *, needs_fetch: bool) -> Call | None:
         """Return at the moment, with the call that is held if there is one. Raises Unreached."""
-        moment = self._cell.moment
+        moment = self._scenario.moment
         if moment.callee in (Site.IDLE, Site.BUSY):
             self._feed.keep_back(0)
             await self._feed.load.flood()
@@ -72,12 +72,12 @@ class MomentFinder:
         return call
 
     async def _at_work(self) -> Trap:
-        feed, callee = self._feed, self._cell.moment.callee
+        feed, callee = self._feed, self._scenario.moment.callee
         if callee is Site.FETCH:
             feed.keep_back(1)  # which ends the fetch that waits already
         await feed.note_ends()
         trap = self._arm(self._is_of_work)
-        if self._cell.moment.is_in_rejoin:
+        if self._scenario.moment.is_in_rejoin:
             await self._evict()
             if callee is Site.OFFSETS:
                 # If a commit rather than a heartbeat tells it, franz-go keeps its positions.
@@ -85,14 +85,14 @@ class MomentFinder:
         limit_s = self._patience_s + GAPS * self._pace.work_s + 2 * self._pace.commit_lag_s
         if callee is Site.DUE_COMMIT:
             self._processes.remark(f"instance {FIRST} was slowed down")
-            is_last = self._cell.kills and self._cell.call_fault is None
+            is_last = self._scenario.kills and self._scenario.call_fault is None
             await work_slowly(self._live, feed, trap, limit_s, is_last=is_last)
         else:
             await feed.begin_work()
         spare = len(feed.meanwhile) // 2
-        needs_heartbeat = callee is Site.HEARTBEAT or self._cell.moment.is_in_rejoin
+        needs_heartbeat = callee is Site.HEARTBEAT or self._scenario.moment.is_in_rejoin
         # The pace has only the commits of the input, and another group may have a timer.
-        needs_timer = needs_heartbeat or bool(self._cell.moment.aim)
+        needs_timer = needs_heartbeat or bool(self._scenario.moment.aim)
         deadline = trio.current_time() + limit_s + AUTO_COMMIT_S * needs_timer
         # A client with one connection, such as sarama, queues its commit behind a fetch that waits
         # for records. In production, new records end that wait.
@@ -102,7 +102,7 @@ class MomentFinder:
         while trap.call is None and len(feed.meanwhile) > spare and trio.current_time() < deadline:
             await feed.write(1 / len(feed.meanwhile))
             await trap.wait(pause_s)
-        if self._cell.service or self._cell.moment.aim:
+        if self._scenario.service or self._scenario.moment.aim:
             # Only some records of the seed may lead to that service, group or topic.
             await trap.wait(TIMER_S + self._pace.work_s + self._pace.commit_lag_s)
             if trap.call is None and callee is not Site.DUE_COMMIT and await feed.load.add_copy():
@@ -150,10 +150,12 @@ class MomentFinder:
         self._feed.keep_back(0)
         await instances.terminate(FIRST)
         await self._processes.finish_stop(FIRST)
-        if self._cell.moment == CallMoment(Site.CREATE, self._cell.moment.number, Phase.FIRST):
+        if self._scenario.moment == CallMoment(
+            Site.CREATE, self._scenario.moment.number, Phase.FIRST
+        ):
             await self._undo_first_start()
         await self._feed.load.flood()
-        if self._cell.moment.callee is Site.PRODUCER_ID:
+        if self._scenario.moment.callee is Site.PRODUCER_ID:
             await self._feed.write(0.5)  # some producers ask only when they have a record
         trap = self._arm()
         await instances.start(FIRST)
@@ -181,17 +183,19 @@ class MomentFinder:
         return trap
 
     def _arm(self, is_wanted: Callable[[Call], bool] = lambda _: True) -> Trap:
-        interceptor, cell = self._live.interceptor, self._cell
-        callee = Site.COMMIT if cell.moment.callee is Site.DUE_COMMIT else cell.moment.callee
+        interceptor, scenario = self._live.interceptor, self._scenario
+        callee = (
+            Site.COMMIT if scenario.moment.callee is Site.DUE_COMMIT else scenario.moment.callee
+        )
 
         def wants(call: Call) -> bool:
             is_aimed_at = call.callee == callee and self._is_aimed_at(call)
-            return is_aimed_at and is_wanted(call) and interceptor.is_fit(call, cell)
+            return is_aimed_at and is_wanted(call) and interceptor.is_fit(call, scenario)
 
-        return self._traps.enter_context(interceptor.trap(wants, cell.moment.number))
+        return self._traps.enter_context(interceptor.trap(wants, scenario.moment.number))
 
     def _is_aimed_at(self, call: Call) -> bool:
-        aim, site = self._cell.moment.aim, call.callee
+        aim, site = self._scenario.moment.aim, call.callee
         if not aim or call.request is None or not isinstance(site, Site):
             return True
         profile, reading = self._live.profile, self._live.reading
@@ -206,5 +210,5 @@ class MomentFinder:
         """Return False for a commit that covers none of the round's latest records."""
         if call.request is None or (offered := call.request.offered) is None:
             return True
-        inputs = list(offered) if self._cell.moment.aim else self._live.reading.inputs
+        inputs = list(offered) if self._scenario.moment.aim else self._live.reading.inputs
         return not inputs or any(offered.get(at, 0) > self._feed.ends.get(at, 0) for at in inputs)

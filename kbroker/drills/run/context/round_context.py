@@ -1,4 +1,6 @@
-"""Runs the troubles of a cell on a live service. It knows their properties, and none by name."""
+"""Runs the troubles of a scenario on a live service. It knows their properties, and none by
+name.
+"""
 
 from __future__ import annotations
 
@@ -30,8 +32,8 @@ if TYPE_CHECKING:
     from kbroker.drills.run.services.interceptor import Call, Trap
     from kbroker.drills.run.system.live_system import LiveSystem
     from kbroker.drills.seed.inputs import Input
-    from kbroker.drills.troubles.cells import Cell
     from kbroker.drills.troubles.context import Context
+    from kbroker.drills.troubles.scenarios import Scenario
     from kbroker.drills.troubles.sizes import Size
     from kbroker.drills.troubles.trouble import Action
     from kbroker.harness.control.chaos.facts import Facts
@@ -40,9 +42,9 @@ if TYPE_CHECKING:
 class RoundContext:
     """Implements `Context`. `troubles/context.py` documents its methods, and those of its parts."""
 
-    def __init__(self, live: LiveSystem, cell: Cell, feed: RoundFeed) -> None:
-        self.live, self.cell, self.feed = live, cell, feed
-        self.moment, self.profile = cell.moment, live.profile
+    def __init__(self, live: LiveSystem, scenario: Scenario, feed: RoundFeed) -> None:
+        self.live, self.scenario, self.feed = live, scenario, feed
+        self.moment, self.profile = scenario.moment, live.profile
         self.processes = RoundProcesses(live, feed, self.remark)
         self.brokers = RoundBrokers(live)
         self.call: Call | None = None
@@ -55,14 +57,14 @@ class RoundContext:
         return None if self.call is None else self.call.request
 
     def size(self, which: Size) -> float:
-        return self.cell.size(which)
+        return self.scenario.size(which)
 
     async def run_round(self) -> str | None:
         """Make the troubles, and leave the service running. Return why it gave up, if it did.
 
         Raises ClientError or ControlError.
         """
-        reason, troubles = None, self.cell.troubles
+        reason, troubles = None, self.scenario.troubles
         try:
             for each in troubles:
                 if each.prepare is not None:
@@ -77,7 +79,11 @@ class RoundContext:
         self.feed.keep_back(0)  # if the moment never came, its input must still be written
         await self.processes.restore()
         await self.feed.write_rest()
-        if self.cell.has_action and (unusual := self.cell.unusual_input) and unusual.lasts_s:
+        if (
+            self.scenario.has_action
+            and (unusual := self.scenario.unusual_input)
+            and unusual.lasts_s
+        ):
             await self.sleep(unusual.lasts_s)  # its input has come only now
         return reason
 
@@ -85,52 +91,59 @@ class RoundContext:
         """Return the input of another copy, as a trouble changes it."""
         portions = portions_of(page.copy.inputs)
         feed = RoundFeed(self.live, page, portions)
-        await prepare(RoundContext(self.live, self.cell, feed))
+        await prepare(RoundContext(self.live, self.scenario, feed))
         self.feed.doubled |= feed.doubled
         inputs = [*portions.before, *feed.during, *feed.meanwhile, *feed.after]
         return [_with_own_transaction(each, page) for each in inputs]
 
     async def _only_the_call(self, _: Context) -> None:
-        """Run a cell in which no trouble has an action of its own."""
+        """Run a scenario in which no trouble has an action of its own."""
         await self.reach()
         await self.feed.write()
         await self.release()
-        if self.cell.call_fault is None and self.moment.callee is not Site.BUSY:
-            await self.sleep(self.cell.lasts_s, since_moment=True)
+        if self.scenario.call_fault is None and self.moment.callee is not Site.BUSY:
+            await self.sleep(self.scenario.lasts_s, since_moment=True)
 
     async def reach(self, *, needs_fetch: bool = True) -> None:
-        live, cell = self.live, self.cell
-        finder = MomentFinder(live, cell, self.feed, self.processes, self._traps)
+        live, scenario = self.live, self.scenario
+        finder = MomentFinder(live, scenario, self.feed, self.processes, self._traps)
         self.call = call = await finder.reach(needs_fetch=needs_fetch)
         self._began_s = trio.current_time()
-        timing = cell.call_fault and cell.call_fault.timing
-        if call and (timing is Timing.HANG or (cell.has_action and timing is not Timing.OUTAGE)):
+        timing = scenario.call_fault and scenario.call_fault.timing
+        if call and (
+            timing is Timing.HANG or (scenario.has_action and timing is not Timing.OUTAGE)
+        ):
             offered = (call.request and call.request.offered) or {}
-            trouble = cell.faulty if timing is Timing.HANG else None
+            trouble = scenario.faulty if timing is Timing.HANG else None
             live.log.add(Held(trio.current_time(), call.callee, call.ids, offered, trouble))
         if self.moment.callee is not Site.BUSY:  # there, `streamed` begins the filters
             # Filters begin before a link's outage, to also hit the dead letters that it causes.
             self._traps.enter_context(self.filtering())
-        if call is None or cell.faulty is None:
+        if call is None or scenario.faulty is None:
             return
-        self._add_to_timeline(f"{cell.faulty}: {self.moment.call_text}")
+        self._add_to_timeline(f"{scenario.faulty}: {self.moment.call_text}")
         if timing is Timing.OUTAGE:
             if (
-                cell.call_fault
-                and cell.call_fault.condition
-                and cell.call_fault.condition.pauses_sessions
+                scenario.call_fault
+                and scenario.call_fault.condition
+                and scenario.call_fault.condition.pauses_sessions
             ):
-                await self.brokers.perform("extend_sessions", seconds=cell.faulty.lasts_s)
-            live.interceptor.begin_fault(call, cell.faulty)
-            call.release(cell.faulty)
-        if cell.has_action and timing in (Timing.OUTAGE, Timing.HANG):
+                await self.brokers.perform("extend_sessions", seconds=scenario.faulty.lasts_s)
+            live.interceptor.begin_fault(call, scenario.faulty)
+            call.release(scenario.faulty)
+        if scenario.has_action and timing in (Timing.OUTAGE, Timing.HANG):
             await self._linger()
 
     async def release(self) -> None:
-        live, call, trouble, is_dead = self.live, self.call, self.cell.faulty, self.cell.kills
+        live, call, trouble, is_dead = (
+            self.live,
+            self.call,
+            self.scenario.faulty,
+            self.scenario.kills,
+        )
         if call is None:
             return
-        timing = self.cell.call_fault and self.cell.call_fault.timing
+        timing = self.scenario.call_fault and self.scenario.call_fault.timing
         if trouble is not None and timing in (Timing.OUTAGE, Timing.HANG):
             async with self.feed.trickling():
                 await self._wait_out(trouble.lasts_s)
@@ -151,9 +164,9 @@ class RoundContext:
 
     @contextmanager
     def filtering(self) -> Iterator[None]:
-        """Let the cell's filters choose an effect for each request, during the block."""
+        """Let the scenario's filters choose an effect for each request, during the block."""
         try:
-            for each in self.cell.troubles:
+            for each in self.scenario.troubles:
                 if each.request_filter is not None:
                     self.live.interceptor.begin_filter(each)
                     self.remark(each.story_clause)
@@ -189,7 +202,7 @@ class RoundContext:
         await self.live.wait_paused()
 
     async def _wait_out(self, lasts_s: float) -> None:
-        if not self.cell.kills:
+        if not self.scenario.kills:
             await self.sleep(min(lasts_s, OUTAGE_S), since_moment=True)
         if lasts_s > OUTAGE_S:
             # A service that exits has given up in a safe way, and would only do so again.
@@ -202,7 +215,9 @@ class RoundContext:
         """Give a service the time to go on as if the call had succeeded, as a faulty one does."""
         pace = self.live.pace
         await self.feed.write(0.5)
-        await trio.sleep(TIMER_S + (pace.work_s + pace.commit_lag_s if self.cell.kills else 0.0))
+        await trio.sleep(
+            TIMER_S + (pace.work_s + pace.commit_lag_s if self.scenario.kills else 0.0)
+        )
 
     def _add_to_timeline(self, text: str) -> None:
         noted = Noted(trio.current_time(), "trouble", "kbroker", text)

@@ -35,12 +35,12 @@ AHEAD_COPIES: Final = 2  # that come at once, so that records wait even if the s
 
 @asynccontextmanager
 async def streamed(context: RoundContext, pages: list[Page]) -> AsyncIterator[None]:
-    """Keep writing copies of the seed during the block if the cell's moment is `busy`.
+    """Keep writing copies of the seed during the block if the scenario's moment is `busy`.
 
     Their ledger pages are appended to `pages`.
     """
-    live, cell = context.live, context.cell
-    if cell.moment.callee is not Site.BUSY:
+    live, scenario = context.live, context.scenario
+    if scenario.moment.callee is not Site.BUSY:
         yield
         return
     own = context.feed.take_during()
@@ -49,7 +49,7 @@ async def streamed(context: RoundContext, pages: list[Page]) -> AsyncIterator[No
         with context.filtering():
             async with plain_nursery() as nursery:
                 nursery.start_soon(_stream, live, pages, own, context.feed.load)
-                await trio.sleep(LEAD_S if cell.has_action else cell.lasts_s)
+                await trio.sleep(LEAD_S if scenario.has_action else scenario.lasts_s)
                 yield
                 await live.progress.allow(
                     lambda state: live.readings.is_reading and not state.is_rebalancing, STREAM_S

@@ -11,7 +11,7 @@ from kbroker.drills.events.observations import Observations, ServiceRound
 from kbroker.drills.plan.waiting import is_consumed, timeout_of
 from kbroker.drills.report_types import DrillFinding, Moment
 from kbroker.drills.run.results.kafka_errors import errors_since, missing_topics
-from kbroker.drills.troubles.cells import Cell
+from kbroker.drills.troubles.scenarios import Scenario
 from kbroker.harness.check.incidents import EVICTION, NEW_START
 from kbroker.harness.control.reports import incident_text
 
@@ -22,15 +22,15 @@ if TYPE_CHECKING:
     from kbroker.drills.run.system.live_system import LiveSystem
     from kbroker.harness.check.incidents import Incident
 
-_NO_TROUBLE: Final = Cell()
+_NO_TROUBLE: Final = Scenario()
 POLLING_S: Final = 12.0  # longer than a stock client lets a fetch wait; kafka-go has 10 s
 
 
-def new_round(live: LiveSystem, cell: Cell = _NO_TROUBLE) -> Observations:
+def new_round(live: LiveSystem, scenario: Scenario = _NO_TROUBLE) -> Observations:
     """Return empty `Observations` for the current round."""
     services = {each.name: ServiceRound(name=each.name) for each in live.services}
     return Observations(
-        number=live.round.number, cell=cell, services=services, target=live.round.target
+        number=live.round.number, scenario=scenario, services=services, target=live.round.target
     )
 
 
@@ -41,7 +41,7 @@ def with_end(live: LiveSystem, observed: Observations, end: End) -> Observations
     their groups.
     """
     progress, options = live.progress, live.system.options
-    timeout_s = timeout_of(options.timeout_s, observed.cell) or 0.0
+    timeout_s = timeout_of(options.timeout_s, observed.scenario) or 0.0
     # With these ends, a service fetches records again and again without finishing them.
     is_looping = end in ("exits", "evictions", "unrecovered")
     has_all = not (is_looping or live.round.has_withheld) and is_consumed(progress.state, live.pace)
@@ -110,7 +110,7 @@ async def end_round(live: LiveSystem, observed: Observations) -> Observations:
     await checking.start_afresh()
     noted = monitor.timeline.moments()
     signals = [each for each in noted if each.kind == "process" and each.text.startswith("SIG")]
-    incidents = [_as_caused(each, observed.cell) for each in outcome.incidents]
+    incidents = [_as_caused(each, observed.scenario) for each in outcome.incidents]
     since_s = max(began_s, ready_s)
     for each in live.services:
         tally, listener = live.round.of(each.name), each.listener
@@ -149,13 +149,13 @@ async def end_round(live: LiveSystem, observed: Observations) -> Observations:
     )
 
 
-def _as_caused(seen: Incident, cell: Cell) -> Incident | None:
+def _as_caused(seen: Incident, scenario: Scenario) -> Incident | None:
     """Correct an incident of the checker in a round that has stopped or killed an instance.
 
     kbroker removes the dead instance's member from its group, which the checker takes for an
     eviction. Returns None for that eviction, and blames the restart for the incidents that follow.
     """
-    if not cell.ends_instance:
+    if not scenario.ends_instance:
         return seen
     if seen.kind == "evicted":
         return None

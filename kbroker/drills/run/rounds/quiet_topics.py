@@ -1,4 +1,4 @@
-"""Runs the cells in which one input topic at a time gets no records, while the others do.
+"""Runs the scenarios in which one input topic at a time gets no records, while the others do.
 
 A join may rightly wait for the quiet topic, and another order of the topics may rightly change the
 results. So these copies of the seed are not compared with the calm run like others. The service is
@@ -8,7 +8,7 @@ the trouble.
 - If it then does not wait, it fails. With a changelog, as in Kafka Streams, it gets a warning.
 - If it waits again, that is a warning when each topic has results of its own and none combines two
   records. Otherwise it may be a join, and passes.
-- If it ends with other results than in the calm run, the cell is not reached.
+- If it ends with other results than in the calm run, the scenario is not reached.
 
 A compacted topic gets its records before its turn, so that a table is complete when it is needed.
 """
@@ -47,10 +47,12 @@ UNFINISHED: Final = "the service did not finish input whose topics came in anoth
 
 
 class QuietTurns:
-    """Runs the troubles of a cell once for each input topic, and then keeps that topic quiet."""
+    """Runs the troubles of a scenario once for each input topic, and then keeps that topic
+    quiet.
+    """
 
     def __init__(self, live: LiveSystem, observed: Observations) -> None:
-        self._live, self._observations, self._cell = live, observed, observed.cell
+        self._live, self._observations, self._scenario = live, observed, observed.scenario
         self._topics = live.system.template.topics
 
     async def run_round(self) -> Observations:
@@ -59,11 +61,13 @@ class QuietTurns:
         The service has caught up when this returns. Raises Unreached if its later results cannot be
         judged, and ClientError or ControlError if a step of the drill fails.
         """
-        if self._cell.moment.phase is not Phase.FIRST:  # so that each topic has a committed offset
+        if (
+            self._scenario.moment.phase is not Phase.FIRST
+        ):  # so that each topic has a committed offset
             await self._write(page := self._open_page(), self._topics)
             await self._settle(page)
         waits: list[Waited] = []
-        for topic in self._topics[self._cell.load.skipped_topics :]:
+        for topic in self._topics[self._scenario.load.skipped_topics :]:
             if (waited := await self._turn(topic, has_troubles=True)) is None:
                 continue
             is_avoidable = await self._turn(topic, has_troubles=False) is None
@@ -94,12 +98,12 @@ class QuietTurns:
         if not is_table:
             await self._write(page, [topic])
         await self._settle(page)
-        live.log.add(UnusualInputWritten(began_s, self._cell.troubles[-1]))
+        live.log.add(UnusualInputWritten(began_s, self._scenario.troubles[-1]))
         return waited
 
     def _open_page(self) -> Page:
         page = self._live.open_page(is_judged=False)
-        follow_results(self._live, self._cell, [page])
+        follow_results(self._live, self._scenario, [page])
         return page
 
     async def _write(self, page: Page, topics: Collection[str]) -> None:
@@ -108,12 +112,14 @@ class QuietTurns:
         await self._live.feed(replace(page, copy=page.copy._replace(inputs=inputs)), inputs)
 
     async def _make_troubles(self, page: Page) -> None:
-        """Run the cell's troubles before the input is written.
+        """Run the scenario's troubles before the input is written.
 
         With input, their waits would take a rightful wait for the quiet topic for a hang.
         """
         live = self._live
-        context = RoundContext(live, self._cell, RoundFeed(live, page, Portions([], [], [], [])))
+        context = RoundContext(
+            live, self._scenario, RoundFeed(live, page, Portions([], [], [], []))
+        )
         reason = await context.run_round()
         observed = with_stop(self._observations, context.processes)
         self._observations = replace(observed, unreached=observed.unreached or reason)

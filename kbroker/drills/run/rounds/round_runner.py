@@ -1,4 +1,4 @@
-"""Runs one round: writes a copy of the seed before, during and after the troubles of a cell."""
+"""Runs one round: writes a copy of the seed before, during and after the troubles of a scenario."""
 
 from __future__ import annotations
 
@@ -38,23 +38,25 @@ if TYPE_CHECKING:
     from kbroker.drills.judge.compare.ledger import Page
     from kbroker.drills.plan.waiting import State
     from kbroker.drills.run.system.live_system import LiveSystem
-    from kbroker.drills.troubles.cells import Cell
+    from kbroker.drills.troubles.scenarios import Scenario
 
 CUT_SHORT: Final = "--budget ran out before the service had read all the waiting records"
 
 
-async def run_round(live: LiveSystem, cell: Cell, cut_s: float = float("inf")) -> Observations:
-    """Run a cell on running services, and return what was observed.
+async def run_round(
+    live: LiveSystem, scenario: Scenario, cut_s: float = float("inf")
+) -> Observations:
+    """Run a scenario on running services, and return what was observed.
 
     The round stops waiting for a backlog at the time `cut_s`. Raises UserError or ClientError.
     """
-    live.begin_round(_limits_for(live, cell), cut_s, cell)
-    live.round.summary.look_for(cell.troubles)
-    for each in cell.troubles:
+    live.begin_round(_limits_for(live, scenario), cut_s, scenario)
+    live.round.summary.look_for(scenario.troubles)
+    for each in scenario.troubles:
         if each.broker_settings:  # such a trouble has no action that would log it
             live.log.add(Remarked(trio.current_time(), each.story_clause))
-    observed = new_round(live, cell)
-    run_input = _run_quiet if cell.load.is_quiet else _run_copy
+    observed = new_round(live, scenario)
+    run_input = _run_quiet if scenario.load.is_quiet else _run_copy
     observed = await run_input(live, observed) if live.has_read else _never_read(live, observed)
     if live.progress.is_cut:
         live.ledger.leave_round_unjudged()
@@ -96,48 +98,50 @@ def is_fit_to_go_on(observed: Observations, differences: Differences) -> bool:
     return not (is_broken or differences.lacks_end or differences.wrong or rereads)
 
 
-def _limits_for(live: LiveSystem, cell: Cell) -> Limits:
+def _limits_for(live: LiveSystem, scenario: Scenario) -> Limits:
     """Return the time limits of a round, which are longer if its troubles may delay the service."""
     # A backoff that doubles can last as long again as the outage.
-    more_s = cell.lasts_s if cell.is_long else 0.0
+    more_s = scenario.lasts_s if scenario.is_long else 0.0
     limits = Limits(*(each + more_s for each in live.limits))
-    if cell.exempts(Exemption.STOPS) and live.system.options.patience_s is None:
+    if scenario.exempts(Exemption.STOPS) and live.system.options.patience_s is None:
         return limits._replace(stuck_s=max(limits.stuck_s, WARNED_STUCK_S))
     return limits
 
 
 async def _run_copy(live: LiveSystem, observed: Observations) -> Observations:
-    """Write a copy of the seed around the cell's troubles, and wait for its results."""
-    cell, progress, rate = observed.cell, live.progress, None
-    if cell.begins_with_backlog:
-        pages = [await write_backlog(live, cell)]
+    """Write a copy of the seed around the scenario's troubles, and wait for its results."""
+    scenario, progress, rate = observed.scenario, live.progress, None
+    if scenario.begins_with_backlog:
+        pages = [await write_backlog(live, scenario)]
         feed = RoundFeed(live, pages[0], Portions([], [], [], []))
     else:
-        pages, feed = await _lead_up(live, cell)
+        pages, feed = await _lead_up(live, scenario)
     page = pages[0]
     if progress.end is not None:
         live.round.has_withheld = True
         return replace(with_end(live, observed, progress.end), unreached=INHERITED)
-    context = RoundContext(live, cell, feed)
+    context = RoundContext(live, scenario, feed)
     try:
         async with streamed(context, pages):
             given_up = await context.run_round()
     except (ClientError, ControlError) as error:
         return _void(observed, f"a step of the drill failed: {error}")
     observed = feed.awkward.added_to(observed)
-    if cell.exempts(Exemption.LOSS) or cell.exempts(Exemption.REPLAYS):
+    if scenario.exempts(Exemption.LOSS) or scenario.exempts(Exemption.REPLAYS):
         observed = _with_concerned(live, observed, page, feed)
-    if not cell.begins_with_backlog:
+    if not scenario.begins_with_backlog:
         await wait_ready_for_more(live)
         try:
             await feed.load.write_last(page, feed.after)
         except ControlError as error:  # such as a transaction of the input that has timed out
             return _void(observed, f"a step of the drill failed: {error}")
-    end = await (wait_drained(live, page) if cell.backlog_copies else _settle(live, cell, page))
+    end = await (
+        wait_drained(live, page) if scenario.backlog_copies else _settle(live, scenario, page)
+    )
     if feed.awkward.has_shifted_batches():  # then no later batch equals one of the calm run
         return _void(observed, "the service puts the records into one result with others")
-    if end == "finished" and cell.begins_with_backlog and not cell.has_action:
-        rate = records_per_second(live, page, cell.backlog_copies)
+    if end == "finished" and scenario.begins_with_backlog and not scenario.has_action:
+        rate = records_per_second(live, page, scenario.backlog_copies)
     # If the seed has no ids, further input ends the collection of results, so it has to wait until
     # none is missing.
     may_probe = progress.state.is_complete or live.ledger.separates_copies or not page.is_judged
@@ -150,7 +154,7 @@ async def _run_copy(live: LiveSystem, observed: Observations) -> Observations:
 
 
 async def _run_quiet(live: LiveSystem, observed: Observations) -> Observations:
-    """Run a cell in which each input topic in turn gets no records for a while.
+    """Run a scenario in which each input topic in turn gets no records for a while.
 
     Afterwards, one ordinary copy of the seed shows whether the service still works.
     """
@@ -178,25 +182,25 @@ def _with_concerned(
     """
     number = page.copy.number
     given = {n: range(len(each.copy.records)) for n, each in live.ledger.pages.items()}
-    if not observed.cell.begins_with_backlog:
+    if not observed.scenario.begins_with_backlog:
         given[number] = range(page.given_count)
     return replace(observed, given=given, doubled=feed.doubled)
 
 
-async def _lead_up(live: LiveSystem, cell: Cell) -> tuple[list[Page], RoundFeed]:
+async def _lead_up(live: LiveSystem, scenario: Scenario) -> tuple[list[Page], RoundFeed]:
     """Make the round's copy of the seed, and write the portion that comes before the trouble.
 
     Returns the ledger pages whose results the round waits for, and a feed with the rest of the
     copy.
     """
     pages = [page := live.open_page()]
-    follow_results(live, cell, pages)
-    portions, load = portions_of(page.copy.inputs), RoundLoad(live, cell, pages)
-    may_overwrite = cell.does(Does.TAKE_OVER) and cell.moment.is_on_link
+    follow_results(live, scenario, pages)
+    portions, load = portions_of(page.copy.inputs), RoundLoad(live, scenario, pages)
+    may_overwrite = scenario.does(Does.TAKE_OVER) and scenario.moment.is_on_link
     if may_overwrite and live.expected_results.last_values.results and not live.profile.is_fed:
         # A later record of its key would repair a value that the former owner has overwritten.
         portions = portions._replace(meanwhile=portions.meanwhile + portions.after, after=[])
-    if cell.moment.phase is Phase.FIRST:
+    if scenario.moment.phase is Phase.FIRST:
         portions = portions._replace(before=[], during=portions.before + portions.during)
     else:
         await live.feed(page, await load.trickle(page, portions.before), insists=True)
@@ -204,12 +208,12 @@ async def _lead_up(live: LiveSystem, cell: Cell) -> tuple[list[Page], RoundFeed]
     return pages, RoundFeed(live, page, portions, load)
 
 
-async def _settle(live: LiveSystem, cell: Cell, page: Page) -> End:
+async def _settle(live: LiveSystem, scenario: Scenario, page: Page) -> End:
     """Wait until the round has its results and commits, or gives up. Return how it has ended."""
     progress, pace = live.progress, live.pace
-    is_at_commit = cell.moment.callee in (Site.COMMIT, Site.END, Site.HEARTBEAT)
-    has_other_action = cell.has_action and not cell.does(Does.RESTART)
-    disturbs_commits = has_other_action or (is_at_commit and not cell.has_action)
+    is_at_commit = scenario.moment.callee in (Site.COMMIT, Site.END, Site.HEARTBEAT)
+    has_other_action = scenario.has_action and not scenario.does(Does.RESTART)
+    disturbs_commits = has_other_action or (is_at_commit and not scenario.has_action)
     # Waiting for the auto-commit timer in every round would take most of the budget.
     needs_commit = pace.commits_promptly or (pace.commits_by_timer and disturbs_commits)
     decide = partial(round_end, pace=pace, limits=live.round.limits, needs_commit=needs_commit)
@@ -286,11 +290,11 @@ async def _feed_unjudged(live: LiveSystem) -> None:
 def _never_read(live: LiveSystem, observed: Observations) -> Observations:
     """End a round whose service has not begun to read its input.
 
-    The service is blamed only if the cell's trouble is a cold start of the brokers, and it hangs
-    after one of their refusals. Otherwise the round is void.
+    The service is blamed only if the scenario's trouble is a cold start of the brokers, and it
+    hangs after one of their refusals. Otherwise the round is void.
     """
     end = live.progress.end
-    if observed.cell.broker_settings and live.sandbox.hub.strict_refusals and end == "stuck":
+    if observed.scenario.broker_settings and live.sandbox.hub.strict_refusals and end == "stuck":
         live.open_page()
         live.round.has_withheld = True
         return with_end(live, observed, end)

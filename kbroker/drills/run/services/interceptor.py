@@ -32,8 +32,8 @@ if TYPE_CHECKING:
 
     from kbroker.drills.events.log import EventLog
     from kbroker.drills.links.relay import Relay
-    from kbroker.drills.troubles.cells import Cell
     from kbroker.drills.troubles.moments import Callee
+    from kbroker.drills.troubles.scenarios import Scenario
     from kbroker.drills.troubles.trouble import CallFault, RequestFilter, Trouble
     from kbroker.harness.control.chaos.facts import Facts
 
@@ -153,20 +153,22 @@ class Interceptor:
             if trap.call is not None:
                 trap.call.release()
 
-    def is_fit(self, call: Call, cell: Cell) -> bool:
-        """Return False if the call cannot have the cell's fault, or no client would survive it."""
-        call_fault, request = cell.call_fault, call.request
+    def is_fit(self, call: Call, scenario: Scenario) -> bool:
+        """Return False if the call cannot have the scenario's fault, or no client would survive
+        it.
+        """
+        call_fault, request = scenario.call_fault, call.request
         if call_fault is not None and call_fault.spread is Spread.RECORD and not call.ids:
             return False
         if request is None:
             return call_fault is None or call.link_effect_of(call_fault) is not None
-        if not all(each.held.fits(request) for each in cell.troubles):
+        if not all(each.held.fits(request) for each in scenario.troubles):
             return False
         if call_fault is not None and call_fault.condition is not None:
             return call_fault.condition.can_begin_at(request)
-        if cell.kills or (request.acks == 0 and not cell.needs_acks):
+        if scenario.kills or (request.acks == 0 and not scenario.needs_acks):
             return True
-        kind = next((e.held.caution for e in cell.troubles if e.held.caution), Kind.HARSH)
+        kind = next((e.held.caution for e in scenario.troubles if e.held.caution), Kind.HARSH)
         effect = Effect() if call_fault is None else call_fault.effect(request)
         return self._cautions.allows(Provocation(kind, effect), request)
 

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from kbroker.drills.judge.compare.ledger import Page
     from kbroker.drills.plan.waiting import State
     from kbroker.drills.seed.inputs import Input
-    from kbroker.drills.troubles.cells import Cell
+    from kbroker.drills.troubles.scenarios import Scenario
 
     from .live_system import LiveSystem
 
@@ -33,33 +33,33 @@ WRITE_MAX: Final = 50_000  # records at a time
 COPIES_A_TURN: Final = 100
 
 
-async def write_backlog(live: LiveSystem, cell: Cell) -> Page:
+async def write_backlog(live: LiveSystem, scenario: Scenario) -> Page:
     """Begin a round by writing its backlog, and return the ledger page of the first copy.
 
     The results of the copies are judged only if ids tell them apart.
     """
-    copies, is_judged = cell.backlog_copies, live.ledger.separates_copies
+    copies, is_judged = scenario.backlog_copies, live.ledger.separates_copies
     pages = await _open_pages(live, copies, is_judged=is_judged, is_extra=False)
-    follow_results(live, cell, pages if is_judged else pages[:1], copies)
-    await _write(live, cell, pages[0], [each.copy.inputs for each in pages])
+    follow_results(live, scenario, pages if is_judged else pages[:1], copies)
+    await _write(live, scenario, pages[0], [each.copy.inputs for each in pages])
     return pages[0]
 
 
 async def add_backlog(
-    live: LiveSystem, cell: Cell, counted: list[Page], change: Change | None
+    live: LiveSystem, scenario: Scenario, counted: list[Page], change: Change | None
 ) -> None:
     """Write a backlog amid the input of a running round, and append its pages to `counted`.
 
     `change` replaces the input of some copies with unusual records.
     """
-    pages = await _open_pages(live, cell.backlog_copies, is_judged=True, is_extra=True)
+    pages = await _open_pages(live, scenario.backlog_copies, is_judged=True, is_extra=True)
     counted += pages
-    copies, count = [each.copy.inputs for each in pages], cell.unusual_copies
+    copies, count = [each.copy.inputs for each in pages], scenario.unusual_copies
     if change is not None:
         for at in (each * len(pages) // count for each in range(count)):
             copies[at] = await change(pages[at])
             await trio.lowlevel.checkpoint()
-    await _write(live, cell, pages[0], copies)
+    await _write(live, scenario, pages[0], copies)
 
 
 async def _open_pages(
@@ -72,7 +72,9 @@ async def _open_pages(
     return pages
 
 
-async def _write(live: LiveSystem, cell: Cell, first: Page, copies: Sequence[list[Input]]) -> None:
+async def _write(
+    live: LiveSystem, scenario: Scenario, first: Page, copies: Sequence[list[Input]]
+) -> None:
     inputs = list(copies[0])  # only the first copy keeps its positions, for stories
     topics = list(dict.fromkeys(each.topic for each in inputs))  # tables come first
     for start in range(1, len(copies), COPIES_A_TURN):
@@ -80,10 +82,10 @@ async def _write(live: LiveSystem, cell: Cell, first: Page, copies: Sequence[lis
         turn = (each._replace(first=NO_POSITION) for copy in of_turn for each in copy)
         # A copy alternates between its topics, which would make each record a write of its own.
         inputs += sorted(turn, key=lambda each: topics.index(each.topic))
-    began_s, trouble = trio.current_time(), cell.of(Target.LOAD)
+    began_s, trouble = trio.current_time(), scenario.of(Target.LOAD)
     assert trouble is not None, "a backlog is a load"
     parts = (inputs[start : start + WRITE_MAX] for start in range(0, len(inputs), WRITE_MAX))
-    with live.writer.batching(cell.load.batch_bytes):
+    with live.writer.batching(scenario.load.batch_bytes):
         if all([await live.feed(first, each) for each in parts]):
             live.log.add(UnusualInputWritten(began_s, trouble))
 

@@ -10,25 +10,27 @@ from .progress import ResultCount
 
 if TYPE_CHECKING:
     from kbroker.drills.judge.compare.ledger import Page
-    from kbroker.drills.troubles.cells import Cell
+    from kbroker.drills.troubles.scenarios import Scenario
 
     from .live_system import LiveSystem
 
 POLL_INTERVAL_S: Final = 300.0  # the default of max.poll.interval.ms: no batch takes longer
 
 
-def follow_results(live: LiveSystem, cell: Cell, pages: list[Page], copies: int = 1) -> None:
+def follow_results(
+    live: LiveSystem, scenario: Scenario, pages: list[Page], copies: int = 1
+) -> None:
     """Make the round's waits measure their progress by the results in `pages`.
 
     Pages that are appended to the list later are counted too.
     """
     # A service that commits each batch and skips known ids may show nothing for a whole batch.
-    batch_s = min(2 * cell.backlog_copies * live.pace.busy_s, POLL_INTERVAL_S)
+    batch_s = min(2 * scenario.backlog_copies * live.pace.busy_s, POLL_INTERVAL_S)
     live.progress.begin(
         Counting(live, pages, copies),
         live.round.limits.stuck_s + batch_s,
-        timeout_of(live.system.options.timeout_s, cell),
-        live.round.cut_s if cell.backlog_copies else float("inf"),
+        timeout_of(live.system.options.timeout_s, scenario),
+        live.round.cut_s if scenario.backlog_copies else float("inf"),
     )
 
 

@@ -44,7 +44,7 @@ class LiveRound:
     tallies: Mapping[str, Tally]  # by service
     target: str  # the service that is hit, or the one that takes the input if all are
     hits_all: bool = True
-    aim: str = ""  # the pattern of the consumer group at which the cell is aimed, if any
+    aim: str = ""  # the pattern of the consumer group at which the scenario is aimed, if any
     cut_s: float = float("inf")  # the time at which the round stops waiting for its backlog
     has_withheld: bool = False  # some input was never written, so its results cannot be lost
     is_streaming: bool = False  # input keeps coming, so the service never pauses

@@ -20,9 +20,9 @@ from kbroker.drills.run.services import leftovers
 from kbroker.drills.run.services.environment import placeholders_in
 from kbroker.drills.run.services.instances import FIRST
 from kbroker.drills.troubles.aims import OF_GROUPS
-from kbroker.drills.troubles.cells import Cell
 from kbroker.drills.troubles.events import CallArrived, Called, Fetched, ProcessChanged, Wrote
 from kbroker.drills.troubles.moments import Site
+from kbroker.drills.troubles.scenarios import Scenario
 
 from .feeding import CommandFeeder, TopicFeeder
 from .live_round import LiveRound, Tally
@@ -54,7 +54,7 @@ if TYPE_CHECKING:
 GRACE_S: Final = 30.0  # between SIGTERM and SIGKILL, as in Kubernetes
 HURRY_S: Final = 2.0  # replaces GRACE_S if no result can come from a longer wait
 START_MARGIN: Final = 1.5  # times the calm run's startup time, if nothing shows readiness
-_NO_TROUBLE: Final = Cell()
+_NO_TROUBLE: Final = Scenario()
 
 
 class LiveSystem:
@@ -204,9 +204,11 @@ class LiveSystem:
         return HURRY_S if self.profile_of(service).ignores_sigterm else min(GRACE_S, patience_s)
 
     def begin_round(
-        self, limits: Limits, cut_s: float = float("inf"), cell: Cell = _NO_TROUBLE
+        self, limits: Limits, cut_s: float = float("inf"), scenario: Scenario = _NO_TROUBLE
     ) -> None:
-        """Replace `round` with a new one for `cell`, and reset what is counted for each round."""
+        """Replace `round` with a new one for `scenario`, and reset what is counted for each
+        round.
+        """
         last, tallies = self.round, {}
         for each in self.services:
             summary, known_groups = last.of(each.name).summary, last.of(each.name).known_groups
@@ -223,15 +225,15 @@ class LiveSystem:
             tallies[each.name] = Tally(summary, known_groups)
         if last.number:
             self.sandbox.monitor.begin_timeline()
-        is_at_group = cell.moment.callee in (*OF_GROUPS, Site.DUE_COMMIT)
+        is_at_group = scenario.moment.callee in (*OF_GROUPS, Site.DUE_COMMIT)
         self.round = LiveRound(
             number=last.number + 1,
             began_s=trio.current_time() if last.number else last.began_s,
             limits=limits,
             tallies=tallies,
-            target=cell.service or self.entry.name,
-            hits_all=not cell.service,
-            aim=cell.moment.aim if is_at_group else "",
+            target=scenario.service or self.entry.name,
+            hits_all=not scenario.service,
+            aim=scenario.moment.aim if is_at_group else "",
             cut_s=cut_s,
         )
 

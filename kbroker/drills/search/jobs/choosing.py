@@ -30,8 +30,8 @@ class Choice(NamedTuple):
 def is_open(options: Options) -> bool:
     """Return True if the user has not set the number of jobs, and more than one could help.
 
-    Cells that are chosen by name get one job, since they may reproduce a failure that needs them in
-    sequence on one start.
+    Scenarios that are chosen by name get one job, since they may reproduce a failure that needs
+    them in sequence on one start.
     """
     return options.chooses_jobs and len(options.only) != 1 and not options.is_sequence
 

@@ -44,7 +44,7 @@ if TYPE_CHECKING:
 
     from kbroker.drills.troubles.moments import CallMoment
     from kbroker.drills.troubles.profile import Profile
-    from kbroker.drills.troubles.trouble import CellView
+    from kbroker.drills.troubles.trouble import ScenarioView
     from kbroker.harness.control.chaos.facts import Facts
     from kbroker.harness.control.triggers.steps import Trigger
 
@@ -76,16 +76,16 @@ def at_work(moment: CallMoment) -> bool:
     return moment.phase is Phase.WORKING
 
 
-def _is_write(cell: CellView) -> bool:
-    return cell.moment.callee is Site.WRITE
+def _is_write(scenario: ScenarioView) -> bool:
+    return scenario.moment.callee is Site.WRITE
 
 
-def _may_disconnect(cell: CellView, profile: Profile) -> bool:
+def _may_disconnect(scenario: ScenarioView, profile: Profile) -> bool:
     # See `Cautions` for librdkafka's hang after it has lost its last connection.
-    is_in_transaction = (_is_write(cell) and profile.has_transactions) or (
-        cell.moment.callee is Site.COMMIT and profile.has_transactional_offsets
+    is_in_transaction = (_is_write(scenario) and profile.has_transactions) or (
+        scenario.moment.callee is Site.COMMIT and profile.has_transactional_offsets
     )
-    return cell.does(Does.KILL) or not is_in_transaction
+    return scenario.does(Does.KILL) or not is_in_transaction
 
 
 _OUTSIDE_TRANSACTIONS: Final = Need(
@@ -197,10 +197,13 @@ TIMED_OUT: Final = call_trouble(
     manual="The call takes effect, but Kafka returns an error.",
     at=_UPDATES,
     needs=(
-        Need("no write waited for replicas", lambda cell, p: not _is_write(cell) or -1 in p.acks),
+        Need(
+            "no write waited for replicas",
+            lambda scenario, p: not _is_write(scenario) or -1 in p.acks,
+        ),
         Need(
             "an acknowledgement that gets an error has no effect",
-            lambda cell, p: cell.moment.callee is not Site.COMMIT or not p.has_share_group,
+            lambda scenario, p: scenario.moment.callee is not Site.COMMIT or not p.has_share_group,
         ),
     ),
     held=HeldRequest(fits=lambda request: request.api not in SHARE_APIS),
@@ -227,7 +230,7 @@ REFUSED: Final = call_trouble(
     needs=(
         Need(
             "every write was idempotent, or had acks=0",
-            lambda cell, profile: not _is_write(cell) or profile.has_refusable_writes,
+            lambda scenario, profile: not _is_write(scenario) or profile.has_refusable_writes,
         ),
     ),
     held=HeldRequest(caution=Kind.REFUSED),
@@ -376,7 +379,7 @@ FLAKY: Final = Trouble(
     "slow.",
     at=(Site.BUSY,),
     # Beside an action it lasts as long as that does.
-    goes_with=lambda cell: not (cell.has_action and cell.troubles[0].chosen),
+    goes_with=lambda scenario: not (scenario.has_action and scenario.troubles[0].chosen),
     request_filter=lambda cautions: Flakiness(cautions).effect_for,
     sizes=(lasting(FLAKY_S, (1, 16)),),  # the input at its moment ends after 20 s
     evidence=(CALL_WAS_HIT,),

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
     from kbroker.drills.troubles.context import Context
     from kbroker.drills.troubles.profile import Trait
-    from kbroker.drills.troubles.trouble import CellView
+    from kbroker.drills.troubles.trouble import ScenarioView
     from kbroker.harness.control.chaos.facts import Facts
 
 WAS_MET: Final = proof("no request of the service met the change", ChangeMet)
@@ -33,7 +33,9 @@ ALL_ACKS: Final = Need(
 )
 IN_GROUP: Final = Need(
     "the service has no consumer group",
-    lambda cell, profile: profile.has_group and cell.moment.aim not in profile.memberless_groups,
+    lambda scenario, profile: (
+        profile.has_group and scenario.moment.aim not in profile.memberless_groups
+    ),
 )
 IN_CLASSIC_GROUP: Final = Need(
     "its group is not a classic one",
@@ -53,7 +55,9 @@ IN_TRANSACTIONS: Final = Need("no transaction was made", lambda _, p: p.has_tran
 
 def all_acks_unless_at(site: Site) -> Need:
     return ALL_ACKS._replace(
-        is_met=lambda cell, profile: cell.moment.callee is site or ALL_ACKS.is_met(cell, profile)
+        is_met=lambda scenario, profile: (
+            scenario.moment.callee is site or ALL_ACKS.is_met(scenario, profile)
+        )
     )
 
 
@@ -61,12 +65,12 @@ def has_trait(trait: Trait, missing: str) -> Need:
     return Need(missing, lambda _, profile: trait in profile.traits)
 
 
-def is_alone(cell: CellView) -> bool:
-    return len(cell.troubles) == 1
+def is_alone(scenario: ScenarioView) -> bool:
+    return len(scenario.troubles) == 1
 
 
-def has_no_call_fault(cell: CellView) -> bool:
-    return cell.call_fault is None
+def has_no_call_fault(scenario: ScenarioView) -> bool:
+    return scenario.call_fault is None
 
 
 # Defines a trouble of the system between two portions of the input. By default, it happens alone.

@@ -36,7 +36,7 @@ from .changes import ALL_ACKS, WAS_KILLED, all_acks_unless_at, has_no_call_fault
 if TYPE_CHECKING:
     from kbroker.drills.troubles.context import Context
     from kbroker.drills.troubles.moments import CallMoment
-    from kbroker.drills.troubles.trouble import CellView
+    from kbroker.drills.troubles.trouble import ScenarioView
     from kbroker.harness.control.chaos.facts import Facts
     from kbroker.harness.control.triggers.steps import Trigger
 
@@ -56,12 +56,12 @@ def _rejected(request: Facts, _: float) -> Effect:
     return Effect("TOPIC_AUTHORIZATION_FAILED") if is_hit else Effect()
 
 
-def _has_writes_to_reject(cell: CellView) -> bool:
+def _has_writes_to_reject(scenario: ScenarioView) -> bool:
     """Return True for the writes of the work, or for the dead letters of a link's outage."""
-    call_fault = cell.call_fault
-    if not cell.moment.is_on_link:
+    call_fault = scenario.call_fault
+    if not scenario.moment.is_on_link:
         return call_fault is None
-    if cell.size(_REJECTING) != _REJECTING.default:
+    if scenario.size(_REJECTING) != _REJECTING.default:
         return False  # it lasts as long as the link's outage
     return call_fault is not None and (call_fault.timing, call_fault.spread) == (
         Timing.OUTAGE,

@@ -2,8 +2,8 @@
 
 The errors of other admin requests belong to the states in responses.py.
 
-For a cell such as `first.create-topics+no-controller`, the drill deletes the empty topics that the
-service has created, so that it creates them again.
+For a scenario such as `first.create-topics+no-controller`, the drill deletes the empty topics that
+the service has created, so that it creates them again.
 """
 
 from __future__ import annotations

@@ -60,7 +60,7 @@ def link_trouble(
         at=(ANY_LINK,),
         phases=(Phase.WORKING, Phase.FIRST),
         # With other troubles, it would mostly repeat what the pairs of `reset` and `down` show.
-        goes_with=lambda cell: cell.does(Does.RESTART) or not cell.has_action,
+        goes_with=lambda scenario: scenario.does(Does.RESTART) or not scenario.has_action,
         call_fault=call_fault,
         sizes=(lasting(outage_s),) if is_outage else (),
         evidence=(CALL_WAS_HIT if effect.is_failure else RESPONSE_WAS_CHANGED,),

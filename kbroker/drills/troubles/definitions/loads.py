@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from kbroker.drills.troubles.profile import Profile
-    from kbroker.drills.troubles.trouble import CellView
+    from kbroker.drills.troubles.trouble import ScenarioView
 
 BACKLOG_COPIES: Final = 100
 BACKLOG_RECORDS_MAX: Final = 100_000  # the drill keeps each of them, and its results
@@ -49,7 +49,7 @@ _load: Final = partial(
     target=Target.LOAD,
     at=ANYWHERE,
     phases=ANY_PHASE,
-    goes_with=lambda cell: cell.troubles[1:] or cell.moment == IDLE,
+    goes_with=lambda scenario: scenario.troubles[1:] or scenario.moment == IDLE,
     held=HeldRequest(needs_acks=False),
     evidence=(INPUT_WAS_WRITTEN,),
     exemptions=Exemption.NOTHING,
@@ -63,8 +63,8 @@ _COPIES: Final = _size(
 )
 
 
-def _fits_memory(cell: CellView, profile: Profile) -> bool:
-    copies = cell.size(_COPIES)
+def _fits_memory(scenario: ScenarioView, profile: Profile) -> bool:
+    copies = scenario.size(_COPIES)
     return copies <= BACKLOG_COPIES or copies * profile.seed_records <= BACKLOG_RECORDS_MAX
 
 
@@ -86,7 +86,7 @@ BACKLOG: Final = _load(
         Need(f"it would have more than {BACKLOG_RECORDS_MAX:,} records", _fits_memory),
         Need(
             WITH_IDS.missing,
-            lambda cell, profile: profile.separates_copies or cell.begins_with_backlog,
+            lambda scenario, profile: profile.separates_copies or scenario.begins_with_backlog,
         ),
     ),
     in_production="a producer catches up, or the service was stopped for a while",
@@ -125,9 +125,9 @@ _QUIET: Final = Load(is_quiet=True)
 _SKIP: Final = _size("skip", Unit.TOPICS, "skipped_topics", _QUIET, range(1, 8))
 
 
-def _is_alone_or_after_rebalance(cell: CellView) -> bool:
-    others = [each.plain for each in cell.troubles[:-1]]
-    rebalances = (SIGTERM, SIGKILL, EVICTION, SECOND_INSTANCE) if cell.moment == IDLE else ()
+def _is_alone_or_after_rebalance(scenario: ScenarioView) -> bool:
+    others = [each.plain for each in scenario.troubles[:-1]]
+    rebalances = (SIGTERM, SIGKILL, EVICTION, SECOND_INSTANCE) if scenario.moment == IDLE else ()
     return all(each in rebalances for each in others)
 
 
@@ -148,7 +148,7 @@ QUIET_TOPIC: Final = _load(
         Need("the seed has only one input topic", lambda _, profile: profile.input_topics > 1),
         Need(
             "it skips all input topics",
-            lambda cell, profile: cell.size(_SKIP) < profile.input_topics,
+            lambda scenario, profile: scenario.size(_SKIP) < profile.input_topics,
         ),
         WITH_IDS,
     ),

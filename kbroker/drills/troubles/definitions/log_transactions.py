@@ -49,8 +49,9 @@ def _of_transactions(
         does=Does.KEEP_TRANSACTION_OPEN if is_open else Does.NOTHING,
         # A restart aborts all open transactions before the input comes. The loss of a node could
         # come after it.
-        goes_with=lambda cell: (
-            trouble.goes_with(cell) and all(each.nodes is Nodes.ANY for each in cell.troubles)
+        goes_with=lambda scenario: (
+            trouble.goes_with(scenario)
+            and all(each.nodes is Nodes.ANY for each in scenario.troubles)
         ),
         backlog_copies_max=3,  # each takes many requests
         pairing=Pairing(at_fetches(calls.SHORT)),  # so that a marker comes in a later fetch

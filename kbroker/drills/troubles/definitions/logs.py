@@ -42,7 +42,7 @@ if TYPE_CHECKING:
     from kbroker.client.record_json.forms import GivenRecord
     from kbroker.drills.troubles.context import Context, Run
     from kbroker.drills.troubles.moments import CallMoment
-    from kbroker.drills.troubles.trouble import CellView
+    from kbroker.drills.troubles.trouble import ScenarioView
     from kbroker.harness.control.entries import Entry
 
 Shape: TypeAlias = "Callable[[Context, Run], Iterable[Entry | Extra]]"
@@ -77,13 +77,13 @@ def pieces(records: list[GivenRecord]) -> list[list[GivenRecord]]:
     return [each for each in found if each]
 
 
-def _goes_with(cell: CellView) -> bool:
+def _goes_with(scenario: ScenarioView) -> bool:
     """Allow what changes how the log is fetched: in single batches, late, or after a restart."""
-    if cell.moment.callee is Site.FETCH:
-        of_call = cell.of(Target.CALL)
+    if scenario.moment.callee is Site.FETCH:
+        of_call = scenario.of(Target.CALL)
         is_of_size = of_call is not None and of_call.plain in (calls.SHORT, calls.DELAYED)
-        return is_of_size and not cell.has_action
-    return cell.does(Does.RESTART) or not cell.has_action
+        return is_of_size and not scenario.has_action
+    return scenario.does(Does.RESTART) or not scenario.has_action
 
 
 def at_fetches(*others: Trouble) -> Callable[[CallMoment, Trouble], bool]:
@@ -173,7 +173,7 @@ DAMAGED_BATCH: Final = Trouble(
     in_production="a disk damages stored records, until another replica becomes their leader",
     at=(Site.FETCH,),
     phases=(Phase.WORKING,),
-    goes_with=lambda cell: not cell.has_action,
+    goes_with=lambda scenario: not scenario.has_action,
     needs=(FROM_A_TOPIC, OUTSIDE_SHARE_GROUPS),
     call_fault=CallFault(effect=lambda _: Effect(damage=True), timing=Timing.OUTAGE),
     sizes=(calls.OUTAGE,),

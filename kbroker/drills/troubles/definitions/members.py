@@ -87,7 +87,9 @@ FENCED_INSTANCE: Final = Trouble(
         EVICTABLE,
         Need(
             "with KIP-848, a heartbeat need not name its instance",
-            lambda cell, p: cell.moment.callee is Site.COMMIT or not p.has_consumer_protocol,
+            lambda scenario, p: (
+                scenario.moment.callee is Site.COMMIT or not p.has_consumer_protocol
+            ),
         ),
     ),
     held=HeldRequest(fits=lambda request: request.instance_id and not request.is_leaving),
@@ -153,7 +155,7 @@ HEARTBEAT_INTERVAL: Final = idle_trouble(
     needs=(
         Need(
             "the members of a classic group choose their own interval",
-            lambda cell, profile: not IN_CLASSIC_GROUP.is_met(cell, profile),
+            lambda scenario, profile: not IN_CLASSIC_GROUP.is_met(scenario, profile),
         ),
     ),
     singles_out=True,

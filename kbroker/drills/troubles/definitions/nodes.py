@@ -447,7 +447,7 @@ FULL_DISK: Final = Trouble(
     needs=(
         Need(
             "an acknowledgement would only be delayed",
-            lambda cell, p: cell.moment.callee is not Site.COMMIT or not p.has_share_group,
+            lambda scenario, p: scenario.moment.callee is not Site.COMMIT or not p.has_share_group,
         ),
     ),
     action=_fill_disk,

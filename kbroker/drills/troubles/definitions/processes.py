@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     from kbroker.drills.troubles.context import Context
     from kbroker.drills.troubles.moments import Callee, CallMoment
     from kbroker.drills.troubles.profile import Profile
-    from kbroker.drills.troubles.trouble import CellView
+    from kbroker.drills.troubles.trouble import ScenarioView
 
 SIGNAL_S: Final = 0.1  # for a runtime to call its handler; nothing tells when it has
 _NOBODY_EVICTED: Final = "no member was there to be evicted"
@@ -55,18 +55,20 @@ def _with_common_call_faults(moment: CallMoment, other: Trouble) -> bool:
     return calls.at_work(moment) and other in calls.COMMON
 
 
-def _has_no_failed_transaction(cell: CellView, profile: Profile) -> bool:
+def _has_no_failed_transaction(scenario: ScenarioView, profile: Profile) -> bool:
     # librdkafka's abort hangs until the transaction times out if a batch waits for its retry.
-    return not (cell.call_fault and cell.moment.callee is Site.WRITE and profile.has_transactions)
+    return not (
+        scenario.call_fault and scenario.moment.callee is Site.WRITE and profile.has_transactions
+    )
 
 
-def _lets_heartbeats_pass(cell: CellView, profile: Profile) -> bool:
+def _lets_heartbeats_pass(scenario: ScenarioView, profile: Profile) -> bool:
     # librdkafka gives up on a heartbeat that waits behind the held call. If its response had the
     # new assignment, the member never learns of that, and the rebalance does not end.
     if profile.has_share_group:  # its acknowledgements go to the leaders
-        return cell.moment.callee is not Site.HEARTBEAT
-    is_of_member = cell.moment.callee in (Site.HEARTBEAT, Site.DUE_COMMIT) or (
-        cell.moment.callee is Site.COMMIT and not profile.has_transactional_offsets
+        return scenario.moment.callee is not Site.HEARTBEAT
+    is_of_member = scenario.moment.callee in (Site.HEARTBEAT, Site.DUE_COMMIT) or (
+        scenario.moment.callee is Site.COMMIT and not profile.has_transactional_offsets
     )
     return not (profile.has_consumer_protocol and is_of_member)
 
@@ -295,12 +297,12 @@ async def _fence(context: Context) -> None:
     await context.release()
 
 
-def _is_in_transaction(cell: CellView, profile: Profile) -> bool:
+def _is_in_transaction(scenario: ScenarioView, profile: Profile) -> bool:
     by_callee: dict[Callee, bool] = {
         Site.WRITE: profile.has_transactions,
         Site.COMMIT: profile.has_transactional_offsets,
     }
-    return by_callee.get(cell.moment.callee, True)
+    return by_callee.get(scenario.moment.callee, True)
 
 
 FENCING: Final = Trouble(

@@ -42,7 +42,7 @@ if TYPE_CHECKING:
 
     from kbroker.drills.troubles.conditions import Error
     from kbroker.drills.troubles.moments import CallMoment
-    from kbroker.drills.troubles.trouble import CellView
+    from kbroker.drills.troubles.trouble import ScenarioView
     from kbroker.harness.control.chaos.facts import Facts
 
 _MOVED: Final = "NOT_LEADER_OR_FOLLOWER"
@@ -73,9 +73,9 @@ def is_planned(moment: CallMoment) -> bool:
     return moment.phase is not Phase.FIRST or moment.is_in_fresh_start
 
 
-def _is_alone_or_with_a_process(cell: CellView) -> bool:
+def _is_alone_or_with_a_process(scenario: ScenarioView) -> bool:
     """Return False with a trouble of the cluster, whose real state could contradict the errors."""
-    return cell.of(Target.SYSTEM) is None or cell.does(Does.RESTART | Does.START_SECOND)
+    return scenario.of(Target.SYSTEM) is None or scenario.does(Does.RESTART | Does.START_SECOND)
 
 
 def _refusal(
@@ -290,8 +290,9 @@ LOADING_COORDINATOR: Final = _lasting(
     needs=(
         Need(
             "a coordinator that loads accepts the heartbeats of a classic group",
-            lambda cell, p: (
-                cell.moment.callee is not Site.HEARTBEAT or not IN_CLASSIC_GROUP.is_met(cell, p)
+            lambda scenario, p: (
+                scenario.moment.callee is not Site.HEARTBEAT
+                or not IN_CLASSIC_GROUP.is_met(scenario, p)
             ),
         ),
     ),

@@ -23,11 +23,11 @@ from .links import link_trouble
 
 _WRITES: Final = Need(
     "no call on that link is a POST, PUT or PATCH",
-    lambda cell, profile: cell.moment.callee in profile.links_with_writes,
+    lambda scenario, profile: scenario.moment.callee in profile.links_with_writes,
 )
 _CONDITIONS: Final = Need(
     "no write on that link has a precondition, such as If-Match",
-    lambda cell, profile: cell.moment.callee in profile.links_with_conditions,
+    lambda scenario, profile: scenario.moment.callee in profile.links_with_conditions,
 )
 
 

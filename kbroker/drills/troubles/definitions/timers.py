@@ -174,7 +174,9 @@ TRANSACTION_TIMEOUT: Final = Trouble(
         IN_TRANSACTIONS,
         Need(
             "its commits are in no transaction",
-            lambda cell, p: cell.moment.callee is not Site.COMMIT or p.has_transactional_offsets,
+            lambda scenario, p: (
+                scenario.moment.callee is not Site.COMMIT or p.has_transactional_offsets
+            ),
         ),
     ),
     action=_time_out,

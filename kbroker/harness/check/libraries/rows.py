@@ -141,10 +141,10 @@ class KnownBug:
     symptom: str  # a clause whose subject is the product
     detail: str = ""  # sentences
     fix: str = ""  # a clause; empty if none is known
-    cells: tuple[str, ...]
+    scenarios: tuple[str, ...]
     harms: tuple[str, ...] = ()  # the rules of its findings; a test expects the first
     sign: Sign | None = None  # without one, no report names it
-    program: str = ""  # of tests/interop/programs, which shows it in the first cell
+    program: str = ""  # of tests/interop/programs, which shows it in the first scenario
     # "fix": the test also runs the program's twin, which has the fix.
     test: Literal["", "bug", "fix"] = ""
 

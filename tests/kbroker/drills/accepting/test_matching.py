@@ -22,14 +22,14 @@ from kbroker.harness.control.errors import InvalidArgument
 from tests.kbroker.drills.failures import EARLY_CAUSE, EARLY_ID
 from tests.kbroker.drills.samples import (
     STALLED,
-    cell,
     checked,
-    legal_cells,
+    legal_scenarios,
     observed,
     options,
     profile,
     record,
     records,
+    scenario,
     verdict_on,
 )
 
@@ -78,14 +78,14 @@ def corrected(new_id, former_id):
         (BY_SYMPTOM, "db.2+reset", found(EARLY), False),
         (UNNAMED, "db.2+reset", found(""), True),
         (UNNAMED, "db.2+reset+sigkill", found(""), True),
-        (replace(UNNAMED, cells=["write+reset"]), "write+reset+sigkill", found(""), True),
+        (replace(UNNAMED, scenarios=["write+reset"]), "write+reset+sigkill", found(""), True),
         (AT_DB, "db.1+down+sigkill", found(""), True),
         (AT_DB, "cache.1+reset", found(""), False),
         (AT_DB, "db.2+reset", found(EARLY), False),
         (UNNAMED, "db.2+reset", found(EARLY), False),
         (UNNAMED, "db.1+reset", found(""), False),
         (UNNAMED, "db.2+down", found(""), False),
-        (replace(UNNAMED, cells=["db.2+reset+sigkill"]), "db.2+reset", found(""), False),
+        (replace(UNNAMED, scenarios=["db.2+reset+sigkill"]), "db.2+reset", found(""), False),
         (
             replace(UNNAMED, harm="stored-twice"),
             "write+reset",
@@ -105,10 +105,10 @@ def test_an_entry_covers_only_its_harm_from_its_cause(entry, name, finding, is_c
     assert _accepted(options(accepted=[entry]), observed(name), finding) == expected
 
 
-def test_an_entry_without_a_cause_or_a_symptom_covers_its_own_cell_whichever_that_is():
-    for each in legal_cells()[::7]:
-        entry = replace(UNNAMED, cells=[str(each)])
-        assert entries_covering([entry], Observations(cell=each), found("")), each
+def test_an_entry_without_a_cause_or_a_symptom_covers_its_own_scenario_whichever_that_is():
+    for each in legal_scenarios()[::7]:
+        entry = replace(UNNAMED, scenarios=[str(each)])
+        assert entries_covering([entry], Observations(scenario=each), found("")), each
 
 
 def test_several_entries_together_cover_the_causes_and_places_of_a_finding():
@@ -122,9 +122,9 @@ def test_an_unnamed_cause_is_not_covered_if_its_trouble_did_not_happen():
 
 
 @pytest.mark.parametrize(("earlier", "numbers"), [("db.1+down", [1]), ("db.1+reset", [])])
-def test_the_last_cell_of_a_history_is_covered_only_after_the_others(earlier, numbers):
-    entry = replace(UNNAMED, cells=["db.1+down,db.2+reset"])
-    last = observed("db.2+reset", earlier=[cell(earlier)])
+def test_the_last_scenario_of_a_history_is_covered_only_after_the_others(earlier, numbers):
+    entry = replace(UNNAMED, scenarios=["db.1+down,db.2+reset"])
+    last = observed("db.2+reset", earlier=[scenario(earlier)])
     assert entries_covering([entry], last, found("")) == numbers
 
 
@@ -196,7 +196,9 @@ def test_the_printed_entries_have_only_ids_and_accept_their_finding(finding):
 )
 def test_an_unknown_id_is_refused_with_a_suggestion(wrong, right):
     with pytest.raises(InvalidArgument, match=rf"Unknown id '{wrong}'\. Did you mean {right}\?"):
-        read_accepted([{"reason": "r", "harm": "lost", "id": wrong, "cells": ["write+reset"]}], [])
+        read_accepted(
+            [{"reason": "r", "harm": "lost", "id": wrong, "scenarios": ["write+reset"]}], []
+        )
 
 
 def test_another_error_of_the_same_round_still_fails():
@@ -208,7 +210,7 @@ def test_another_error_of_the_same_round_still_fails():
     ("earlier", "numbers"),
     [(["db.1+down", "commit+sigkill"], [1]), (["commit+sigkill", "db.1+down"], [])],
 )
-def test_a_history_covers_its_last_cell_only_if_the_others_came_in_its_order(earlier, numbers):
-    entry = replace(UNNAMED, cells=["db.1+down,commit+sigkill,db.2+reset"])
-    last = observed("db.2+reset", earlier=[cell(each) for each in earlier])
+def test_a_history_covers_its_last_scenario_only_if_the_others_came_in_its_order(earlier, numbers):
+    entry = replace(UNNAMED, scenarios=["db.1+down,commit+sigkill,db.2+reset"])
+    last = observed("db.2+reset", earlier=[scenario(each) for each in earlier])
     assert entries_covering([entry], last, found("")) == numbers

@@ -18,7 +18,7 @@ from kbroker.drills.round_verdicts import FinalVerdicts, Verdict
 from kbroker.drills.search.reproducing import unconfirmed
 from tests.kbroker.drills.failures import EARLY, EARLY_CAUSE, EARLY_ID, LOST, failure, report_on
 from tests.kbroker.drills.reports.outcomes import cases, page_of, styled, words
-from tests.kbroker.drills.samples import cell, checked, observed, options
+from tests.kbroker.drills.samples import checked, observed, options, scenario
 
 ENTRY = Accepted(reason="SHOP-12", harm="lost", id=EARLY_ID, cells=["db.2+reset"])
 
@@ -39,7 +39,7 @@ def test_the_printed_lines_accept_every_failure_of_the_run(fail_on):
     ]
     entries = read_accepted(pasted(report_on(verdicts, fail_on=fail_on))["accept"], ["db"])
     assert entries[0].also == ["commit-past-end"]
-    assert [(e.harm, e.id, e.where, e.cells) for e in entries] == [
+    assert [(e.harm, e.id, e.where, e.scenarios) for e in entries] == [
         ("lost", "harm-after:fault-at-db", ["out", "in"], ["db.2+reset"]),
         ("lost", EARLY_ID, ["out", "audit"], ["commit+sigkill"]),
     ]
@@ -68,11 +68,11 @@ def test_a_bug_whose_repeat_had_another_harm_prints_one_entry_and_one_count():
     assert words(page_of(report).find("body")).count("[[accept]]") == 2
 
 
-def test_a_bug_that_was_confirmed_in_two_cells_tells_of_the_one_in_its_entry():
+def test_a_bug_that_was_confirmed_in_two_scenarios_tells_of_the_one_in_its_entry():
     rare = replace(failure("commit+sigkill", EARLY), failures=2)
     report = report_on([failure("db.1+reset+sigkill", EARLY), rare])
     (entry,) = pasted(report)["accept"]
-    assert (entry["cells"], entry["frequency"]) == (["commit+sigkill"], "2 of 3")
+    assert (entry["scenarios"], entry["frequency"]) == (["commit+sigkill"], "2 of 3")
     assert "It failed again in 2 of 3 reruns" in details(report)
 
 
@@ -87,8 +87,8 @@ def test_harm_that_was_not_confirmed_also_has_the_lines_that_would_accept_it():
 
 
 def test_one_unconfirmed_bug_in_several_drills_has_one_entry():
-    cells = ("commit+sigkill", "write+sigkill", "write+sigterm")
-    suspects = [Verdict(observed(each), [EARLY]) for each in cells]
+    scenarios = ("commit+sigkill", "write+sigkill", "write+sigterm")
+    suspects = [Verdict(observed(each), [EARLY]) for each in scenarios]
     report = report_on([*map(unconfirmed, suspects)])
 
     (entry,) = read_accepted(pasted(report)["accept"], ["db"])
@@ -110,7 +110,7 @@ def test_a_round_without_results_cannot_be_accepted():
     report = report_on([failure("db.2+reset", checked("command-failed"))])
     assert "accept" not in pasted(report)
     for text in (details(report), words(page_of(report).find("body"))):
-        assert "leave out the cell with --skip db.2+reset." in text
+        assert "leave out the scenario with --skip db.2+reset." in text
 
 
 @pytest.mark.parametrize(
@@ -127,14 +127,26 @@ def test_a_failure_of_the_calm_run_says_what_to_do_in_place_of_accepting_it(rule
 @pytest.mark.parametrize(
     ("finding", "changes", "clause"),
     [
-        (EARLY, {"where": ["audit"], "cells": ["write+reset"]}, "its where lacks out"),
+        (EARLY, {"where": ["audit"], "scenarios": ["write+reset"]}, "its where lacks out"),
         (EARLY, {"id": "", "cause": EARLY_CAUSE, "where": ["audit"]}, "its where lacks out"),
         (EARLY, {"harm": "repeated"}, "its harm is repeated, and this one is lost"),
-        (EARLY, {"id": ""}, f"it has this harm and cell, but this failure has the id {EARLY_ID}"),
-        (EARLY, {"id": "", "cause": "Early"}, "it has this harm and cell, but this failure has"),
-        (LOST, {}, "it has this harm and cell, but this failure has the id harm-after:fault-at-db"),
-        (LOST, {"id": "", "cells": ["db.1+reset"]}, "without an id, it covers only db.1+reset"),
-        (EARLY, {"id": "acks-0", "cells": ["write+reset"]}, ""),
+        (
+            EARLY,
+            {"id": ""},
+            f"it has this harm and scenario, but this failure has the id {EARLY_ID}",
+        ),
+        (
+            EARLY,
+            {"id": "", "cause": "Early"},
+            "it has this harm and scenario, but this failure has",
+        ),
+        (
+            LOST,
+            {},
+            "it has this harm and scenario, but this failure has the id harm-after:fault-at-db",
+        ),
+        (LOST, {"id": "", "scenarios": ["db.1+reset"]}, "without an id, it covers only db.1+reset"),
+        (EARLY, {"id": "acks-0", "scenarios": ["write+reset"]}, ""),
         (EARLY, {"harm": "repeated", "id": "counted-again"}, ""),
     ],
 )
@@ -155,10 +167,10 @@ def test_the_rarer_a_failure_was_the_more_rounds_must_pass(frequency, needed):
 
 
 def test_only_a_failure_that_does_not_run_every_time_offers_to_be_kept():
-    history = [cell("db.1+down"), cell("db.2+reset")]
+    history = [scenario("db.1+down"), scenario("db.2+reset")]
     verdicts = [failure("commit+sigkill", EARLY), failure("db.1+down", LOST, history=history)]
     crash = EssentialResult(name="a crash", cells=["commit+sigkill"], state="happened")
-    assert pasted(report_on(verdicts, [crash]))["keep"] == [{"cells": ["db.1+down,db.2+reset"]}]
+    assert pasted(report_on(verdicts, [crash]))["keep"] == [{"scenarios": ["db.1+down,db.2+reset"]}]
     assert "keep" not in pasted(report_on(verdicts, [crash], kept=["db.1+down,db.2+reset"]))
 
 
@@ -174,7 +186,7 @@ def test_only_a_failure_that_does_not_run_every_time_offers_to_be_kept():
         (Verdict(observed("db.2+reset"), [checked("stuck", "warning")]), "not checked"),
     ],
 )
-def test_a_failure_is_gone_only_if_its_own_cell_could_have_shown_it(verdict, state):
+def test_a_failure_is_gone_only_if_its_own_scenario_could_have_shown_it(verdict, state):
     report = report_on([verdict], rounds=5, accepted=[ENTRY])
     assert json.loads(json_text(report))["accepted"][0]["state"] == state
     case = cases(report)[f"lost: {EARLY_ID}"]
@@ -188,33 +200,33 @@ def test_a_failure_is_gone_only_if_its_own_cell_could_have_shown_it(verdict, sta
         assert "SHOP-12" in text
 
 
-def test_a_failure_is_not_gone_while_one_round_of_its_cell_has_that_harm_with_another_cause():
-    later = observed("db.2+reset", earlier=[cell("write+reset")])
+def test_a_failure_is_not_gone_while_one_round_of_its_scenario_has_that_harm_with_another_cause():
+    later = observed("db.2+reset", earlier=[scenario("write+reset")])
     doubt = Verdict(later, [replace(LOST, level="warning")])
     report = report_on([Verdict(observed("db.2+reset")), doubt], rounds=5, accepted=[ENTRY])
     assert (report.accepted[0].state, report.accepted[0].passed_in) == ("not checked", [])
 
 
-def test_a_history_is_not_cleared_by_its_last_cell_alone():
-    entry = replace(ENTRY, cells=["db.1+down,db.2+reset"])
-    for earlier, state in (([], "not checked"), ([cell("db.1+down")], "no longer fails")):
+def test_a_history_is_not_cleared_by_its_last_scenario_alone():
+    entry = replace(ENTRY, scenarios=["db.1+down,db.2+reset"])
+    for earlier, state in (([], "not checked"), ([scenario("db.1+down")], "no longer fails")):
         passed = Verdict(observed("db.2+reset", earlier=earlier))
         report = report_on([passed], rounds=5, accepted=[entry])
         assert report.accepted[0].state == state
 
 
-def test_histories_that_end_in_the_same_cell_each_have_their_own_state():
+def test_histories_that_end_in_the_same_scenario_each_have_their_own_state():
     names = ["db.1+down", "write+down"]
-    entries = [replace(ENTRY, id="", cells=[f"{each},db.2+reset"]) for each in names]
-    first, second = (observed("db.2+reset", earlier=[cell(each)]) for each in names)
+    entries = [replace(ENTRY, id="", scenarios=[f"{each},db.2+reset"]) for each in names]
+    first, second = (observed("db.2+reset", earlier=[scenario(each)]) for each in names)
     report = report_on([Verdict(first, [LOST]), Verdict(second)], rounds=5, accepted=entries)
     assert [each.state for each in report.accepted] == ["still fails", "no longer fails"]
 
 
-def test_the_printed_lines_accept_all_histories_that_begin_with_the_same_cell():
+def test_the_printed_lines_accept_all_histories_that_begin_with_the_same_scenario():
     histories = [["db.1+down", each] for each in ("db.2+reset", "write+reset")]
-    verdicts = [failure("db.1+down", LOST, history=[*map(cell, each)]) for each in histories]
-    assert pasted(report_on(verdicts))["accept"][0]["cells"] == [*map(",".join, histories)]
+    verdicts = [failure("db.1+down", LOST, history=[*map(scenario, each)]) for each in histories]
+    assert pasted(report_on(verdicts))["accept"][0]["scenarios"] == [*map(",".join, histories)]
 
 
 def test_no_report_shows_an_accepted_loss_as_no_loss():
@@ -224,7 +236,7 @@ def test_no_report_shows_an_accepted_loss_as_no_loss():
     assert "found no new bug, but 1 accepted bug." in details(report)
     assert "held, except for accepted bugs: lost records" in details(report)
     assert "0 ok, 1 accepted, 0 failed" in words(page_of(report))
-    assert (drill.result, drill.cells[0].result) == ("ok", "accepted")
+    assert (drill.result, drill.scenarios[0].result) == ("ok", "accepted")
     assert "Loses records, as accepted" in map(words, styled(page, "verdict"))
     assert cases(report)["db.2+reset"].find("skipped").get("message").startswith("accepted: lost")
 
@@ -237,7 +249,7 @@ def test_the_lines_for_a_system_accept_a_bug_only_in_the_service_that_has_it():
 
     both = [in_service("orders"), in_service("stock")]
     entries = read_accepted(pasted(report_on(both))["accept"], [], ["orders", "stock"])
-    assert [(each.service, each.cells) for each in entries] == [
+    assert [(each.service, each.scenarios) for each in entries] == [
         ("orders", ["orders:commit+sigkill"]),
         ("stock", ["stock:commit+sigkill"]),
     ]
@@ -257,8 +269,8 @@ def test_the_lines_for_a_system_accept_a_bug_only_in_the_service_that_has_it():
         ("stock:commit+eviction", False),
     ],
 )
-def test_a_cell_without_a_service_or_an_aim_stands_for_any(named, is_covered):
-    name, entry = "pay:commit@billing+eviction", replace(ENTRY, id="", cells=[named])
+def test_a_scenario_without_a_service_or_an_aim_stands_for_any(named, is_covered):
+    name, entry = "pay:commit@billing+eviction", replace(ENTRY, id="", scenarios=[named])
     assert report_on([failure(name, LOST)], accepted=[entry]).has_failed is not is_covered
     (result,) = report_on([Verdict(observed(name))], rounds=5, accepted=[entry]).accepted
     assert result.state == ("no longer fails" if is_covered else "not checked")

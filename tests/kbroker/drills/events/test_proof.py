@@ -9,7 +9,7 @@ from kbroker.harness.check.events import (
     Polled,
     Served,
 )
-from tests.kbroker.drills.samples import cell, round_with
+from tests.kbroker.drills.samples import round_with, scenario
 
 BY = Origin(0.0, "billing", connection="one")
 
@@ -19,10 +19,10 @@ INPUT = Place("orders", 0)
 
 def why_not_ok(*events):
     """Judge a kill in whose round the connection "one" has fetched input before these events."""
-    summary = RoundSummary(["orders"], cell("idle+sigkill").troubles)
+    summary = RoundSummary(["orders"], scenario("idle+sigkill").troubles)
     for each in (Served(BY, INPUT, 0, 5, next_offset=5), changed("SIGKILL"), *events):
         summary.feed(each)
-    return why_not_happened(round_with(cell=cell("idle+sigkill"), summary=summary))
+    return why_not_happened(round_with(scenario=scenario("idle+sigkill"), summary=summary))
 
 
 def changed(name):

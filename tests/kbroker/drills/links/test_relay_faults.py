@@ -13,7 +13,7 @@ from kbroker.drills.links.relay_port import RelayPort
 from kbroker.drills.run.services.interceptor import Call
 from kbroker.drills.troubles.definitions import TROUBLES
 from kbroker.drills.troubles.events import LinkEffect
-from tests.kbroker.drills.samples import DB, cell
+from tests.kbroker.drills.samples import DB, scenario
 
 from .relays import ask, assert_is_reset, read_all, relayed
 
@@ -89,7 +89,7 @@ def test_the_refusal_of_a_head_request_has_no_body():
 
 async def test_the_status_404_spares_a_get_for_which_it_would_be_an_ordinary_response():
     async with relayed(serve_http) as (context, stream):
-        assert not context.interceptor.is_fit(Call(DB, method="GET"), cell("db.1+status-404"))
+        assert not context.interceptor.is_fit(Call(DB, method="GET"), scenario("db.1+status-404"))
         context.interceptor.begin_fault(Call(DB, method="POST"), TROUBLES["status-404"])
         assert (await ask(stream, GET), context.interceptor.links_with_writes) == (OK, set())
         assert (await ask(stream, POST)).startswith(b"HTTP/1.1 404 ")
@@ -237,7 +237,7 @@ async def test_a_response_without_a_declared_length_is_cut_short_by_a_reset(resp
 @pytest.mark.parametrize("text", [b"a", b"abc", bytes(range(256))], ids=len)
 async def test_a_slow_response_comes_whole_but_in_pieces_and_the_next_at_once(text):
     async with relayed() as (context, stream):
-        await context.fail(stream, cell("db.1+slow-response:lasts=0.3s").troubles[0], text)
+        await context.fail(stream, scenario("db.1+slow-response:lasts=0.3s").troubles[0], text)
         pieces = []
         while len(b"".join(pieces)) < len(text):
             pieces.append(await stream.receive_some())

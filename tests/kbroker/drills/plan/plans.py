@@ -1,4 +1,4 @@
-"""A service with one link, and the cells that are planned for it."""
+"""A service with one link, and the scenarios that are planned for it."""
 
 from kbroker.drills.plan.planning import plan
 from kbroker.drills.troubles.moments import Phase, Site
@@ -8,6 +8,6 @@ CALLS = working(Site.FETCH, Site.WRITE, Site.COMMIT) | working(DB, count=3)
 WITH_LINK = profile(calls=CALLS | {(Phase.START, DB): 2, (Phase.STOP, Site.COMMIT): 1})
 
 
-def cells_of(seen=WITH_LINK, only=(), skip=(), has_cluster=True):
+def scenarios_of(seen=WITH_LINK, only=(), skip=(), has_cluster=True):
     drills = plan(seen, only, skip, has_cluster=has_cluster)
-    return list(dict.fromkeys(cell for each in drills for cell in each.drill.cells))
+    return list(dict.fromkeys(scenario for each in drills for scenario in each.drill.scenarios))

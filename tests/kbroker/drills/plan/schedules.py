@@ -18,8 +18,8 @@ def scheduled(seen=SHOP, drawn=1, **asked):
     return schedule_of(options(links=LINKS, **asked), seen, drawn)
 
 
-def names(cells):
-    return [str(each) for each in cells]
+def names(scenarios):
+    return [str(each) for each in scenarios]
 
 
 def states(schedule, verdicts=None, interrupted=""):

@@ -6,14 +6,14 @@ from functools import cache
 
 import pytest
 
-from kbroker.drills.plan.drawing import VALUES_MIN, drawn_cells
+from kbroker.drills.plan.drawing import VALUES_MIN, drawn_scenarios
 from kbroker.drills.plan.planning import why_impossible
 from kbroker.drills.plan.ranking import cost_s, is_long_wait
-from kbroker.drills.troubles.cells import why_illegal
 from kbroker.drills.troubles.definitions import TROUBLES
 from kbroker.drills.troubles.profile import Pace
+from kbroker.drills.troubles.scenarios import why_illegal
 from kbroker.drills.troubles.trouble import Target
-from tests.kbroker.drills.samples import cell
+from tests.kbroker.drills.samples import scenario
 
 from .schedules import SHOP, names, scheduled
 
@@ -22,77 +22,79 @@ NUMBERS = range(8)
 
 
 @cache
-def cells_in(number):
-    return scheduled(SEEN, number).cells
+def scenarios_in(number):
+    return scheduled(SEEN, number).scenarios
 
 
-def drawn(cells):
-    return [each for each in cells if each.is_drawn]
+def drawn(scenarios):
+    return [each for each in scenarios if each.is_drawn]
 
 
 def test_the_same_order_number_draws_the_same_sizes_on_a_slower_machine():
     slow = replace(SEEN, pace=Pace(start_s=20, work_s=3, busy_s=2, commit_s=8))
-    assert scheduled(slow, 1).cells == cells_in(1)
-    assert len({*drawn(cells_in(1))} & {*drawn(cells_in(2))}) < len(drawn(cells_in(1))) / 2
+    assert scheduled(slow, 1).scenarios == scenarios_in(1)
+    assert (
+        len({*drawn(scenarios_in(1))} & {*drawn(scenarios_in(2))}) < len(drawn(scenarios_in(1))) / 2
+    )
 
 
-def test_each_drawn_cell_can_happen_has_a_drill_and_is_found_by_its_name():
+def test_each_drawn_scenario_can_happen_has_a_drill_and_is_found_by_its_name():
     schedule = scheduled(SEEN)
     reported = {each.drill.name for each in schedule.drills}
-    for each in drawn(schedule.cells):
+    for each in drawn(schedule.scenarios):
         assert (why_illegal(each), why_impossible(each, SEEN, True)) == (None, None)
-        assert (cell(str(each)), str(each) in reported) == (each, True)
+        assert (scenario(str(each)), str(each) in reported) == (each, True)
 
 
 def test_a_few_searches_draw_every_duration_and_each_has_a_backlog_of_30000_records():
     (size,) = TROUBLES["down"].sizes
-    outages = (e for n in NUMBERS for e in cells_in(n) if e.troubles[0].name == "down")
+    outages = (e for n in NUMBERS for e in scenarios_in(n) if e.troubles[0].name == "down")
     assert {each.size(size) for each in outages} == set(size.steps)
-    assert all(max(e.backlog_copies for e in cells_in(n)) * 30 > 30_000 for n in NUMBERS)
+    assert all(max(e.backlog_copies for e in scenarios_in(n)) * 30 > 30_000 for n in NUMBERS)
 
 
 def test_a_trouble_with_many_values_is_drawn_often_enough_however_many_moments_it_has():
-    counts = Counter(e.troubles[0].name for e in drawn(cells_in(1)) if not e.troubles[1:])
+    counts = Counter(e.troubles[0].name for e in drawn(scenarios_in(1)) if not e.troubles[1:])
     for name in ("no-response", "no-leader", "freeze", "down"):  # with one to four moments
         assert counts[name] >= VALUES_MIN, name
 
 
 def test_each_load_is_drawn_together_with_troubles_of_every_target():
-    loaded = (e for n in NUMBERS for e in drawn(cells_in(n)) if e.of(Target.LOAD))
+    loaded = (e for n in NUMBERS for e in drawn(scenarios_in(n)) if e.of(Target.LOAD))
     pairs = {(each.troubles[0].target, each.troubles[-1].name) for each in loaded}
     assert pairs == {(t, name) for t in Target for name in ("backlog", "trickle", "large")}
 
 
-def test_a_skipped_cell_is_drawn_in_no_size_and_a_skipped_load_with_no_trouble():
-    exact = next(str(each) for each in drawn(cells_in(1)) if "freeze:" in str(each))
-    left = scheduled(SEEN, skip=["short-outage", "backlog", exact]).cells
-    assert not [e for e in left if e.backlog_copies or e.plain == cell("write+down")]
+def test_a_skipped_scenario_is_drawn_in_no_size_and_a_skipped_load_with_no_trouble():
+    exact = next(str(each) for each in drawn(scenarios_in(1)) if "freeze:" in str(each))
+    left = scheduled(SEEN, skip=["short-outage", "backlog", exact]).scenarios
+    assert not [e for e in left if e.backlog_copies or e.plain == scenario("write+down")]
     assert exact not in names(left)
 
 
 def test_nothing_is_drawn_without_a_search_or_for_chosen_drills():
-    cells = [*scheduled(budget_s=0).cells, *scheduled(only=["short-outage"]).cells]
-    assert all(e == e.plain and e.unusual_copies for e in drawn(cells))  # those are planned
+    scenarios = [*scheduled(budget_s=0).scenarios, *scheduled(only=["short-outage"]).scenarios]
+    assert all(e == e.plain and e.unusual_copies for e in drawn(scenarios))  # those are planned
 
 
-def test_the_cheap_kinds_of_trouble_come_early_although_the_cells_are_many():
+def test_the_cheap_kinds_of_trouble_come_early_although_the_scenarios_are_many():
     for number in NUMBERS[:3]:
-        cells = [each for each in cells_in(number) if not each.is_absorbed]
-        singles = [e for e in cells if not e.parts and not e.is_drawn and cost_s(e, SEEN) < 5]
+        scenarios = [each for each in scenarios_in(number) if not each.is_absorbed]
+        singles = [e for e in scenarios if not e.parts and not e.is_drawn and cost_s(e, SEEN) < 5]
         kinds = {each.troubles for each in singles}
-        early = {each.plain.troubles for each in cells[: 2 * len(kinds)]}
-        assert len(cells) > 6 * len(kinds)
+        early = {each.plain.troubles for each in scenarios[: 2 * len(kinds)]}
+        assert len(scenarios) > 6 * len(kinds)
         assert len(kinds & early) > 0.75 * len(kinds)
 
 
-def test_the_waits_of_minutes_come_after_all_other_cells_of_their_part():
-    flags = [is_long_wait(each) for each in cells_in(1) if not each.is_absorbed]
+def test_the_waits_of_minutes_come_after_all_other_scenarios_of_their_part():
+    flags = [is_long_wait(each) for each in scenarios_in(1) if not each.is_absorbed]
     assert flags == sorted(flags) != [False] * len(flags)
 
 
 def drawn_for(name, numbers=range(30), loads=()):
-    """Return for each of these searches the cells that it draws for one cell."""
-    return [drawn_cells([cell(name)], loads, number, lambda _: True) for number in numbers]
+    """Return for each of these searches the scenarios that it draws for one scenario."""
+    return [drawn_scenarios([scenario(name)], loads, number, lambda _: True) for number in numbers]
 
 
 def test_some_searches_draw_one_other_size_for_a_pair_and_most_draw_none():
@@ -114,31 +116,31 @@ def test_a_load_comes_in_each_size_and_beside_sized_troubles_but_never_beside_a_
     searches = drawn_for("write+down", range(60), [TROUBLES["large"]])
     loaded = [[each for each in found if each.of(Target.LOAD)] for found in searches]
     assert set(map(len, loaded)) == {1}
-    cells, (size,) = [each for (each,) in loaded], TROUBLES["large"].sizes
-    assert {each.size(size) for each in cells} == set(size.steps)
-    assert {each.parts[0].is_drawn for each in cells} == {False, True}
-    assert not any(map(is_long_wait, cells))
+    scenarios, (size,) = [each for (each,) in loaded], TROUBLES["large"].sizes
+    assert {each.size(size) for each in scenarios} == set(size.steps)
+    assert {each.parts[0].is_drawn for each in scenarios} == {False, True}
+    assert not any(map(is_long_wait, scenarios))
 
 
 def test_each_search_has_each_unusual_input_with_a_restart_and_within_a_backlog():
     inputs = [
         e.troubles[0]
-        for e in cells_in(1)
+        for e in scenarios_in(1)
         if e.unusual_input and e == e.plain and not (e.troubles[1:] or e.troubles[0].is_alone)
     ]
     assert len(inputs) > 25
     for number in NUMBERS[:2]:
         wanted = {name for e in inputs for name in (f"idle+sigterm+{e}", f"idle+{e}+backlog")}
-        assert wanted <= {*names(cells_in(number))}
+        assert wanted <= {*names(scenarios_in(number))}
 
 
 def test_a_skipped_input_comes_neither_with_a_restart_nor_within_a_backlog():
-    left = names(scheduled(SEEN, skip=["unreadable-record", "idle+null-key"]).cells)
+    left = names(scheduled(SEEN, skip=["unreadable-record", "idle+null-key"]).scenarios)
     assert not [each for each in left if "unreadable" in each or "null-key" in each]
 
 
 @pytest.mark.parametrize("name", ["idle+sigterm+{}", "idle+{}+backlog"])
 @pytest.mark.parametrize("bad", ["unreadable", "tombstone"])
 def test_the_commonest_bad_records_come_early_with_a_restart_and_within_a_backlog(name, bad):
-    for cells in map(cells_in, NUMBERS):
-        assert cells.index(cell(name.format(bad))) < len(cells) / 8
+    for scenarios in map(scenarios_in, NUMBERS):
+        assert scenarios.index(scenario(name.format(bad))) < len(scenarios) / 8

@@ -7,15 +7,15 @@ from kbroker.drills.plan.ranking import cost_s
 from kbroker.drills.troubles.moments import Phase, Site
 from kbroker.drills.troubles.profile import Trait
 from kbroker.harness.control.errors import InvalidArgument
-from tests.kbroker.drills.samples import DB, cell, profile, working
+from tests.kbroker.drills.samples import DB, profile, scenario, working
 
-from .plans import CALLS, WITH_LINK, cells_of
+from .plans import CALLS, WITH_LINK, scenarios_of
 
 TRANSACTIONAL = {"has_transactions": True, "calls": CALLS | working(Site.END)}
 
 
 def names(*arguments, **asked):
-    return [str(each) for each in cells_of(*arguments, **asked)]
+    return [str(each) for each in scenarios_of(*arguments, **asked)]
 
 
 @pytest.mark.parametrize(
@@ -34,17 +34,19 @@ def test_a_default_run_has_every_kind_of_trouble_at_the_calls_of_the_calm_run(na
 
 
 @pytest.mark.parametrize("seen", [WITH_LINK, profile(**TRANSACTIONAL), profile(is_fed=True)])
-def test_each_planned_cell_can_be_repeated_alone_by_its_name(seen):
-    cells = cells_of(seen)
-    assert [cells_of(seen, only=[str(each)]) for each in cells] == [[each] for each in cells]
+def test_each_planned_scenario_can_be_repeated_alone_by_its_name(seen):
+    scenarios = scenarios_of(seen)
+    assert [scenarios_of(seen, only=[str(each)]) for each in scenarios] == [
+        [each] for each in scenarios
+    ]
 
 
-def test_a_service_with_one_link_has_a_hundred_cells():
+def test_a_service_with_one_link_has_a_hundred_scenarios():
     assert len(names()) >= 100
 
 
 def test_a_call_that_the_calm_run_did_not_make_is_no_moment():
-    callees = {each.moment.callee for each in cells_of(profile(calls=working(Site.FETCH)))}
+    callees = {each.moment.callee for each in scenarios_of(profile(calls=working(Site.FETCH)))}
     assert callees == {Site.FETCH, Site.HEARTBEAT, Site.WORK, Site.IDLE, Site.BUSY}
 
 
@@ -59,8 +61,8 @@ def test_a_call_that_the_calm_run_did_not_make_is_no_moment():
     ],
 )
 def test_the_moments_of_a_link_are_the_calls_of_one_piece_of_work(calls, record_count, numbers):
-    cells = cells_of(profile(calls=working(DB, count=calls), record_count=record_count))
-    assert {each.moment.number for each in cells if each.moment.callee == DB} == numbers
+    scenarios = scenarios_of(profile(calls=working(DB, count=calls), record_count=record_count))
+    assert {each.moment.number for each in scenarios if each.moment.callee == DB} == numbers
 
 
 @pytest.mark.parametrize(
@@ -90,9 +92,9 @@ def test_the_moments_of_a_link_are_the_calls_of_one_piece_of_work(calls, record_
         ("idle+aborted-input", {}, {"reads_committed": True}, "read_uncommitted"),
     ],
 )
-def test_a_cell_that_cannot_happen_to_a_service_has_a_reason(name, without, within, reason):
-    assert reason in why_impossible(cell(name), profile(**without), True)
-    assert why_impossible(cell(name), profile(**within), True) is None
+def test_a_scenario_that_cannot_happen_to_a_service_has_a_reason(name, without, within, reason):
+    assert reason in why_impossible(scenario(name), profile(**without), True)
+    assert why_impossible(scenario(name), profile(**within), True) is None
 
 
 def test_without_a_cluster_a_lost_node_is_listed_with_its_reason_and_a_restart_still_happens():
@@ -117,11 +119,11 @@ def test_without_a_cluster_a_lost_node_is_listed_with_its_reason_and_a_restart_s
         (["calm"], [], []),
     ],
 )
-def test_drills_and_cells_are_chosen_and_skipped_by_name(only, skip, expected):
+def test_drills_and_scenarios_are_chosen_and_skipped_by_name(only, skip, expected):
     assert names(only=only, skip=skip) == expected
 
 
-def test_skipping_a_drill_or_a_cell_removes_its_cells_from_the_plan():
+def test_skipping_a_drill_or_a_scenario_removes_its_scenarios_from_the_plan():
     left_out = set(names()) - set(names(skip=["short-outage", "db.3+reset", "crash-at-work"]))
     assert left_out == {"write+down", "db.3+reset", "write+sigkill", "db.3+sigkill"}
 
@@ -148,7 +150,7 @@ def test_skipping_the_drill_of_a_trouble_removes_that_trouble_at_any_moment(dril
 def test_skipping_a_drill_of_one_service_leaves_its_trouble_to_the_others():
     services = ["orders", "payments"]
     skipped = Skipped(["payments:second-instance"], [], services)
-    busy = cell("busy+second-instance")
+    busy = scenario("busy+second-instance")
     assert [each for each in services if replace(busy, service=each) in skipped] == ["payments"]
 
 
@@ -185,17 +187,17 @@ def test_a_wrong_choice_is_refused_before_the_calm_run(only, skip, message):
 
 
 def test_a_rebalance_can_meet_a_transactional_write_that_does_not_fail():
-    assert why_impossible(cell("write+eviction"), profile(**TRANSACTIONAL), True) is None
+    assert why_impossible(scenario("write+eviction"), profile(**TRANSACTIONAL), True) is None
 
 
 @pytest.mark.parametrize("name", ["db.1+down", "db.1+delayed", "db.1+sigkill", "start.db.1+reset"])
 def test_an_outage_and_a_new_start_cost_more_than_a_reset(name):
-    assert cost_s(cell(name), WITH_LINK) > cost_s(cell("db.1+reset"), WITH_LINK)
+    assert cost_s(scenario(name), WITH_LINK) > cost_s(scenario("db.1+reset"), WITH_LINK)
 
 
 @pytest.mark.parametrize("call_fault", ["delayed", "down"])
 def test_a_kill_cuts_an_outage_short_so_that_the_pair_costs_less(call_fault):
-    killed, stopped = (cell(f"write+{call_fault}+{each}") for each in ("sigkill", "sigterm"))
+    killed, stopped = (scenario(f"write+{call_fault}+{each}") for each in ("sigkill", "sigterm"))
     assert cost_s(killed, WITH_LINK) < cost_s(stopped, WITH_LINK)
 
 
@@ -227,7 +229,7 @@ def test_admin_requests_get_troubles_only_if_the_calm_run_made_them():
 
 
 @pytest.mark.parametrize(
-    ("fields", "cells"),
+    ("fields", "scenarios"),
     [
         ({}, {"commit+fenced-instance", "heartbeat+fenced-instance"}),
         (
@@ -237,10 +239,10 @@ def test_admin_requests_get_troubles_only_if_the_calm_run_made_them():
         ({"has_streams_group": True}, set()),
     ],
 )
-def test_a_static_member_gets_the_troubles_of_its_kind_of_group(fields, cells):
+def test_a_static_member_gets_the_troubles_of_its_kind_of_group(fields, scenarios):
     dynamic = profile(calls=CALLS | {(Phase.START, Site.HEARTBEAT): 1}, **fields)
     static = replace(dynamic, traits={Trait.STATIC_MEMBERS})
-    assert set(names(static)) - set(names(dynamic)) == cells
+    assert set(names(static)) - set(names(dynamic)) == scenarios
 
 
 @pytest.mark.parametrize(
@@ -253,6 +255,6 @@ def test_a_static_member_gets_the_troubles_of_its_kind_of_group(fields, cells):
     ],
 )
 def test_a_quiet_topic_that_cannot_be_made_has_a_reason(size, seen, reason):
-    tried = cell(f"idle+quiet-topic{size}")
+    tried = scenario(f"idle+quiet-topic{size}")
     assert reason in why_impossible(tried, profile(**{"input_topics": 2} | seen), True)
     assert why_impossible(tried, profile(input_topics=3), True) is None

@@ -4,35 +4,37 @@ from itertools import groupby
 
 import pytest
 
-from kbroker.drills.plan.ranking import BACKLOG_S, CLUSTER_CELLS, cost_s, in_order, is_long_wait
+from kbroker.drills.plan.ranking import BACKLOG_S, CLUSTER_SCENARIOS, cost_s, in_order, is_long_wait
 from kbroker.drills.troubles.profile import Pace
-from tests.kbroker.drills.samples import DB, cell
+from tests.kbroker.drills.samples import DB, scenario
 
-from .plans import WITH_LINK, cells_of
+from .plans import WITH_LINK, scenarios_of
 
-CELLS = cells_of()
+SCENARIOS = scenarios_of()
 
 
 def times_first(*names, tried=()):
-    """Count how often each cell comes first among these, in 200 orders."""
-    cells = [cell(each) for each in names]
-    counts = Counter(str(in_order(cells, WITH_LINK, n, tried)[0]) for n in range(200))
+    """Count how often each scenario comes first among these, in 200 orders."""
+    scenarios = [scenario(each) for each in names]
+    counts = Counter(str(in_order(scenarios, WITH_LINK, n, tried)[0]) for n in range(200))
     return [counts[each] for each in names]
 
 
 def test_the_same_order_number_gives_the_same_order_on_a_slower_machine():
     slow = replace(WITH_LINK, pace=Pace(start_s=20, work_s=3, commit_s=8))
-    ordered = in_order(CELLS, WITH_LINK, 7)
-    assert in_order(CELLS[::-1], slow, 7) == ordered != in_order(CELLS, WITH_LINK, 8)
-    assert Counter(ordered) == Counter(CELLS)
+    ordered = in_order(SCENARIOS, WITH_LINK, 7)
+    assert in_order(SCENARIOS[::-1], slow, 7) == ordered != in_order(SCENARIOS, WITH_LINK, 8)
+    assert Counter(ordered) == Counter(SCENARIOS)
 
 
-def test_ten_short_searches_cover_over_twice_the_cells_of_one():
-    assert len({each for n in range(10) for each in in_order(CELLS, WITH_LINK, n)[:20]}) > 40
+def test_ten_short_searches_cover_over_twice_the_scenarios_of_one():
+    assert len({each for n in range(10) for each in in_order(SCENARIOS, WITH_LINK, n)[:20]}) > 40
 
 
 def test_every_trouble_comes_once_before_any_comes_at_a_second_moment():
-    ordered = [e for e in in_order(CELLS, WITH_LINK, 7) if not (e.is_absorbed or is_long_wait(e))]
+    ordered = [
+        e for e in in_order(SCENARIOS, WITH_LINK, 7) if not (e.is_absorbed or is_long_wait(e))
+    ]
     seen = set()
     for each in ordered:
         if (kind := (each.troubles, each.moment.callee == DB)) in seen:
@@ -42,8 +44,8 @@ def test_every_trouble_comes_once_before_any_comes_at_a_second_moment():
     assert met == {trouble for each in ordered for trouble in each.troubles}
 
 
-def test_a_pair_with_an_untried_trouble_runs_before_a_cell_whose_trouble_was_tried():
-    names, tried = ("idle+sigkill+transactions", "db.3+sigkill"), [cell("write+sigkill")]
+def test_a_pair_with_an_untried_trouble_runs_before_a_scenario_whose_trouble_was_tried():
+    names, tried = ("idle+sigkill+transactions", "db.3+sigkill"), [scenario("write+sigkill")]
     assert times_first(*names, tried=tried) == [200, 0]
 
 
@@ -52,11 +54,14 @@ def test_of_two_new_kinds_the_much_cheaper_one_comes_first():
 
 
 def test_the_troubles_that_client_libraries_absorb_come_after_all_others():
-    names = [str(each) for each in in_order(CELLS, WITH_LINK, 7)]
+    names = [str(each) for each in in_order(SCENARIOS, WITH_LINK, 7)]
     own = ("idle+unreadable", "db.1+reset", "write+rejection", "write+sigterm", "idle+backlog")
     absorbed = ("idle+gzip", "write+move", "commit+old-coordinator", "idle+lz4")
     assert max(map(names.index, own)) < min(map(names.index, absorbed))
-    assert [key for key, _ in groupby(cell(each).is_absorbed for each in names)] == [False, True]
+    assert [key for key, _ in groupby(scenario(each).is_absorbed for each in names)] == [
+        False,
+        True,
+    ]
 
 
 def test_every_trouble_comes_once_before_any_comes_with_a_larger_size():
@@ -65,7 +70,7 @@ def test_every_trouble_comes_once_before_any_comes_with_a_larger_size():
 
 def test_a_fault_that_was_tried_on_kafka_still_counts_as_untried_on_a_link():
     names = ("db.3+reset", "db.3+lost-response")
-    assert times_first(*names, tried=[cell("write+reset")]) == times_first(*names)
+    assert times_first(*names, tried=[scenario("write+reset")]) == times_first(*names)
 
 
 def test_a_failed_call_to_the_database_runs_before_a_failed_fetch():
@@ -75,33 +80,37 @@ def test_a_failed_call_to_the_database_runs_before_a_failed_fetch():
 
 def test_a_pair_mostly_runs_after_its_parts_unless_it_is_a_leading_one():
     names = ("db.3+sigterm", "db.3+down+sigterm", "db.3+down+sigkill")
-    tried = [cell(each) for each in ("write+sigterm", "write+sigkill", "db.1+down")]
+    tried = [scenario(each) for each in ("write+sigterm", "write+sigkill", "db.1+down")]
     single, leading, plain = times_first(*names, tried=tried)
     assert single > leading > plain > 0
 
 
-def test_the_cells_for_a_cluster_come_in_groups_that_leave_time_for_others():
+def test_the_scenarios_for_a_cluster_come_in_groups_that_leave_time_for_others():
     for number in range(5):
-        cells = in_order(CELLS, WITH_LINK, number)
-        ordered = [each for each in cells if each.is_absorbed and not is_long_wait(each)]
+        scenarios = in_order(SCENARIOS, WITH_LINK, number)
+        ordered = [each for each in scenarios if each.is_absorbed and not is_long_wait(each)]
         runs = [len([*run]) for key, run in groupby(ordered, lambda e: e.wants_cluster) if key]
         assert len(runs) > 1
-        # The first cell of each kind and the further cells are grouped apart, each with a rest.
-        assert sum(each % CLUSTER_CELLS != 0 for each in runs[:-1]) <= 1
+        # The first scenario of each kind and the further scenarios are grouped apart, each with a
+        # rest.
+        assert sum(each % CLUSTER_SCENARIOS != 0 for each in runs[:-1]) <= 1
 
 
-def test_cells_that_need_a_cluster_run_in_full_groups_apart_from_the_last_group():
+def test_scenarios_that_need_a_cluster_run_in_full_groups_apart_from_the_last_group():
     for number in range(5):
-        cells = in_order(CELLS, WITH_LINK, number, tried=CELLS)
-        ordered = [each for each in cells if each.is_absorbed and not is_long_wait(each)]
+        scenarios = in_order(SCENARIOS, WITH_LINK, number, tried=SCENARIOS)
+        ordered = [each for each in scenarios if each.is_absorbed and not is_long_wait(each)]
         runs = [len([*run]) for key, run in groupby(ordered, lambda e: e.wants_cluster) if key]
         assert len(runs) > 1
-        assert all(each % CLUSTER_CELLS == 0 for each in runs[:-1])
+        assert all(each % CLUSTER_SCENARIOS == 0 for each in runs[:-1])
 
 
-def test_a_kind_of_trouble_that_an_essential_cell_has_comes_after_a_new_kind():
+def test_a_kind_of_trouble_that_an_essential_scenario_has_comes_after_a_new_kind():
     names = ("db.3+reset", "db.3+lost-response")
-    (usually, _), (now, _) = times_first(*names), times_first(*names, tried=[cell("db.1+reset")])
+    (usually, _), (now, _) = (
+        times_first(*names),
+        times_first(*names, tried=[scenario("db.1+reset")]),
+    )
     assert now < 0.8 * usually
 
 
@@ -109,9 +118,11 @@ def test_a_kind_of_trouble_that_an_essential_cell_has_comes_after_a_new_kind():
     ("tried", "is_new"), [("", True), (":lasts=1s", True), (":lasts=8s", False)]
 )
 def test_a_larger_size_is_a_new_kind_of_trouble_until_any_larger_one_was_tried(tried, is_new):
-    cells = [cell("db.3+down:lasts=7s"), cell("db.3+delayed:lasts=6s")]
-    firsts = {in_order(cells, WITH_LINK, n, [cell(f"db.1+down{tried}")])[0] for n in range(20)}
-    assert (cells[0] in firsts) == is_new
+    scenarios = [scenario("db.3+down:lasts=7s"), scenario("db.3+delayed:lasts=6s")]
+    firsts = {
+        in_order(scenarios, WITH_LINK, n, [scenario(f"db.1+down{tried}")])[0] for n in range(20)
+    }
+    assert (scenarios[0] in firsts) == is_new
 
 
 @pytest.mark.parametrize(
@@ -124,7 +135,7 @@ def test_a_larger_size_is_a_new_kind_of_trouble_until_any_larger_one_was_tried(t
     ],
 )
 def test_a_wait_is_long_from_55_seconds_of_trouble_and_gaps_together(name, is_long):
-    assert is_long_wait(cell(name)) == is_long
+    assert is_long_wait(scenario(name)) == is_long
 
 
 @pytest.mark.parametrize(
@@ -132,13 +143,13 @@ def test_a_wait_is_long_from_55_seconds_of_trouble_and_gaps_together(name, is_lo
     ["write+down:lasts=32s", "write+down:lasts=32s+sigkill", "write+down+trickle:gap=12s"],
 )
 def test_a_round_costs_at_least_its_waits(name):
-    assert cost_s(cell(name), WITH_LINK) > cell(name).wait_s
+    assert cost_s(scenario(name), WITH_LINK) > scenario(name).wait_s
 
 
 def test_the_cost_of_a_backlog_grows_with_its_size_and_a_slow_service_up_to_a_limit():
     def backlog_s(copies, seed_records=30, busy_s=0.01):
         seen = replace(WITH_LINK, seed_records=seed_records, pace=Pace(busy_s=busy_s))
-        return cost_s(cell(f"idle+backlog:copies={copies}"), seen)
+        return cost_s(scenario(f"idle+backlog:copies={copies}"), seen)
 
     assert backlog_s(100) < min(backlog_s(400), backlog_s(100, 300), backlog_s(100, busy_s=0.1))
     assert BACKLOG_S < backlog_s(3000, busy_s=1) == backlog_s(30_000, busy_s=1) < BACKLOG_S + 5

@@ -15,7 +15,7 @@ from tests.kbroker.drills.samples import DB, profile, working
 from .schedules import READS, SHOP, WRITES, names, scheduled, states
 
 
-def test_the_essential_cells_come_first_and_only_several_jobs_begin_with_the_cluster():
+def test_the_essential_scenarios_come_first_and_only_several_jobs_begin_with_the_cluster():
     expected = [
         *("first.commit+eviction", "commit+sigkill", "commit+reset+sigkill"),
         *("write+delayed+sigkill", "db.2+sigkill", "write+sigterm", "db.2+sigterm"),
@@ -24,8 +24,8 @@ def test_the_essential_cells_come_first_and_only_several_jobs_begin_with_the_clu
         "idle+rolling-restart",
     ]
     schedule = scheduled()
-    assert names(schedule.essential) == names(schedule.cells[: len(expected)]) == expected
-    assert names(scheduled(jobs=2).cells[: len(expected)]) == [expected[-1], *expected[:-1]]
+    assert names(schedule.essential) == names(schedule.scenarios[: len(expected)]) == expected
+    assert names(scheduled(jobs=2).scenarios[: len(expected)]) == [expected[-1], *expected[:-1]]
 
 
 @pytest.mark.parametrize(
@@ -42,7 +42,7 @@ def test_the_essential_cells_come_first_and_only_several_jobs_begin_with_the_clu
         (profile(calls=READS | working(DB, Link("cache"))), "db.1+down cache.1+down"),
     ],
 )
-def test_the_essential_cells_follow_from_the_calls_of_the_calm_run(seen, expected):
+def test_the_essential_scenarios_follow_from_the_calls_of_the_calm_run(seen, expected):
     assert set(expected.split()) <= set(names(scheduled(seen).essential))
 
 
@@ -64,39 +64,42 @@ def test_read_uncommitted_spares_a_service_aborted_input_unless_it_relies_on_tra
     reader = replace(SHOP, reads_committed=True)
     services = {"a": reader, "b": own, "c": replace(SHOP, is_downstream=True)}
     for schedule in map(scheduled, (own, replace(reader, services=services))):
-        assert any(each.aborts_input for each in schedule.cells) == is_planned
+        assert any(each.aborts_input for each in schedule.scenarios) == is_planned
         assert ("idle+aborted-input" in names(schedule.essential)) == is_essential
 
 
-def test_the_speed_and_the_batches_of_a_calm_run_do_not_change_the_essential_cells():
+def test_the_speed_and_the_batches_of_a_calm_run_do_not_change_the_essential_scenarios():
     fast = profile(calls=working(Site.FETCH, Site.WRITE, Site.COMMIT, DB, count=2), record_count=30)
     calls = working(Site.FETCH, Site.WRITE, Site.COMMIT, DB, count=11)
     slow = replace(fast, calls=calls, pace=Pace(start_s=20, work_s=9, commit_s=15))
     assert names(scheduled(fast, 1).essential) == names(scheduled(slow, 2).essential)
 
 
-def test_a_budget_of_0_reports_only_the_essential_cells_and_no_order():
+def test_a_budget_of_0_reports_only_the_essential_scenarios_and_no_order():
     schedule = scheduled(budget_s=0)
-    assert {c for each in schedule.drills for c in each.drill.cells} == set(schedule.essential)
-    assert all(each.drill.cells for each in schedule.drills)
+    assert {c for each in schedule.drills for c in each.drill.scenarios} == set(schedule.essential)
+    assert all(each.drill.scenarios for each in schedule.drills)
     assert schedule.order is None
 
 
 def test_an_order_number_from_the_user_replaces_the_random_one():
     drawn, given = scheduled(drawn=5), scheduled(order=5)
     assert drawn.order == given.order == 5
-    assert drawn.cells == given.cells != scheduled(drawn=6).cells
+    assert drawn.scenarios == given.scenarios != scheduled(drawn=6).scenarios
 
 
-def test_cells_that_are_chosen_by_name_all_run_in_their_order():
+def test_scenarios_that_are_chosen_by_name_all_run_in_their_order():
     schedule = scheduled(only=["fetch+short", "write+down"], budget_s=1)
-    assert (names(schedule.cells), schedule.search_s) == (["fetch+short", "write+down"], math.inf)
+    assert (names(schedule.scenarios), schedule.search_s) == (
+        ["fetch+short", "write+down"],
+        math.inf,
+    )
 
 
 def test_kept_failures_run_with_the_essential_troubles_even_if_no_plan_has_them():
     kept = ["db.9+reset", "db.2+long-down,commit+refused", "end+move"]
     schedule = scheduled(kept=kept, budget_s=0)
-    reported = {str(cell) for each in schedule.drills for cell in each.drill.cells}
+    reported = {str(scenario) for each in schedule.drills for scenario in each.drill.scenarios}
     assert {"db.9+reset", "db.2+long-down", "commit+refused"} <= reported
     assert [names(each) for each in schedule.histories] == [kept[1].split(",")]
     assert [states(schedule)[each] for each in kept] == ["happened", "happened", "not applicable"]
@@ -109,23 +112,23 @@ def test_one_shard_runs_a_kept_history_whole():
 
 
 @pytest.mark.parametrize("entry", ["deployment", "db.1+rest", "db.1+reset,"])
-def test_a_kept_failure_that_is_no_cell_is_refused(entry):
+def test_a_kept_failure_that_is_no_scenario_is_refused(entry):
     with pytest.raises(InvalidArgument):
         scheduled(kept=[entry])
 
 
 @pytest.mark.parametrize("total", [1, 3, 8])
-def test_shards_with_their_own_calm_runs_and_numbers_try_each_cell_once(total):
+def test_shards_with_their_own_calm_runs_and_numbers_try_each_scenario_once(total):
     shards = [
         scheduled(replace(SHOP, pace=Pace(start_s=n, work_s=1 / n)), n, shard=Shard(n, total))
         for n in range(1, total + 1)
     ]
     whole = scheduled()
-    counts = Counter(c for each in shards for c in each.cells)
-    assert {c for c in counts if not c.is_drawn} == {c for c in whole.cells if not c.is_drawn}
+    counts = Counter(c for each in shards for c in each.scenarios)
+    assert {c for c in counts if not c.is_drawn} == {c for c in whole.scenarios if not c.is_drawn}
     assert set(counts.values()) == {1}
     assert Counter(c for each in shards for c in each.essential) == Counter(list(whole.essential))
-    assert min(len(each.cells) for each in shards) > len(whole.cells) / total / 2
+    assert min(len(each.scenarios) for each in shards) > len(whole.scenarios) / total / 2
     restarts = Counter(states(each)["a rolling restart"] for each in shards)
     assert restarts == Counter({"happened": 1, "other shard": total - 1})
 

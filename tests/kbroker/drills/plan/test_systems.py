@@ -1,4 +1,4 @@
-"""The cells of a system's services and of their groups."""
+"""The scenarios of a system's services and of their groups."""
 
 from collections import Counter
 from dataclasses import replace
@@ -11,11 +11,11 @@ from kbroker.drills.options.values import Shard
 from kbroker.drills.plan.planning import chosen_drills, why_impossible
 from kbroker.drills.plan.round_robin import in_fair_order
 from kbroker.drills.plan.schedule import schedule_of
-from kbroker.drills.troubles.cells import why_illegal
 from kbroker.drills.troubles.moments import Site
+from kbroker.drills.troubles.scenarios import why_illegal
 from kbroker.drills.troubles.trouble import Does, Target
 from kbroker.harness.control.errors import InvalidArgument
-from tests.kbroker.drills.samples import cell, options, working
+from tests.kbroker.drills.samples import options, scenario, working
 
 from .schedules import (
     GROUPS,
@@ -41,7 +41,7 @@ default_run = cache(of_system)
 
 def test_a_name_with_a_service_and_an_aim_is_read_and_explained():
     def check(name, sentence):
-        assert (str(cell(name)), cell(name).sentence) == (name, sentence)
+        assert (str(scenario(name)), scenario(name).sentence) == (name, sentence)
 
     rows = [
         (
@@ -71,7 +71,7 @@ def test_a_wrong_service_or_aim_is_refused_before_the_calm_run():
         ("payments:eviction", [], r"no \[services\]"),
         ("payments:evicton", known, "eviction"),
         ("payments:comit+sigkill", known, "Unknown moment 'comit'"),
-        ("payments:", known, "needs a drill or a cell"),
+        ("payments:", known, "needs a drill or a scenario"),
         ("payments:idle+backlog", known, "hits all services"),
         ("payments:rolling-restart", known, "hits all services"),
         ("commit@a/b+sigkill", [], "only letters"),
@@ -84,38 +84,43 @@ def test_a_wrong_service_or_aim_is_refused_before_the_calm_run():
 
 
 def test_splitting_a_pair_keeps_its_service_and_aim_except_for_a_trouble_that_hits_all():
-    assert names(cell("a:commit@g+reset+sigkill").parts) == [
+    assert names(scenario("a:commit@g+reset+sigkill").parts) == [
         *("a:commit@g+reset", "a:commit@g+sigkill")
     ]
-    assert names(cell("a:idle+sigterm+tombstone").parts) == ["idle+tombstone", "a:idle+sigterm"]
-    assert names(cell("a:commit@g+sigkill+backlog").parts) == ["a:commit@g+sigkill", "idle+backlog"]
+    assert names(scenario("a:idle+sigterm+tombstone").parts) == ["idle+tombstone", "a:idle+sigterm"]
+    assert names(scenario("a:commit@g+sigkill+backlog").parts) == [
+        "a:commit@g+sigkill",
+        "idle+backlog",
+    ]
 
 
-def test_a_cell_matches_a_name_without_a_service_or_aim_but_not_one_with_another():
-    whole = cell("a:commit@g+reset+sigkill")
+def test_a_scenario_matches_a_name_without_a_service_or_aim_but_not_one_with_another():
+    whole = scenario("a:commit@g+reset+sigkill")
     assert all(
-        whole.includes(cell(e)) for e in ("commit+reset", "a:commit+reset", "commit@g+reset")
+        whole.includes(scenario(e)) for e in ("commit+reset", "a:commit+reset", "commit@g+reset")
     )
-    assert not any(whole.includes(cell(e)) for e in ("b:commit+reset", "a:commit@h+reset"))
-    assert not cell("commit+reset").includes(cell("a:commit+reset"))
+    assert not any(whole.includes(scenario(e)) for e in ("b:commit+reset", "a:commit@h+reset"))
+    assert not scenario("commit+reset").includes(scenario("a:commit+reset"))
 
 
 def test_each_service_and_group_meets_the_essential_troubles_that_can_happen_to_it():
     schedule = default_run()
-    fixed = {each.name: names(each.cells) for each in schedule.fixed}
+    fixed = {each.name: names(each.scenarios) for each in schedule.fixed}
     assert fixed["an eviction of payments"] == [f"payments:commit@{e}+eviction" for e in GROUPS]
     assert fixed["a deployment of payments"] == ["payments:write+sigterm", "payments:db.2+sigterm"]
     assert fixed["a deployment of stock"] == ["stock:write+sigterm"]
     assert fixed["a rebalance of stock"] == fixed["an outage of each link of orders"] == []
     assert fixed["a rolling restart"] == ["idle+rolling-restart"]
-    needs_broker = [each.needs_new_broker for each in schedule.cells[: len(schedule.essential)]]
+    needs_broker = [each.needs_new_broker for each in schedule.scenarios[: len(schedule.essential)]]
     assert needs_broker == sorted(needs_broker, reverse=True)
 
 
 def test_a_single_service_meets_a_trouble_once_for_each_group():
     schedule = scheduled(replace(TWO_GROUPS, record_count=90))
     assert {f"due-commit@{e}+sigkill" for e in GROUPS} <= set(names(schedule.essential))
-    assert {e.moment.aim for e in schedule.cells if e.moment.callee is Site.COMMIT} == set(GROUPS)
+    assert {e.moment.aim for e in schedule.scenarios if e.moment.callee is Site.COMMIT} == set(
+        GROUPS
+    )
 
 
 def test_a_group_beside_a_transactional_one_also_meets_the_crashes_at_its_commits():
@@ -125,9 +130,9 @@ def test_a_group_beside_a_transactional_one_also_meets_the_crashes_at_its_commit
 
 
 def test_the_search_names_a_service_unless_the_trouble_hits_all():
-    cells = default_run().cells
-    assert len(set(cells)) == len(cells)
-    assert all(bool(e.service) != e.hits_all and not why_illegal(e) for e in cells)
+    scenarios = default_run().scenarios
+    assert len(set(scenarios)) == len(scenarios)
+    assert all(bool(e.service) != e.hits_all and not why_illegal(e) for e in scenarios)
     assert {
         *(
             "idle+tombstone",
@@ -137,18 +142,18 @@ def test_the_search_names_a_service_unless_the_trouble_hits_all():
         ),
         *("payments:commit@billing+node-crash", "payments:idle+idle-close", "stock:busy+flaky"),
         *("payments:busy+eviction", "payments:idle+deleted-group", "stock:idle+recreated-output"),
-    } <= set(names(cells))
-    assert {e.service for e in cells if e.unusual_input} == {"", "orders"}
-    assert {e.service for e in cells if e.of(Target.LOAD)} == {"", *SYSTEM.services}
-    assert {e.service for e in cells if e.does(Does.START_SECOND)} == {"orders", "payments"}
+    } <= set(names(scenarios))
+    assert {e.service for e in scenarios if e.unusual_input} == {"", "orders"}
+    assert {e.service for e in scenarios if e.of(Target.LOAD)} == {"", *SYSTEM.services}
+    assert {e.service for e in scenarios if e.does(Does.START_SECOND)} == {"orders", "payments"}
     assert all(
-        e.moment.aim for e in cells if (e.service, e.moment.callee) == ("payments", "commit")
+        e.moment.aim for e in scenarios if (e.service, e.moment.callee) == ("payments", "commit")
     )
 
 
 def test_no_node_crashes_if_any_service_writes_without_all_acks():
     careless = {"stock": replace(STOCK, acks=frozenset({1}))}
-    crash = cell("orders:write+node-crash")
+    crash = scenario("orders:write+node-crash")
     assert why_impossible(crash, SYSTEM, True) is None
     assert "acks=all" in why_impossible(
         crash, replace(SYSTEM, services=SYSTEM.services | careless), True
@@ -157,7 +162,7 @@ def test_no_node_crashes_if_any_service_writes_without_all_acks():
 
 def test_the_search_begins_with_many_kinds_and_gives_each_service_and_group_its_turns():
     schedule = default_run()
-    searched = schedule.cells[len(schedule.essential) :]
+    searched = schedule.scenarios[len(schedule.essential) :]
     first = searched[:60]
     turns = Counter(each.service for each in first)
     assert min(turns[each] for each in SYSTEM.services) >= 8
@@ -166,14 +171,14 @@ def test_the_search_begins_with_many_kinds_and_gives_each_service_and_group_its_
     assert len({each.plain.troubles for each in first}) >= 25
 
 
-def test_the_shards_share_the_essential_cells_of_all_services():
+def test_the_shards_share_the_essential_scenarios_of_all_services():
     shards = [of_system(budget_s=0, shard=Shard(each, 2)).essential for each in (1, 2)]
     assert sorted(names([*shards[0], *shards[1]])) == sorted(names(default_run().essential))
 
 
 def test_only_and_skip_without_a_service_or_an_aim_apply_to_all_of_them():
     def check(only, skip, expected):
-        assert set(names(of_system(only=only, skip=skip).cells)) == expected
+        assert set(names(of_system(only=only, skip=skip).scenarios)) == expected
 
     orders, audit, billing = (
         f"{each}+eviction"
@@ -196,7 +201,7 @@ def test_only_and_skip_without_a_service_or_an_aim_apply_to_all_of_them():
 
 
 def test_a_skipped_service_meets_only_the_troubles_that_hit_all():
-    assert {each.service for each in of_system(budget_s=0, skip=["payments:"]).cells} == {
+    assert {each.service for each in of_system(budget_s=0, skip=["payments:"]).scenarios} == {
         "",
         "orders",
         "stock",
@@ -211,19 +216,19 @@ def test_a_history_stays_with_one_service_and_one_group():
     kept = of_system(budget_s=0, kept=["commit+eviction,commit+sigkill"])
     assert [names(each) for each in kept.histories] == expected
     sequence = of_system(only=["commit+eviction", "commit+sigkill"])
-    assert names(sequence.cells) == [name for each in expected for name in each]
+    assert names(sequence.scenarios) == [name for each in expected for name in each]
 
 
 def test_an_aim_that_the_calm_run_has_not_seen_is_not_reached():
     (drill,) = scheduled(TWO_GROUPS, only=["commit@biling+eviction"]).drills
     assert drill.reason.endswith("of the group biling, but only of audit-* and billing")
-    assert why_impossible(cell("commit@orders+eviction"), ORDERS, True) is None
+    assert why_impossible(scenario("commit@orders+eviction"), ORDERS, True) is None
 
 
 def test_a_service_with_several_groups_gets_no_more_turns_than_the_others():
     places = ("orders:commit", "stock:commit", *(f"payments:commit@{each}" for each in "abcd"))
     kinds = ("sigkill", "sigterm", "eviction", "reset")
-    cells = [cell(f"{each}+{kind}") for kind in kinds for each in places]
+    scenarios = [scenario(f"{each}+{kind}") for kind in kinds for each in places]
     for number in range(5):
-        first = in_fair_order(cells, SYSTEM, number)[:3]
+        first = in_fair_order(scenarios, SYSTEM, number)[:3]
         assert {each.service for each in first} == {*SYSTEM.services}

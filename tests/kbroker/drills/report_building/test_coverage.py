@@ -1,4 +1,4 @@
-"""What a run says that it has covered: essential troubles, cells, groups and producers."""
+"""What a run says that it has covered: essential troubles, scenarios, groups and producers."""
 
 from dataclasses import replace
 
@@ -17,7 +17,7 @@ from tests.kbroker.drills.plan.schedules import (
     states,
 )
 from tests.kbroker.drills.reports import outcomes
-from tests.kbroker.drills.samples import cell, observed
+from tests.kbroker.drills.samples import observed, scenario
 
 
 @pytest.mark.parametrize(
@@ -30,15 +30,15 @@ from tests.kbroker.drills.samples import cell, observed
         ("write+second-instance", ["a rebalance", "a takeover during a freeze"]),
     ],
 )
-def test_an_essential_trouble_is_skipped_if_any_cell_that_it_needs_is(skip, names):
+def test_an_essential_trouble_is_skipped_if_any_scenario_that_it_needs_is(skip, names):
     found = states(scheduled(skip=[skip]))
     assert [each for each in found if found[each] == "skipped"] == names
 
 
 def test_essential_troubles_that_happened_or_were_impossible_or_missed_have_different_states():
     verdicts = {
-        cell("write+down"): Verdict(observed()),
-        cell("db.2+down"): Verdict(observed(unreached="no call came")),
+        scenario("write+down"): Verdict(observed()),
+        scenario("db.2+down"): Verdict(observed(unreached="no call came")),
     }
     results = {e.name: e for e in essential_results(scheduled(), verdicts, "it was interrupted")}
     shown = ("an outage of Kafka", "a fenced producer", "an outage of each link", "an eviction")
@@ -51,14 +51,14 @@ def test_essential_troubles_that_happened_or_were_impossible_or_missed_have_diff
 
 
 def test_a_takeover_that_the_service_prevents_does_not_fail_the_run():
-    verdicts = {cell("db.2+freeze"): Verdict(observed(unreached="the second instance ended"))}
+    verdicts = {scenario("db.2+freeze"): Verdict(observed(unreached="the second instance ended"))}
     assert states(scheduled(), verdicts)["a takeover during a freeze"] == "not applicable"
 
 
 def test_a_kept_takeover_is_due_even_if_the_rebalance_is_skipped():
     schedule = scheduled(kept=["db.2+freeze"], skip=["write+second-instance"])
-    verdicts = {cell("db.2+freeze"): Verdict(observed(unreached="the second instance ended"))}
-    assert cell("db.2+freeze") in schedule.essential
+    verdicts = {scenario("db.2+freeze"): Verdict(observed(unreached="the second instance ended"))}
+    assert scenario("db.2+freeze") in schedule.essential
     assert states(schedule, verdicts)["db.2+freeze"] == "not reached"
 
 
@@ -71,37 +71,37 @@ def test_a_kept_history_that_was_not_run_to_its_end_on_one_start_is_not_reached(
     assert (kept.state, kept.reason) == ("untried", "it ended")
 
 
-def test_an_essential_trouble_has_not_happened_while_any_of_its_cells_is_missing():
-    verdicts = {cell("write+sigterm"): Verdict(observed())}
+def test_an_essential_trouble_has_not_happened_while_any_of_its_scenarios_is_missing():
+    verdicts = {scenario("write+sigterm"): Verdict(observed())}
     assert states(scheduled(), verdicts)["a deployment"] == "untried"
-    verdicts[cell("db.2+sigterm")] = Verdict(observed(unreached="no call came"))
+    verdicts[scenario("db.2+sigterm")] = Verdict(observed(unreached="no call came"))
     assert states(scheduled(), verdicts)["a deployment"] == "not reached"
     (name,) = {each.to_skip for each in essential_results(scheduled(), verdicts, "")} - {""}
     assert states(scheduled(skip=[name]), verdicts)["a deployment"] == "skipped"
-    results = essential_results(scheduled(), verdicts, "", reached=[cell("db.2+sigterm")])
+    results = essential_results(scheduled(), verdicts, "", reached=[scenario("db.2+sigterm")])
     assert {each.name: each.state for each in results}["a deployment"] == "happened"
 
 
 def test_the_summary_says_how_much_of_each_part_of_the_search_was_tried():
     names = ("db.1+reset", "db.2+reset", "idle+unreadable", "idle+gzip", "idle+sigkill+lz4")
-    cells = [cell(each) for each in names]
+    scenarios = [scenario(each) for each in names]
     report = DrillReport(
         command=["x"],
         is_service=True,
         drills=[outcomes.drill("calm"), outcomes.drill("db.1+reset")],
         untried=list(names[1:]),
-        parts=part_results(cells, cells[:1]),
+        parts=part_results(scenarios, scenarios[:1]),
         order=7,
     )
     assert (
-        "It tried 1 of the 2 troubles that reach the service's code (1 of 3 cells), and 0 of the "
-        "2 troubles that its client absorbs (0 of 2 cells)."
+        "It tried 1 of the 2 troubles that reach the service's code (1 of 3 scenarios), and 0 of "
+        "the 2 troubles that its client absorbs (0 of 2 scenarios)."
     ) in conclusion(report)
 
 
-def test_the_groups_and_producers_that_no_cell_has_hit_are_named():
+def test_the_groups_and_producers_that_no_scenario_has_hit_are_named():
     def check(seen, happened, expected):
-        assert never_hit(seen, [cell(each) for each in happened.split()]) == expected
+        assert never_hit(seen, [scenario(each) for each in happened.split()]) == expected
 
     producing = replace(SYSTEM, services={"orders": replace(ORDERS, producers=("tx",))})
     of_payments = [f"the group {each} of payments" for each in GROUPS]

@@ -1,4 +1,4 @@
-"""From the verdicts on cells to the results of drills, and to the reports on them."""
+"""From the verdicts on scenarios to the results of drills, and to the reports on them."""
 
 import json
 from dataclasses import replace
@@ -17,7 +17,6 @@ from kbroker.drills.round_verdicts import Verdict
 from kbroker.drills.troubles.definitions.changes import WAS_MET
 from tests.kbroker.drills.reports import outcomes
 from tests.kbroker.drills.samples import (
-    cell,
     checked,
     expected_results_of,
     lines,
@@ -26,6 +25,7 @@ from tests.kbroker.drills.samples import (
     profile,
     records,
     reference_with,
+    scenario,
 )
 
 CALM = records("1", "2", "3")
@@ -35,13 +35,13 @@ CONFIRMED = Verdict(observed("db.1+reset"), [LOST], failures=3, repeats=3)
 
 
 def result_of(name, verdicts, known=(), right=CALM, reason=None, **asked):
-    """Return a drill's result. The `verdicts` are those of its first cells."""
-    drill = NAMED.get(name) or drill_of(cell(name))
+    """Return a drill's result. The `verdicts` are those of its first scenarios."""
+    drill = NAMED.get(name) or drill_of(scenario(name))
     reference = reference_with(
         expected_results_of(right), profile(seed_records=3, separates_copies=False)
     )
-    by_cell = dict(zip(drill.cells, verdicts, strict=False))
-    return drill_result(options(**asked), reference, Planned(drill, reason), by_cell, known)
+    by_scenario = dict(zip(drill.scenarios, verdicts, strict=False))
+    return drill_result(options(**asked), reference, Planned(drill, reason), by_scenario, known)
 
 
 def report_of(*results, untried=()):
@@ -53,7 +53,7 @@ def report_of(*results, untried=()):
     ("verdicts", "shown"),
     [
         ([Verdict(observed())] * 3, "ok"),
-        ([Verdict(observed())], "ok the budget left time for 1 of its 3 cells"),
+        ([Verdict(observed())], "ok the budget left time for 1 of its 3 scenarios"),
         ([Verdict(observed(), [LOST])], "FAILED lost: 1 result is missing"),
         ([Verdict(observed(), [WARNED])], "WARNING stuck: It blocks a partition"),
         ([Verdict(observed(unreached="no moment"))], "not reached: no moment"),
@@ -92,7 +92,7 @@ def test_a_warning_fails_a_drill_only_on_request(fail_on, has_failed):
 
 def test_a_warning_of_the_calm_run_marks_no_drill():
     verdict = Verdict(observed(), [checked("risky-setting", "warning")])
-    verdicts = [verdict] * len(NAMED["zombie"].cells)
+    verdicts = [verdict] * len(NAMED["zombie"].scenarios)
     result = result_of("zombie", verdicts, known=verdict.findings, fail_on="warning")
     assert (result.result, result.has_warning) == ("ok", False)
     assert line(result, calm_result(options(), None, verdict)).split() == [
@@ -101,7 +101,7 @@ def test_a_warning_of_the_calm_run_marks_no_drill():
     ]
 
 
-def test_a_failure_shows_how_often_it_recurred_and_the_command_for_its_smallest_cell():
+def test_a_failure_shows_how_often_it_recurred_and_the_command_for_its_smallest_scenario():
     report = report_of(result_of("db.1+reset+sigkill", [CONFIRMED]))
     for text in (details(report), html_text(report), junit_text(report)):
         assert "3 of 3" in text
@@ -109,7 +109,7 @@ def test_a_failure_shows_how_often_it_recurred_and_the_command_for_its_smallest_
 
 
 @pytest.mark.parametrize("step", [1, -1])
-def test_one_cause_is_reported_once_under_the_cell_that_has_confirmed_it(step):
+def test_one_cause_is_reported_once_under_the_scenario_that_has_confirmed_it(step):
     same = result_of("db.2+down", [Verdict(observed("db.2+down"), [LOST], same_as="db.1+reset")])
     text = details(report_of(*[result_of("db.1+reset", [CONFIRMED]), same][::step]))
     assert (text.count(" FAILED. "), text.split("\n")[1].split()[0]) == (1, "db.1+reset")
@@ -117,7 +117,7 @@ def test_one_cause_is_reported_once_under_the_cell_that_has_confirmed_it(step):
     assert line(same).endswith("FAILED  as in db.1+reset")
 
 
-def test_the_cell_to_which_a_pair_was_reduced_shows_its_harm_and_not_a_reference_to_itself():
+def test_the_scenario_to_which_a_pair_was_reduced_shows_its_harm_and_not_a_reference_to_itself():
     again = Verdict(observed("db.1+reset"), [LOST], same_as="db.1+reset")
     single = result_of("db.1+reset", [again])
     assert line(single) == line(result_of("db.1+reset", [CONFIRMED]))
@@ -129,26 +129,30 @@ def test_the_cell_to_which_a_pair_was_reduced_shows_its_harm_and_not_a_reference
 def test_the_report_says_what_the_budget_has_left_untried():
     untried = ["write+second-instance", "commit+second-instance"]
     report = report_of(result_of("second-instance", [Verdict(observed())]), untried=untried)
-    assert "2 other failure scenarios. To try more of them" in details(report)
-    assert "The budget had time for 1 of their 3 cells." in html_text(report)
+    assert "2 other scenarios. To try more of them" in details(report)
+    assert "The budget had time for 1 of their 3 scenarios." in html_text(report)
     found = json.loads(json_text(report))
     assert found["untried"] == untried
-    assert [each["result"] for each in found["drills"][1]["cells"]] == ["ok", "untried", "untried"]
+    assert [each["result"] for each in found["drills"][1]["scenarios"]] == [
+        "ok",
+        "untried",
+        "untried",
+    ]
 
 
-def test_the_json_keeps_its_results_and_adds_the_cells_and_the_count():
+def test_the_json_keeps_its_results_and_adds_the_scenarios_and_the_count():
     warned = result_of("tombstone", [Verdict(observed(), [WARNED])])
     report = report_of(result_of("db.1+reset+sigkill", [CONFIRMED]), warned)
     _, failed, warned = json.loads(json_text(report))["drills"]
     assert (warned["result"], warned["has_warning"]) == ("ok", True)
     assert (failed["failures"], failed["repeats"], failed["confirmed_in"]) == (3, 3, "db.1+reset")
     parts = {"moment": "db.1", "fault": "reset", "incident": "sigkill", "is_essential": False}
-    assert failed["cells"] == [
+    assert failed["scenarios"] == [
         {"name": "db.1+reset+sigkill", "service": "", "result": "failed", **parts}
     ]
 
 
-def test_a_mistake_of_several_cells_is_listed_once():
+def test_a_mistake_of_several_scenarios_is_listed_once():
     verdicts = [Verdict(observed(), [replace(LOST, count=each)]) for each in (1, 2, 3)]
     assert result_of("second-instance", verdicts).findings == [LOST]
 
@@ -176,7 +180,7 @@ def test_a_failure_without_its_trouble_says_so():
 
 def test_a_change_that_a_hanging_service_never_met_is_not_reported_as_a_failed_trouble():
     hung = observed("idle+deleted-group", unreached=WAS_MET.missing)
-    del hung.hit.summary.proved[hung.cell.troubles[0], WAS_MET]
+    del hung.hit.summary.proved[hung.scenario.troubles[0], WAS_MET]
     assert result_of("zombie", [Verdict(hung, [WARNED])]).reason == (
         "no request of the service met the change; stuck: It blocks a partition"
     )
@@ -207,10 +211,10 @@ def test_the_calm_run_says_how_many_results_it_saw_and_where():
 
 
 def test_a_failure_says_what_causes_its_troubles_in_production():
-    both = cell("db.1+reset+sigkill")
+    both = scenario("db.1+reset+sigkill")
     causes = zip(both.troubles, ["a proxy restarts", "memory runs out"], strict=True)
     both = replace(both, troubles=tuple(replace(e, in_production=text) for e, text in causes))
-    failed = Verdict(replace(observed(), cell=both), [LOST])
+    failed = Verdict(replace(observed(), scenario=both), [LOST])
     said = "In production, this happens when a proxy restarts, and when memory runs out."
     assert said in details(report_of(result_of("db.1+reset+sigkill", [failed])))
     assert said not in result_of("db.1+reset+sigkill", [replace(failed, findings=[])]).trouble
@@ -224,14 +228,14 @@ def test_a_failure_says_what_causes_its_troubles_in_production():
     ],
 )
 def test_a_history_is_called_necessary_only_if_each_repeat_has_failed(failures, said):
-    history = [cell("db.1+reset"), cell("db.2+reset"), cell("idle+sigterm")]
+    history = [scenario("db.1+reset"), scenario("db.2+reset"), scenario("idle+sigterm")]
     failed = replace(CONFIRMED, failures=failures, history=history)
     assert result_of("db.1+reset", [failed]).trouble.endswith(said)
 
 
 def test_the_story_of_a_history_marks_the_earlier_round_as_the_trouble():
     story = [StoryLine(time=1.0, text="instance 1 got SIGTERM", is_trouble=True)]
-    history = [cell("db.1+reset"), cell("idle+sigterm")]
+    history = [scenario("db.1+reset"), scenario("idle+sigterm")]
     failed = replace(CONFIRMED, findings=[replace(LOST, story=story)], history=history)
     (finding,) = result_of("db.1+reset", [failed]).findings
     assert [(each.text, each.is_trouble) for each in finding.story] == [
@@ -245,7 +249,7 @@ def test_a_drill_with_a_loss_is_not_ok_even_if_the_calm_run_had_it_too():
     verdicts = [Verdict(observed(), [WARNED]), Verdict(observed(), [lost]), Verdict(observed())]
     result = result_of("crash-after-commit", verdicts, known=[lost])
     assert (result.outcome, result.reason) == ("warning", "lost: 1 result is missing")
-    assert [each.result for each in result.cells] == ["warning", "warning", "ok"]
+    assert [each.result for each in result.scenarios] == ["warning", "warning", "ok"]
 
 
 def test_a_drill_tells_its_worst_harm_first():

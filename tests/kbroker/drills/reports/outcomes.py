@@ -5,11 +5,11 @@ from xml.etree import ElementTree
 
 from kbroker.drills.bug_grouping import bugs_in
 from kbroker.drills.report_types import (
-    CellResult,
     DrillFinding,
     DrillReport,
     DrillResult,
     Moment,
+    ScenarioResult,
     StoryLine,
 )
 from kbroker.drills.reports.files import junit_text
@@ -43,15 +43,17 @@ def report(*drills, command=("npm", "test"), is_service=False, untried=()):
     return DrillReport(bugs=bugs_in(drills), drills=list(drills), **fields)
 
 
-def cell(name, result):
+def scenario(name, result):
     service, rest = split_service(name)
     parts = {"service": service, "moment": rest.split("+")[0], "fault": "", "incident": ""}
-    return CellResult(name=name, result=result, **parts)
+    return ScenarioResult(name=name, result=result, **parts)
 
 
-def cells(**names):
-    """Return cells by their results, as in `cells(ok="write+reset", not_reached="a+b c+d")`."""
-    return [cell(one, key.replace("_", " ")) for key in names for one in names[key].split()]
+def scenarios(**names):
+    """Return scenarios by their results, as in `scenarios(ok="write+reset", not_reached="a+b
+    c+d")`.
+    """
+    return [scenario(one, key.replace("_", " ")) for key in names for one in names[key].split()]
 
 
 def moment(time, kind, text="offset 1", failure=None, actor="billing"):
@@ -74,7 +76,7 @@ def report_with(text):
     fields = dict.fromkeys(("reason", "trouble", "repeat", "output"), text)
     fields |= {"troubles": [text], "unchecked": [text], "questions": ["loss"]}
     fields["timeline"] = [moment(0, "trouble", text, None, text), moment(1, "write", text, text)]
-    fields["cells"] = [cell(f"{text}+reset", "failed")]
+    fields["scenarios"] = [scenario(f"{text}+reset", "failed")]
     return report(
         drill(f"a{text}", *findings, warning, **fields),
         drill(f"b{text}", *findings, **fields),

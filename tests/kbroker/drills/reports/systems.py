@@ -4,7 +4,7 @@ from dataclasses import replace
 
 from kbroker.drills.report_types import ServiceResult, StoryLine
 
-from .outcomes import cells, drill, finding, moment, report
+from .outcomes import drill, finding, moment, report, scenarios
 
 
 def service(name, reads="", writes="", calls="", links="", has_results=False, takes_input=False):
@@ -73,8 +73,8 @@ TIMELINE = [
 ]
 
 
-def failed(cell, *findings):
-    return drill(cell, *findings, cells=cells(failed=cell), timeline=TIMELINE)
+def failed(scenario, *findings):
+    return drill(scenario, *findings, scenarios=scenarios(failed=scenario), timeline=TIMELINE)
 
 
 def system(*drills, services=SHOP, **fields):

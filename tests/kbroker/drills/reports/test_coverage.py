@@ -12,11 +12,13 @@ from kbroker.drills.reports.files import json_text, junit_text
 from kbroker.drills.reports.text import details
 from kbroker.drills.wording import conclusion
 
-from .outcomes import cells, drill, finding, page_of, report, styled, unwrapped, words
+from .outcomes import drill, finding, page_of, report, scenarios, styled, unwrapped, words
 
 CRASH = EssentialResult(name="a crash", cells=["commit+sigkill"], state="happened")
 DEPLOYMENT = EssentialResult(name="a deployment", cells=["busy+sigterm"], state="happened")
-PASSED = drill("some", cells=cells(ok="commit+sigkill write+reset", not_reached="db.1+reset"))
+PASSED = drill(
+    "some", scenarios=scenarios(ok="commit+sigkill write+reset", not_reached="db.1+reset")
+)
 
 
 def run(*essential, drills=(PASSED,)):
@@ -32,7 +34,7 @@ def test_every_file_says_what_a_green_result_covers():
     outcome = run(CRASH, DEPLOYMENT, replace(CRASH, state="not applicable"), kept)
     sentence = (
         "This result covers the 2 essential troubles that this service can meet, 1 kept failure "
-        "and 1 other cell."
+        "and 1 other scenario."
     )
     assert words(styled(page_of(outcome), "coverage")[0]) == sentence
     assert json.loads(json_text(outcome))["coverage"] == sentence
@@ -50,13 +52,13 @@ def test_the_headline_is_not_green_while_an_essential_trouble_is_missing(state):
     assert f"a deployment {state} its reason" in words(page_of(outcome))
 
 
-def test_a_chosen_cell_is_covered_although_the_rest_of_its_essential_trouble_is_skipped():
-    crash = replace(CRASH, cells=["commit+sigkill", "due-commit+sigkill"], state="skipped")
-    chosen = drill("commit+sigkill", cells=cells(ok="commit+sigkill"))
+def test_a_chosen_scenario_is_covered_although_the_rest_of_its_essential_trouble_is_skipped():
+    crash = replace(CRASH, scenarios=["commit+sigkill", "due-commit+sigkill"], state="skipped")
+    chosen = drill("commit+sigkill", scenarios=scenarios(ok="commit+sigkill"))
     outcome = run(crash, replace(DEPLOYMENT, state="skipped"), drills=[chosen])
     assert "  - a crash and a deployment. Run without --only and --skip." in details(outcome)
     assert coverage(outcome) == (
-        "This result covers 1 cell, but none of the 2 essential troubles that this service can "
+        "This result covers 1 scenario, but none of the 2 essential troubles that this service can "
         "meet."
     )
 
@@ -69,7 +71,7 @@ def test_the_summary_has_the_interruption_the_shard_and_the_order():
     outcome = replace(run(CRASH), interrupted_by="SIGINT", shard="2/8", order=0, untried=["a+b"])
     assert conclusion(outcome) == (
         "Interrupted by SIGINT. Shard 2/8. 1 drill: 1 ok, 0 failed, 0 not reached. 3 of their 4 "
-        "cells were tried. --order 0 reruns the search."
+        "scenarios were tried. --order 0 reruns the search."
     )
     assert "The scenarios outside shard 2/8. Run the other shards too." in details(outcome)
     assert "--budget" not in details(outcome)

@@ -7,13 +7,13 @@ from kbroker.drills.reports.page import html_text
 
 from .outcomes import (
     AWKWARD,
-    cells,
     drill,
     finding,
     missed,
     page_of,
     report,
     report_with,
+    scenarios,
     styled,
     words,
     work,
@@ -126,7 +126,7 @@ def test_drills_with_one_cause_link_to_its_explanation():
 def test_with_a_grid_only_the_calm_run_the_causes_and_the_warnings_are_listed_in_full_view():
     drills = [
         drill("calm"),
-        drill("a", cells=cells(ok="write+reset")),
+        drill("a", scenarios=scenarios(ok="write+reset")),
         drill("b"),
         drill("c", LOST, same_as="d"),
         drill("d", LOST, confirmed_in="d"),

@@ -14,31 +14,31 @@ from kbroker.drills.reports.text import brief, details, line
 from kbroker.drills.reports.timeline import timeline
 from kbroker.drills.wording import bug_title, is_success
 
-from .outcomes import cases, cells, drill, finding, moment, page_of, report, styled, words
+from .outcomes import cases, drill, finding, moment, page_of, report, scenarios, styled, words
 from .systems import CHARGED_TWICE, failed, system
 
 FORMS = [brief, details, junit_text, json_text, html_text]
-CELL = "orders:commit+sigkill"
-CRASH = EssentialResult(name="a crash", cells=[CELL], state="happened")
+SCENARIO = "orders:commit+sigkill"
+CRASH = EssentialResult(name="a crash", cells=[SCENARIO], state="happened")
 
 
 @pytest.mark.parametrize("form", FORMS)
 def test_a_bugs_heading_names_the_service_that_is_to_blame(form):
-    outcome = system(failed(CELL, CHARGED_TWICE))
+    outcome = system(failed(SCENARIO, CHARGED_TWICE))
     assert "Bug 1 of 1, in payments: records are duplicated" in form(outcome)
 
 
 def test_a_drills_line_its_test_case_and_the_json_name_the_service_that_is_to_blame():
-    result = replace(failed(CELL, CHARGED_TWICE), reason="repeated: 1 result")
-    assert line(result) == f"{CELL} FAILED  payments: repeated: 1 result"
-    assert line(replace(result, same_as="a+b")) == f"{CELL} FAILED  payments: as in a+b"
-    assert cases(system(result))[CELL][0].get("message") == "payments: repeated: 1 result"
+    result = replace(failed(SCENARIO, CHARGED_TWICE), reason="repeated: 1 result")
+    assert line(result) == f"{SCENARIO} FAILED  payments: repeated: 1 result"
+    assert line(replace(result, same_as="a+b")) == f"{SCENARIO} FAILED  payments: as in a+b"
+    assert cases(system(result))[SCENARIO][0].get("message") == "payments: repeated: 1 result"
     assert json.loads(json_text(system(result)))["bugs"][0]["service"] == "payments"
 
 
 @pytest.mark.parametrize("rule", ["repeated", "stored-twice", "command-failed"])
 def test_the_errors_of_two_services_are_two_bugs(rule):
-    outcome = system(failed(CELL, CHARGED_TWICE, finding(rule, service="orders")))
+    outcome = system(failed(SCENARIO, CHARGED_TWICE, finding(rule, service="orders")))
     assert [[e.service for e in each.example.findings] for each in outcome.bugs] == [
         ["payments"],
         ["orders"],
@@ -85,7 +85,7 @@ def test_only_the_terminal_shortens_a_long_list_of_what_was_never_hit():
     ],
 )
 def test_a_run_without_a_failure_says_which_services_it_covers(passed, sentence, missed):
-    tried = drill("a", cells=cells(ok=passed, not_reached="payments:c+d"))
+    tried = drill("a", scenarios=scenarios(ok=passed, not_reached="payments:c+d"))
     outcome = system(tried, essential=[CRASH])
     assert all(sentence in each(outcome) for each in (junit_text, json_text, html_text))
     assert "that this system can meet" in html_text(outcome)
@@ -102,7 +102,7 @@ def test_many_essential_troubles_keep_the_summary_and_the_page_short():
 
 def test_the_grid_has_tables_for_each_service_and_a_row_for_each_aim():
     aimed = "payments:commit@b.1+eviction payments:commit@a+eviction payments:fetch+eviction"
-    drills = failed("orders:write+down", CHARGED_TWICE), drill("a", cells=cells(ok=aimed))
+    drills = failed("orders:write+down", CHARGED_TWICE), drill("a", scenarios=scenarios(ok=aimed))
     outcome = system(*drills, untried=["idle+rolling-restart", "orders:write+down:lasts=8s"])
     parts = styled(page_of(outcome), "grid")[0].findall("details")
     assert [(words(each[0]), "open" in each.attrib) for each in parts] == [
@@ -120,7 +120,7 @@ def test_the_grid_has_tables_for_each_service_and_a_row_for_each_aim():
 
 
 def test_the_timeline_has_lanes_for_each_involved_service_and_one_for_each_other():
-    figure = page_of(system(failed(CELL, CHARGED_TWICE))).find("body/article/figure/svg")
+    figure = page_of(system(failed(SCENARIO, CHARGED_TWICE))).find("body/article/figure/svg")
     lanes = {int(each.get("y")): each.text for each in styled(figure, "lane-name")}
     work = ["fetches", "writes", "commits"]
     assert [*lanes.values()] == [

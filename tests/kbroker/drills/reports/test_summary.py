@@ -17,12 +17,14 @@ from kbroker.drills.suite.outcome import NO_LAST_ACCOUNT, NOTHING_SEEN
 from kbroker.drills.troubles.definitions.awkward import NO_SETUP
 from kbroker.drills.troubles.definitions.inputs import WITH_IDS
 
-from .outcomes import cells, drill, finding, missed, page_of, report, styled, words
+from .outcomes import drill, finding, missed, page_of, report, scenarios, styled, words
 from .summaries import check_summary, states_in
 
 NAMES = ("at-least-once", "exactly-once", "ordered")
 CRASH = EssentialResult(name="a crash", cells=["commit+sigkill"], state="happened")
-PASSED = drill("crash", cells=cells(ok="commit+sigkill write+reset", not_reached="db.1+reset"))
+PASSED = drill(
+    "crash", scenarios=scenarios(ok="commit+sigkill write+reset", not_reached="db.1+reset")
+)
 
 
 def promise(name="at-least-once", held=100, broken=0, not_checked=None, **fields):
@@ -41,7 +43,13 @@ def gaps_in(outcome):
 
 
 def entry(state):
-    fields = {"reason": "later", "harm": "lost", "cells": ["a+b"], "seen_in": [], "passed_in": []}
+    fields = {
+        "reason": "later",
+        "harm": "lost",
+        "scenarios": ["a+b"],
+        "seen_in": [],
+        "passed_in": [],
+    }
     return AcceptedResult(state=state, **fields)
 
 
@@ -60,7 +68,9 @@ def drills(draw, name, is_service):
         result = replace(result, result="not reached", reason=f"no call came for {name}")
     if is_service and name != "calm":
         has_warning = result.result == "ok" and any(e.level == "warning" for e in findings)
-        result = replace(result, cells=cells(**{result.result: name}), has_warning=has_warning)
+        result = replace(
+            result, scenarios=scenarios(**{result.result: name}), has_warning=has_warning
+        )
     return result
 
 
@@ -107,12 +117,12 @@ def test_a_passing_run_says_what_held_and_what_was_not_tested():
     promises = [promise(not_checked={NOT_COMPARED: 8}), promise("ordered")]
     outcome = run(PASSED, promises=promises, untried=[f"a.{at}" for at in range(1009)], order=7)
     assert summary_lines(outcome) == [
-        "PASSED: tried 2 failure scenarios and found no bug.",
+        "PASSED: tried 2 scenarios and found no bug.",
         "They include all the basic ones, such as crashes, deployments and outages.",
         "  at-least-once  held: no record was lost, stuck or given a wrong result",
         "  ordered        held: the results of each key kept their order",
         "Not tested:",
-        "  - 1,009 other failure scenarios. To try more of them, raise --budget SECONDS.",
+        "  - 1,009 other scenarios. To try more of them, raise --budget SECONDS.",
         "  - Duplicates would not fail this run. To change that, add --expect",
         "    exactly-once.",
         "  - at-least-once was not checked for 8 of 108 results, since they were only",
@@ -210,19 +220,19 @@ def test_a_suite_has_a_line_for_its_tests_and_one_for_its_clients(rules, tests, 
 @pytest.mark.parametrize(
     ("drills", "verdict"),
     [
-        ([drill("calm"), drill("a")], "PASSED: tried 1 failure scenario and found no bug."),
+        ([drill("calm"), drill("a")], "PASSED: tried 1 scenario and found no bug."),
         (
             [drill("a", finding("x", "warning")), missed("b"), drill("c", finding("lost"))],
-            "FAILED: tried 2 failure scenarios and found 1 bug and 1 warning.",
+            "FAILED: tried 2 scenarios and found 1 bug and 1 warning.",
         ),
         (
             [drill("calm"), missed("a")],
-            "INCONCLUSIVE: nothing failed, but no failure scenario was tried.",
+            "INCONCLUSIVE: nothing failed, but no scenario was tried.",
         ),
-        ([], "INCONCLUSIVE: nothing failed, but no failure scenario was tried."),
+        ([], "INCONCLUSIVE: nothing failed, but no scenario was tried."),
         (
             [drill("calm", finding("lost"))],
-            "FAILED: found 1 bug before any failure scenario was tried.",
+            "FAILED: found 1 bug before any scenario was tried.",
         ),
     ],
 )
@@ -241,7 +251,9 @@ def test_a_suite_is_told_if_kbroker_has_not_seen_its_requests(result, reason):
 
 def test_a_trouble_that_did_not_happen_is_listed_once_with_what_to_do():
     crash = replace(CRASH, state="not reached", reason="no call came", to_skip="commit+sigkill")
-    drills = [missed(each, cells=cells(not_reached=each)) for each in ("commit+sigkill", "a+b")]
+    drills = [
+        missed(each, scenarios=scenarios(not_reached=each)) for each in ("commit+sigkill", "a+b")
+    ]
     assert gaps_in(run(*drills, essential=[crash])) == [
         "a crash: no call came. To pass without it, add --skip commit+sigkill.",
         '"Trouble of a+b": no transaction was made. Try again with --only a+b.',
@@ -250,7 +262,9 @@ def test_a_trouble_that_did_not_happen_is_listed_once_with_what_to_do():
 
 def test_a_drill_whose_reason_has_advice_does_not_ask_for_a_rerun():
     reason = "no result shows the key of its record: add that to --results"
-    drills = [replace(missed(each, cells=cells(not_reached=each)), reason=reason) for each in "ab"]
+    drills = [
+        replace(missed(each, scenarios=scenarios(not_reached=each)), reason=reason) for each in "ab"
+    ]
     assert gaps_in(run(*drills)) == [f'"Trouble of a" and 1 other scenario: {reason}.']
 
 

@@ -6,11 +6,15 @@ from kbroker.drills.reports.files import json_text
 from kbroker.drills.reports.questions import answers
 from kbroker.drills.reports.text import details, line
 
-from .outcomes import cases, cells, drill, missed, page_of, report, styled, words
+from .outcomes import cases, drill, missed, page_of, report, scenarios, styled, words
 
 ASKING = {"questions": ["loss"]}
 UNTRIED = drill(
-    "zombie", result="not reached", reason="no time", cells=cells(untried="a+freeze"), **ASKING
+    "zombie",
+    result="not reached",
+    reason="no time",
+    scenarios=scenarios(untried="a+freeze"),
+    **ASKING,
 )
 REPORT = report(
     drill("calm"), missed("aborted", **ASKING), UNTRIED, is_service=True, untried=["a+freeze"]

@@ -10,7 +10,7 @@ from kbroker.drills.seed.ids import ID_MARK
 from kbroker.drills.seed.inputs import visible
 from kbroker.harness.control.batches import Batch
 from tests.kbroker.drills.run.live_systems import live_system_of
-from tests.kbroker.drills.samples import cell, given
+from tests.kbroker.drills.samples import given, scenario
 
 TRACE = ("trace", b"1")
 SEED = {"in": [given(value=b"%d" % ID_MARK)._replace(headers=[TRACE])] * 4}
@@ -22,7 +22,7 @@ class Round:
         self.live.feeder.send = self._send
         self.page = self.live.open_page()
         self.inputs, self.pages = self.page.copy.inputs, [self.page]
-        self.load = RoundLoad(self.live, cell(name), self.pages)
+        self.load = RoundLoad(self.live, scenario(name), self.pages)
 
     async def _send(self, page, inputs, *, insists):
         self.written += visible(each.entry for each in inputs)

@@ -12,7 +12,7 @@ from kbroker.drills.seed.inputs import portions_of
 from kbroker.drills.troubles.profile import Pace
 from kbroker.harness.control.chaos.facts import Facts
 from tests.kbroker.drills.run.scripted import Instances, Scripted
-from tests.kbroker.drills.samples import cell, profile
+from tests.kbroker.drills.samples import profile, scenario
 
 RECORDS = 12
 RECORD_S = 0.005
@@ -46,7 +46,9 @@ async def reached(name, pace, commit_after_s):
     live.instances.supervisor = worker
     live.reading.served.update(dict.fromkeys(live.reading.inputs, 99))
     page = live.open_page()
-    context = RoundContext(live, cell(name), RoundFeed(live, page, portions_of(page.copy.inputs)))
+    context = RoundContext(
+        live, scenario(name), RoundFeed(live, page, portions_of(page.copy.inputs))
+    )
 
     async def commit():
         await trio.sleep(commit_after_s)

@@ -1,4 +1,4 @@
-"""A scripted service and scripted brokers, on which the product's rounds can run any cell."""
+"""A scripted service and scripted brokers, on which the product's rounds can run any scenario."""
 
 from collections import defaultdict
 from contextlib import nullcontext
@@ -52,7 +52,7 @@ class Processes(Instances):
 
 
 class World(Scripted):
-    """Makes the calls of a cell's moment, and writes. Each of its instances is a member."""
+    """Makes the calls of a scenario's moment, and writes. Each of its instances is a member."""
 
     def __init__(self, monkeypatch, **seen):
         super().__init__(profile(**{"patterns": ("in.*",)} | seen))

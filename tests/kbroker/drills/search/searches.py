@@ -10,17 +10,17 @@ from kbroker.drills.judge.compare.ledger import Ledger
 from kbroker.drills.plan.schedule import Schedule
 from kbroker.drills.report_types import Accepted
 from kbroker.drills.run.services.description import System
-from kbroker.drills.search import cell_runner
+from kbroker.drills.search import scenario_runner
 from kbroker.drills.search.search import Search
 from kbroker.drills.troubles.moments import Link, Site
 from tests.kbroker.drills.samples import (
     DB,
     Books,
-    cell,
     invoice,
     observed,
     options,
     profile,
+    scenario,
     working,
 )
 
@@ -39,11 +39,11 @@ class LiveSystem:
 
 
 class World:
-    """A service that loses the second of three orders in the cells that `loses` accepts."""
+    """A service that loses the second of three orders in the scenarios that `loses` accepts."""
 
     def __init__(self, monkeypatch):
         for name in ("start_system", "run_round", "conclude"):
-            monkeypatch.setattr(cell_runner, name, getattr(self, name))
+            monkeypatch.setattr(scenario_runner, name, getattr(self, name))
         self.books, self.starts, self.nodes = Books(), [], []
         self.open_count = 0
         self.loses = lambda name: False
@@ -61,9 +61,9 @@ class World:
             yield live
             self.open_count -= 1
 
-    async def run_round(self, live, cell, cut_s=None, **fields):
-        await trio.sleep(self.round_s + cell.is_drawn * cell.wait_s)
-        live.names.append(name := str(cell))
+    async def run_round(self, live, scenario, cut_s=None, **fields):
+        await trio.sleep(self.round_s + scenario.is_drawn * scenario.wait_s)
+        live.names.append(name := str(scenario))
         self.books.ledger = live.ledger
         _, orders = self.books.open()
         if self.loses(name):
@@ -100,19 +100,19 @@ class World:
         )
         told = set()
 
-        def on_verdict(cell):
-            verdict = made.verdicts[cell]
+        def on_verdict(scenario):
+            verdict = made.verdicts[scenario]
             assert not verdict.errors or verdict.failures or verdict.same_as, "it is unconfirmed"
-            told.add(cell)
+            told.add(scenario)
 
         schedule = Schedule(
-            cells=[*map(cell, names)],
+            scenarios=[*map(scenario, names)],
             search_s=budget_s,
-            essential=[*map(cell, essential)],
-            histories=[[*map(cell, each)] for each in histories],
+            essential=[*map(scenario, essential)],
+            histories=[[*map(scenario, each)] for each in histories],
             order=7,
         )
-        made = self.search = Search(system, schedule, [*map(cell, detailed)], on_verdict)
+        made = self.search = Search(system, schedule, [*map(scenario, detailed)], on_verdict)
         with trio.move_on_after(self.interrupted_at_s):
             await made.run()
         assert told == made.verdicts.keys()
@@ -123,5 +123,5 @@ def failed(verdicts):
     return {name: (e.failures, e.same_as) for name, e in verdicts.items() if e.errors}
 
 
-def accepting(*cells):
-    return [Accepted(reason="known", harm="lost", cells=list(cells))]
+def accepting(*scenarios):
+    return [Accepted(reason="known", harm="lost", cells=list(scenarios))]

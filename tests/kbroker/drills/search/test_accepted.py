@@ -18,8 +18,8 @@ from kbroker.drills.report_types import Accepted, DrillReport
 from kbroker.drills.reports.text import brief, details
 from kbroker.drills.round_verdicts import Verdict
 from kbroker.drills.run.services.description import System
-from kbroker.drills.search import cell_runner
-from tests.kbroker.drills.samples import STALLED, cell, checked, observed, options
+from kbroker.drills.search import scenario_runner
+from tests.kbroker.drills.samples import STALLED, checked, observed, options, scenario
 
 from .searches import World
 
@@ -33,7 +33,7 @@ ENDS = [
     {"findings": [checked("commit-past-end", topic="in")]},
     LEFT | {"findings": [checked("write-abandoned", "warning"), checked("commit-past-end")]},
 ]
-CELLS = [
+SCENARIOS = [
     *("db.1+reset", "db.2+reset", "cache.1+reset", "write+reset", "commit+sigkill"),
     *("commit+eviction", "sync-group+server-error", "write+move", "db.1+reset+sigkill"),
     *("db.2+reset+sigterm", "db.2+down:lasts=7s", "db.2+down:lasts=7s+large:bytes=1000"),
@@ -43,15 +43,17 @@ CELLS = [
 @pytest.fixture
 def run(monkeypatch):
     async def run(names, end_of, essential=(), **asked):
-        """Drill a service. `end_of` gets the cells of a start, and returns None if all is well."""
+        """Drill a service. `end_of` gets the scenarios of a start, and returns None if all is
+        well.
+        """
 
-        async def run_round(live, cell, cut_s=None):
-            end = end_of([*live.names, str(cell)])
+        async def run_round(live, scenario, cut_s=None):
+            end = end_of([*live.names, str(scenario)])
             world.loses = lambda _: end is not None
-            return await world.run_round(live, cell, **end or {})
+            return await world.run_round(live, scenario, **end or {})
 
         world = run.world = World(monkeypatch)
-        monkeypatch.setattr(cell_runner, "run_round", run_round)
+        monkeypatch.setattr(scenario_runner, "run_round", run_round)
         await world.run(names, budget_s=10_000, essential=essential, **asked)
         given, verdicts = options(**asked), world.search.verdicts
         calm = calm_result(given, None, Verdict(observed()))
@@ -62,8 +64,10 @@ def run(monkeypatch):
             calm,
             *(drill_result(given, reference, Planned(drill_of(e)), verdicts, []) for e in verdicts),
         ]
-        fixed = [Fixed(each, (cell(each),)) for each in essential]
-        schedule = Schedule(cells=[], search_s=0, essential=[*map(cell, essential)], fixed=fixed)
+        fixed = [Fixed(each, (scenario(each),)) for each in essential]
+        schedule = Schedule(
+            scenarios=[], search_s=0, essential=[*map(scenario, essential)], fixed=fixed
+        )
         found = essential_results(schedule, verdicts, "")
         report = DrillReport(command=["x"], is_service=True, drills=drills, essential=found)
         return with_bugs(report, given, verdicts)
@@ -81,7 +85,7 @@ def pasted(report):
 def random_service(seed):
     """Return a service with a few bugs, which each need a trouble and maybe an earlier one."""
     draw = random.Random(seed)
-    words = sorted({word for each in CELLS for word in each.split("+")[1:]} | set(CELLS))
+    words = sorted({word for each in SCENARIOS for word in each.split("+")[1:]} | set(SCENARIOS))
     bugs = [
         (draw.choice(words), draw.choice(["", "", draw.choice(words)]), draw.choice(ENDS))
         for _ in range(draw.randint(1, 3))
@@ -92,7 +96,7 @@ def random_service(seed):
         found = (end for word, first, end in bugs if word in last and first in ",".join(earlier))
         return next(found, None)
 
-    return draw.sample(CELLS, 6), end_of
+    return draw.sample(SCENARIOS, 6), end_of
 
 
 @pytest.mark.parametrize("fail_on", ["error", "warning"])
@@ -111,7 +115,7 @@ async def test_the_printed_lines_make_the_same_run_pass(autojump_clock, run, see
 
 
 @pytest.mark.parametrize("hang", [LEFT, STALLED])
-async def test_one_entry_accepts_a_hang_in_each_cell_even_before_its_trouble(
+async def test_one_entry_accepts_a_hang_in_each_scenario_even_before_its_trouble(
     autojump_clock, run, hang
 ):
     def end_of(start):
@@ -143,8 +147,8 @@ async def test_an_accepted_hang_stands_for_an_essential_trouble_unless_it_was_in
 
 async def test_the_lines_also_accept_what_only_a_later_repeat_has_shown(autojump_clock, run):
     ends = iter([LEFT, LEFT, EXITS, LEFT])
-    entries = pasted(await run(CELLS[:1], lambda _: next(ends)))
-    assert not (await run(CELLS[:1], lambda _: EXITS, accepted=entries)).has_failed
+    entries = pasted(await run(SCENARIOS[:1], lambda _: next(ends)))
+    assert not (await run(SCENARIOS[:1], lambda _: EXITS, accepted=entries)).has_failed
 
 
 @pytest.mark.parametrize(
@@ -158,25 +162,25 @@ async def test_the_lines_also_accept_what_only_a_later_repeat_has_shown(autojump
         ("1 of 3", None, "not checked", 1),
     ],
 )
-async def test_a_cell_that_passes_is_repeated_until_luck_is_unlikely(
+async def test_a_scenario_that_passes_is_repeated_until_luck_is_unlikely(
     autojump_clock, run, frequency, fails_at, state, starts
 ):
     def race(_):
         return {} if len(run.world.starts) == fails_at else None
 
     entry = Accepted(reason="r", harm="lost", cells=["write+reset"], frequency=frequency)
-    report = await run(entry.cells, race, accepted=[entry])
+    report = await run(entry.scenarios, race, accepted=[entry])
     assert (report.accepted[0].state, len(run.world.starts)) == (state, starts)
     assert not report.has_failed
 
 
 async def test_a_failure_records_how_often_it_came(autojump_clock, run):
     ends = iter([{}, {}, None, {}])
-    (entry,) = pasted(await run(CELLS[:1], lambda _: next(ends)))
+    (entry,) = pasted(await run(SCENARIOS[:1], lambda _: next(ends)))
     assert entry.frequency == "2 of 3"
 
 
-async def test_a_failure_is_gone_only_once_each_aim_of_its_cell_has_passed_often_enough(
+async def test_a_failure_is_gone_only_once_each_aim_of_its_scenario_has_passed_often_enough(
     autojump_clock, run
 ):
     names = ["commit@audit+eviction", "commit@billing+eviction"]

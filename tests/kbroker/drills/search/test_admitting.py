@@ -6,14 +6,14 @@ import pytest
 
 from kbroker.drills.plan.schedule import Schedule
 from kbroker.drills.search.budget import Budget
-from tests.kbroker.drills.samples import PROMPT, cell, profile
+from tests.kbroker.drills.samples import PROMPT, profile, scenario
 
-RESET, BACKLOG = cell("db.1+reset"), cell("idle+backlog:copies=3000")
-WAITS = [cell("write+down:lasts=62s"), cell("idle+trickle:gap=12s")]
+RESET, BACKLOG = scenario("db.1+reset"), scenario("idle+backlog:copies=3000")
+WAITS = [scenario("write+down:lasts=62s"), scenario("idle+trickle:gap=12s")]
 
 
 def budget_of(search_s=300):
-    return Budget(Schedule(cells=[], search_s=search_s), profile(), 1, 1)
+    return Budget(Schedule(scenarios=[], search_s=search_s), profile(), 1, 1)
 
 
 @pytest.mark.parametrize(("tried", "starts"), [(RESET, 0), *((each, 1) for each in WAITS)], ids=str)

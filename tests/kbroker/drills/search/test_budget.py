@@ -6,14 +6,14 @@ import pytest
 
 from kbroker.drills.plan.schedule import Schedule
 from kbroker.drills.search.budget import Budget
-from tests.kbroker.drills.samples import cell, profile
+from tests.kbroker.drills.samples import profile, scenario
 
 RESETS = [f"db.{number}+reset" for number in range(1, 201)]
 
 
 def budget_of(names, jobs, slowdown, search_s=0):
-    cells = [*map(cell, names)]
-    schedule = Schedule(cells=cells, search_s=search_s, essential=cells)
+    scenarios = [*map(scenario, names)]
+    schedule = Schedule(scenarios=scenarios, search_s=search_s, essential=scenarios)
     return Budget(schedule, profile(), jobs, slowdown)
 
 
@@ -49,9 +49,9 @@ def test_the_rest_of_a_run_shrinks_while_a_long_round_goes_on():
     assert at_first - 60 == later > overdue > 0
 
 
-def test_progress_names_no_search_if_all_cells_are_essential():
+def test_progress_names_no_search_if_all_scenarios_are_essential():
     budget = budget_of(RESETS[:1], 1, slowdown=1, search_s=60)
-    assert budget.progress([cell(RESETS[0])], lambda _: 0) == "Tried all essential cells."
+    assert budget.progress([scenario(RESETS[0])], lambda _: 0) == "Tried all essential scenarios."
 
 
 def test_more_jobs_do_not_shorten_the_longest_wait():
@@ -59,5 +59,7 @@ def test_more_jobs_do_not_shorten_the_longest_wait():
 
 
 def test_several_jobs_are_not_told_that_long_waits_come_last():
-    schedule = Schedule(cells=[cell("write+down:lasts=125s")], search_s=300)
-    assert Budget(schedule, profile(), 2, 1).forecast() == "The search has 300 s for 1 other cell."
+    schedule = Schedule(scenarios=[scenario("write+down:lasts=125s")], search_s=300)
+    assert (
+        Budget(schedule, profile(), 2, 1).forecast() == "The search has 300 s for 1 other scenario."
+    )

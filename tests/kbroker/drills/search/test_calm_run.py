@@ -263,7 +263,7 @@ async def test_a_commit_that_only_the_second_round_has_met_is_no_moment_for_a_tr
     page = Page(live.system.template.copy({"in": 1}))
     await calm_run._in_portions(live, CalmRound(observed=round_with(summary=summary), page=page))
     essential = [
-        e for each in fixed_part(live.profile, [], [], has_cluster=True) for e in each.cells
+        e for each in fixed_part(live.profile, [], [], has_cluster=True) for e in each.scenarios
     ]
     assert any(each.moment.callee is Site.COMMIT for each in essential) is is_planned
     assert not live.profile.never_commits

@@ -37,8 +37,10 @@ def test_a_service_that_takes_only_one_address_gets_its_rolling_restart():
 
 
 def test_a_periodic_repeat_is_one_bug_without_a_trouble():
-    cells = [f"idle+{each}" for each in ("gzip", "snappy", "lz4", "zstd", "gaps", "odd-headers")]
-    report = drilled([*COPIER, "periodic"], *cells, "idle+trickle", jobs=1)
+    scenarios = [
+        f"idle+{each}" for each in ("gzip", "snappy", "lz4", "zstd", "gaps", "odd-headers")
+    ]
+    report = drilled([*COPIER, "periodic"], *scenarios, "idle+trickle", jobs=1)
     (bug,) = report.bugs
     assert (bug.harm, bug.drills) == ("repeated", ["calm"])
     assert "duplicates records without any trouble" in bug.example.findings[0].message

@@ -6,7 +6,7 @@ import pytest
 import trio
 
 from kbroker.drills.events.observations import Violation
-from kbroker.drills.search import cell_runner
+from kbroker.drills.search import scenario_runner
 from tests.kbroker.drills.samples import checked
 
 from .searches import RESETS, World, failed
@@ -24,13 +24,13 @@ def hang(world, monkeypatch):
     """Return a function that makes the rounds of FIRST hang in turn: one for each 1."""
 
     def hang(turns):
-        async def run_round(live, cell, cut_s=None):
-            hangs = str(cell) == FIRST and next(left) == "1"
+        async def run_round(live, scenario, cut_s=None):
+            hangs = str(scenario) == FIRST and next(left) == "1"
             await trio.sleep(live.limits.stuck_s * hangs)
-            return await world.run_round(live, cell, findings=[checked("stuck")] * hangs)
+            return await world.run_round(live, scenario, findings=[checked("stuck")] * hangs)
 
         left = iter(turns)
-        monkeypatch.setattr(cell_runner, "run_round", run_round)
+        monkeypatch.setattr(scenario_runner, "run_round", run_round)
 
     return hang
 
@@ -67,11 +67,11 @@ async def test_a_rerun_that_outlasts_the_limit_still_confirms_its_failure(autoju
 async def test_a_stall_that_runs_out_of_time_is_a_warning_that_says_so(
     autojump_clock, world, monkeypatch, round_s, last, repeats
 ):
-    async def run_round(live, cell, cut_s=None):
-        stalls = str(cell) == names[-1] and len(world.starts) == 1
-        return await world.run_round(live, cell, findings=[checked("stuck")] * stalls)
+    async def run_round(live, scenario, cut_s=None):
+        stalls = str(scenario) == names[-1] and len(world.starts) == 1
+        return await world.run_round(live, scenario, findings=[checked("stuck")] * stalls)
 
-    monkeypatch.setattr(cell_runner, "run_round", run_round)
+    monkeypatch.setattr(scenario_runner, "run_round", run_round)
     world.round_s, names = round_s, RESETS[: last + 1]
     (warning,) = (await world.run(names, essential=names))[names[-1]].findings
     assert warning.level == "warning"
@@ -102,13 +102,13 @@ async def test_a_stall_is_replayed_after_as_many_earlier_rounds_as_fit(autojump_
 async def test_a_backlog_that_crawls_in_its_rerun_is_cut_short_only_after_a_stall(
     autojump_clock, world, monkeypatch, rule, is_cut
 ):
-    async def run_round(live, cell, cut_s=math.inf):
+    async def run_round(live, scenario, cut_s=math.inf):
         if not world.starts[1:]:
-            return await world.run_round(live, cell, findings=[checked(rule)])
+            return await world.run_round(live, scenario, findings=[checked(rule)])
         await trio.sleep_until(min(cut_s, trio.current_time() + 1000))
-        return await world.run_round(live, cell)
+        return await world.run_round(live, scenario)
 
-    monkeypatch.setattr(cell_runner, "run_round", run_round)
+    monkeypatch.setattr(scenario_runner, "run_round", run_round)
     (verdict,) = (await world.run([FIRST])).values()
     assert verdict.findings[0].message.endswith("before the time to confirm it ran out)")
     assert (trio.current_time() < 120) == is_cut
@@ -119,12 +119,12 @@ async def test_the_rerun_of_a_late_stall_is_cut_only_after_twice_the_time_of_its
 ):
     given_s = []
 
-    async def run_round(live, cell, cut_s=math.inf):
+    async def run_round(live, scenario, cut_s=math.inf):
         given_s.append(cut_s - trio.current_time())
         await trio.sleep(100)
-        return await world.run_round(live, cell, findings=[checked("stuck")], seconds=100)
+        return await world.run_round(live, scenario, findings=[checked("stuck")], seconds=100)
 
-    monkeypatch.setattr(cell_runner, "run_round", run_round)
+    monkeypatch.setattr(scenario_runner, "run_round", run_round)
     await world.run([FIRST], budget_s=3000)
     assert given_s[1] >= 190
 
@@ -139,14 +139,14 @@ async def test_a_hang_that_is_a_race_gets_six_reruns_alone_after_one_failed_repe
 async def test_an_invariant_that_holds_within_the_patience_teaches_the_search_to_wait(
     autojump_clock, world, monkeypatch
 ):
-    async def run_round(live, cell, cut_s=None):
+    async def run_round(live, scenario, cut_s=None):
         is_in_time = live.limits.late_s >= 40
         await trio.sleep(min(live.limits.late_s, 40))
         live.longest_wait_s = 40 * is_in_time
         violation = None if is_in_time else Violation("exited with status 1", [])
-        return await world.run_round(live, cell, violation=violation)
+        return await world.run_round(live, scenario, violation=violation)
 
-    monkeypatch.setattr(cell_runner, "run_round", run_round)
+    monkeypatch.setattr(scenario_runner, "run_round", run_round)
     verdicts = await world.run(RESETS[:10], budget_s=3000, patience_s=120, invariant="check")
     assert [each.findings for each in verdicts.values()] == [[]] * 10
 

@@ -18,9 +18,9 @@ API = {"env": {"PORT": "{port}"}, "feed": KEYED_POST}
 WITH_ROWS = API | {"setup": ": >rows", "results": "cat rows"}
 
 
-def drilled(name, late_s, *cells, **options):
+def drilled(name, late_s, *scenarios, **options):
     command = [*FED, name, str(late_s)]
-    return drill(command, service=True, seed="seed.jsonl", only=list(cells), **options).drills
+    return drill(command, service=True, seed="seed.jsonl", only=list(scenarios), **options).drills
 
 
 def outcomes(results):

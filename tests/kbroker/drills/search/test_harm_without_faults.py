@@ -10,7 +10,7 @@ from kbroker.drills.round_verdicts import FinalVerdicts, Verdict
 from kbroker.drills.search import harm_without_faults
 from kbroker.drills.search.harm_without_faults import UNTROUBLED_S_MAX, try_without_trouble
 from tests.kbroker.drills.run.worlds import World, nothing
-from tests.kbroker.drills.samples import cell, checked, observed, record
+from tests.kbroker.drills.samples import checked, observed, record, scenario
 
 HARMLESS = ("fetch+short", "idle+backlog")
 REPEAT, LOSS = checked("repeated", "warning"), checked("lost")
@@ -54,7 +54,7 @@ def seen(name, *findings, age_s=20.0, **more):
 def verdicts_of(*found):
     verdicts = FinalVerdicts()
     for each in found:
-        verdicts.add(each.observed.cell, (), each, 1.0)
+        verdicts.add(each.observed.scenario, (), each, 1.0)
     return verdicts
 
 
@@ -72,12 +72,12 @@ async def test_a_timer_that_repeats_records_is_one_failure_and_no_trouble_is_bla
     assert trio.current_time() < 20
     found.clear(verdicts)
     assert [[e.rule for e in each.findings] for each in verdicts.values()] == [[], [], ["lost"]]
-    assert "even without any trouble" in verdicts[cell(HARMLESS[0])].observed.unreached
+    assert "even without any trouble" in verdicts[scenario(HARMLESS[0])].observed.unreached
 
 
 async def test_a_loss_by_a_timer_is_not_blamed_on_earlier_rounds(autojump_clock, world):
     once_after(15, world, lambda: lose(world))
-    history = [*map(cell, HARMLESS)]
+    history = [*map(scenario, HARMLESS)]
     verdicts = verdicts_of(
         seen(HARMLESS[0], LOSS, failures=3, repeats=3, history=history),
         seen(HARMLESS[1], LOSS, same_as=HARMLESS[0]),

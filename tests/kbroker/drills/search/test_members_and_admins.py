@@ -9,12 +9,12 @@ from kbroker.drills.run.context import brokers
 from kbroker.drills.troubles.events import FaultInjected, Performed
 from kbroker.testing import drill
 from tests.kbroker.drills.run.worlds import World, ended_with
-from tests.kbroker.drills.samples import cell
+from tests.kbroker.drills.samples import scenario
 
 MEMBER = [sys.executable, str(Path(__file__).with_name("member.py"))]
 OF_TOPICS = ("no-controller", "slow-controller", "created-meanwhile", "mutation-quota")
 # With the level of the finding for a service that stays up and does nothing.
-CELLS = {
+SCENARIOS = {
     "commit+fenced-instance": "error",
     "start.heartbeat+unreleased-instance": "error",
     "start.join+other-assignor": "warning",
@@ -37,7 +37,7 @@ def operations_with(monkeypatch):
     return found
 
 
-@pytest.mark.parametrize("name", CELLS)
+@pytest.mark.parametrize("name", SCENARIOS)
 async def test_a_service_that_does_nothing_after_the_trouble_is_stuck(
     autojump_clock, monkeypatch, name
 ):
@@ -46,26 +46,29 @@ async def test_a_service_that_does_nothing_after_the_trouble_is_stuck(
         lambda event: isinstance(event, FaultInjected | Performed) and met.append(event)
     )
     world.works = lambda: world.live.instances.running and not met
-    verdict = await world.verdict_on(cell(name))
-    assert [(each.rule, each.level) for each in verdict.findings] == [("stuck", CELLS[name])]
+    verdict = await world.verdict_on(scenario(name))
+    assert [(each.rule, each.level) for each in verdict.findings] == [("stuck", SCENARIOS[name])]
 
 
 async def test_no_session_expires_while_there_is_no_coordinator(autojump_clock, monkeypatch):
     world = World(monkeypatch)
     performed = operations_with(monkeypatch)
-    assert ended_with(await world.verdict_on(cell("commit+no-coordinator:lasts=47s"))) == (None, [])
+    assert ended_with(await world.verdict_on(scenario("commit+no-coordinator:lasts=47s"))) == (
+        None,
+        [],
+    )
     assert performed == [("extend_sessions", {"seconds": 47})]
 
 
-def results_of(flags, *cells, **options):
+def results_of(flags, *scenarios, **options):
     pytest.importorskip("confluent_kafka")
     command = [*MEMBER, *flags.split()]
-    return drill(command, service=True, seed="seed.jsonl", only=cells, **options).drills[1:]
+    return drill(command, service=True, seed="seed.jsonl", only=scenarios, **options).drills[1:]
 
 
 @pytest.mark.full
 @pytest.mark.parametrize(
-    ("flags", "cells"),
+    ("flags", "scenarios"),
     [
         ("", ["commit+fenced-instance", "heartbeat+fenced-instance", "start.join+other-assignor"]),
         ("consumer", ["commit+fenced-instance", "start.heartbeat+unreleased-instance"]),
@@ -73,9 +76,9 @@ def results_of(flags, *cells, **options):
         ("", [f"first.create-topics+{each}" for each in OF_TOPICS]),
     ],
 )
-def test_a_correct_service_meets_the_troubles_on_real_brokers_and_passes(folder, flags, cells):
-    found = {each.name: (each.result, each.has_warning) for each in results_of(flags, *cells)}
-    assert found == dict.fromkeys(cells, ("ok", False))
+def test_a_correct_service_meets_the_troubles_on_real_brokers_and_passes(folder, flags, scenarios):
+    found = {each.name: (each.result, each.has_warning) for each in results_of(flags, *scenarios)}
+    assert found == dict.fromkeys(scenarios, ("ok", False))
 
 
 @pytest.mark.full

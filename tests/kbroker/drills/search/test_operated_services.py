@@ -32,15 +32,17 @@ TROUBLES = dict.fromkeys(
 )
 
 
-def results_of(flags, *cells, **options):
+def results_of(flags, *scenarios, **options):
     command = [*COPIER, *flags.split()]
-    return drill(command, service=True, seed="seed.jsonl", only=cells, **options).drills[1:]
+    return drill(command, service=True, seed="seed.jsonl", only=scenarios, **options).drills[1:]
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("cell", ["retention-while-stopped", "expired-offsets", "more-partitions"])
-def test_a_consumer_that_resets_to_the_end_loses_records_without_a_valid_offset(folder, cell):
-    (result,) = results_of("latest", f"idle+{cell}")
+@pytest.mark.parametrize(
+    "scenario", ["retention-while-stopped", "expired-offsets", "more-partitions"]
+)
+def test_a_consumer_that_resets_to_the_end_loses_records_without_a_valid_offset(folder, scenario):
+    (result,) = results_of("latest", f"idle+{scenario}")
     assert "lost" in [each.rule for each in result.findings if each.level == "error"]
 
 
@@ -68,12 +70,12 @@ def test_a_commit_that_counts_records_repeats_some_after_gaps(folder, bug, error
 @pytest.mark.full
 @pytest.mark.parametrize("trouble", TROUBLES, ids=str)
 def test_a_correct_service_meets_each_trouble_and_passes(folder, trouble):
-    cell, options = (
+    scenario, options = (
         f"{next(iter(trouble.at))}+{trouble}",
         {"secure": trouble in WITH_LOGIN},
     )
     if trouble.name in OF_TRANSACTIONS:
-        (result,) = results_of("transactional", cell, expect="exactly-once")
+        (result,) = results_of("transactional", scenario, expect="exactly-once")
     else:
-        (result,) = results_of(FLAGS.get(trouble.name, ""), cell, **options)
+        (result,) = results_of(FLAGS.get(trouble.name, ""), scenario, **options)
     assert result.result == "ok", (result.reason, result.findings)

@@ -18,16 +18,16 @@ def profiled(members, first, second=None, **seen):
     return after_second_round(live, RoundSummary((), **first), {}, live.target, profile(**seen))
 
 
-def cells_of(seen, essential):
+def scenarios_of(seen, essential):
     (found,) = (e for e in fixed_part(seen, [], [], has_cluster=False) if e.name == essential)
-    return [str(each) for each in found.cells]
+    return [str(each) for each in found.scenarios]
 
 
 async def test_each_of_two_groups_is_evicted_and_an_only_group_needs_no_aim():
     both = profiled(["audit", "billing"], {"committing": {"audit", "billing"}})
-    assert cells_of(both, "an eviction") == ["commit@audit+eviction", "commit@billing+eviction"]
+    assert scenarios_of(both, "an eviction") == ["commit@audit+eviction", "commit@billing+eviction"]
     only = profiled(["billing"], {"committing": {"billing"}})
-    assert cells_of(only, "an eviction") == ["commit+eviction"]
+    assert scenarios_of(only, "an eviction") == ["commit+eviction"]
 
 
 async def test_a_group_that_has_not_committed_in_both_rounds_gets_no_aim():
@@ -39,8 +39,8 @@ async def test_a_group_that_has_not_committed_in_both_rounds_gets_no_aim():
 
 async def test_a_group_that_only_stores_offsets_is_not_evicted():
     seen = profiled(["billing"], {"committing": {"billing", "rates"}})
-    assert cells_of(seen, "an eviction") == ["commit@billing+eviction"]
-    assert "commit@rates+reset+sigkill" in cells_of(seen, "a crash before a commit")
+    assert scenarios_of(seen, "an eviction") == ["commit@billing+eviction"]
+    assert "commit@rates+reset+sigkill" in scenarios_of(seen, "a crash before a commit")
     assert seen.aims[Site.HEARTBEAT] == ("billing",)
 
 

@@ -16,9 +16,11 @@ SERVICE = [sys.executable, str(Path(__file__).with_name("two_topics.py"))]
 
 @pytest.fixture
 def results_of(tmp_path, monkeypatch):
-    def run(way, *cells):
+    def run(way, *scenarios):
         command = [*SERVICE, *way.split()]
-        return drill(command, service=True, seed="seed.jsonl", only=cells, patience=2).drills[1:]
+        return drill(command, service=True, seed="seed.jsonl", only=scenarios, patience=2).drills[
+            1:
+        ]
 
     lines = [
         {"topic": topic, "key": f"k{{{{round}}}}-{n}", "value": f"{topic}-{{{{id}}}}"}
@@ -53,9 +55,9 @@ def test_a_copier_that_always_waits_for_the_quiet_topic_gets_a_warning(results_o
 
 @pytest.mark.full
 @pytest.mark.parametrize("way", ["copier", "join", "gate"])
-def test_a_correct_service_passes_each_cell(results_of, way):
+def test_a_correct_service_passes_each_scenario(results_of, way):
     (result,) = results_of(way, "quiet-topic")
-    assert ([each.result for each in result.cells], levels_in(result)) == (["ok"] * 5, set())
+    assert ([each.result for each in result.scenarios], levels_in(result)) == (["ok"] * 5, set())
 
 
 @pytest.mark.full

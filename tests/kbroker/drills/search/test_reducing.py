@@ -6,26 +6,26 @@ import pytest
 
 from kbroker.drills.search.reducing import smallest
 from kbroker.drills.troubles.definitions import TROUBLES
-from tests.kbroker.drills.samples import cell
+from tests.kbroker.drills.samples import scenario
 
 (LASTS,) = TROUBLES["down"].sizes
 
 
 async def reduced(name, is_failure):
-    """Return the name of the reduced cell, and the names of those that were tried."""
+    """Return the name of the reduced scenario, and the names of those that were tried."""
 
     async def fails(each):
         tried.append(str(each))
         return is_failure(each)
 
     tried = []
-    return str(await smallest(cell(name), fails)), tried
+    return str(await smallest(scenario(name), fails)), tried
 
 
 async def test_each_threshold_is_found_by_halving():
     for least_s in (each for each in LASTS.steps if each > LASTS.default):
         name, tried = await reduced("write+down:lasts=312s", lambda e, s=least_s: e.lasts_s >= s)
-        assert cell(name).lasts_s == least_s
+        assert scenario(name).lasts_s == least_s
         assert len(tried) <= 1 + math.ceil(math.log2(len(LASTS.steps)))
 
 
@@ -41,7 +41,7 @@ async def test_the_trouble_is_blamed_if_both_it_and_the_load_fail_alone():
     assert await reduced("write+down+trickle", lambda _: True) == ("write+down", ["write+down"])
 
 
-async def test_a_cell_with_the_usual_sizes_and_no_load_takes_no_further_round():
+async def test_a_scenario_with_the_usual_sizes_and_no_load_takes_no_further_round():
     assert await reduced("write+down+sigkill", lambda _: True) == ("write+down+sigkill", [])
 
 

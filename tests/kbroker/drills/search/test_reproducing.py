@@ -5,27 +5,27 @@ import pytest
 from kbroker.drills.round_verdicts import Verdict
 from kbroker.drills.search.allowance import Allowance
 from kbroker.drills.search.reproducing import Rerun, recurs, reproduce
-from tests.kbroker.drills.samples import cell, checked, observed
+from tests.kbroker.drills.samples import checked, observed, scenario
 
 PAIR, FAULT, KILL = "db.1+reset+sigkill", "db.1+reset", "db.1+sigkill"
 
 
 async def confirmed(failures, parts=(), slow_s=None, rule="lost"):
-    """Confirm PAIR. `failures` has, for each cell, a 1 for each repeat that fails.
+    """Confirm PAIR. `failures` has, for each scenario, a 1 for each repeat that fails.
 
     A dash is a repeat whose trouble does not happen.
     """
     turns, repeats = {name: iter(each) for name, each in failures.items()}, []
 
-    async def rerun(cell, *, is_thorough):
+    async def rerun(scenario, *, is_thorough):
         repeats.append(is_thorough)
-        turn = next(turns[str(cell)])
-        round_ = observed(str(cell), unreached="no call came" if turn == "-" else None)
+        turn = next(turns[str(scenario)])
+        round_ = observed(str(scenario), unreached="no call came" if turn == "-" else None)
         return Rerun(Verdict(round_, [checked(rule)] * (turn == "1")), slow_s)
 
     suspect = Verdict(observed(PAIR), [checked(rule)])
     endless = Allowance(math.inf, lambda *_: 1)
-    return *await reproduce(suspect, [cell(each) for each in parts], rerun, endless), repeats
+    return *await reproduce(suspect, [scenario(each) for each in parts], rerun, endless), repeats
 
 
 @pytest.mark.parametrize(
@@ -66,7 +66,7 @@ async def test_a_failure_that_never_comes_again_is_a_warning_that_says_so():
 )
 async def test_a_failure_is_reduced_to_the_fewest_troubles_that_reproduce_it(failures, name):
     verdict, *_ = await confirmed(failures, [FAULT, KILL])
-    assert (str(verdict.observed.cell), verdict.failures) == (name, 3)
+    assert (str(verdict.observed.scenario), verdict.failures) == (name, 3)
 
 
 @pytest.mark.parametrize("rule", ["lost", "stuck", "uncommitted"])
@@ -87,8 +87,8 @@ async def test_a_wrong_result_or_a_loss_in_a_rerun_fails_even_a_slow_service(rul
 async def test_a_race_gets_twice_the_chances_to_recur_and_another_harm_does_not_count(
     failures, chances
 ):
-    async def rerun(*cells, is_thorough):
-        asked.append(cells)
+    async def rerun(*scenarios, is_thorough):
+        asked.append(scenarios)
         return Rerun(Verdict(observed(), [checked("stuck")]))
 
     asked = []

@@ -9,10 +9,10 @@ import trio
 from kbroker.drills.judge.grade.facts import Fact
 from kbroker.drills.judge.grade.levels import CHECKER, level_of
 from kbroker.drills.judge.rounds import judge_start
-from kbroker.drills.search import cell_runner
+from kbroker.drills.search import scenario_runner
 from kbroker.drills.search.search import GIVING_WAY_S
 from kbroker.drills.search.suspicions import CONFIRMATIONS_MAX
-from tests.kbroker.drills.samples import cell, checked, invoice
+from tests.kbroker.drills.samples import checked, invoice, scenario
 
 from .searches import RESETS, World, accepting, failed
 
@@ -22,7 +22,7 @@ OLD, NEW = "commit-past-end", "producer-per-record"
 
 
 def error_of(name):
-    """Return an error under a rule that no nearby cell of RESETS has."""
+    """Return an error under a rule that no nearby scenario of RESETS has."""
     return checked(ERROR_RULES[RESETS.index(name) % len(ERROR_RULES)])
 
 
@@ -57,7 +57,7 @@ async def test_a_slow_service_that_is_too_slow_only_beside_other_jobs_does_not_f
     async def conclude(live, rounds):
         return rounds if world.open_count > 1 else await world.conclude(live, rounds)
 
-    monkeypatch.setattr(cell_runner, "conclude", conclude)
+    monkeypatch.setattr(scenario_runner, "conclude", conclude)
     world.loses, world.delay_s = lambda name: name == RESETS[0], 10
     assert failed(await world.run(RESETS, jobs=2)) == {}
 
@@ -65,14 +65,14 @@ async def test_a_slow_service_that_is_too_slow_only_beside_other_jobs_does_not_f
 async def test_a_round_that_turns_out_slow_does_not_keep_all_jobs_waiting_for_a_confirmation(
     autojump_clock, world, monkeypatch
 ):
-    async def run_round(live, cell, cut_s=None):
+    async def run_round(live, scenario, cut_s=None):
         began_s.append(trio.current_time())
-        if str(cell) == RESETS[3]:
+        if str(scenario) == RESETS[3]:
             await trio.sleep(150)
-        return await world.run_round(live, cell)
+        return await world.run_round(live, scenario)
 
     began_s = []
-    monkeypatch.setattr(cell_runner, "run_round", run_round)
+    monkeypatch.setattr(scenario_runner, "run_round", run_round)
     world.loses = lambda name: name == RESETS[4]
     verdicts = await world.run(RESETS, jobs=3)
     assert (set(verdicts), failed(verdicts)) == (set(RESETS), {RESETS[4]: (3, None)})
@@ -89,7 +89,7 @@ async def test_a_start_that_is_cancelled_for_another_job_still_reports_its_loss(
         return rounds
 
     slow = []
-    monkeypatch.setattr(cell_runner, "conclude", conclude)
+    monkeypatch.setattr(scenario_runner, "conclude", conclude)
     world.loses = lambda name: name in (RESETS[1], "cache.1+reset")
     verdicts = await world.run([RESETS[1], "cache.1+reset"], jobs=2, budget_s=5)
     assert verdicts[RESETS[1]].has_loss
@@ -102,17 +102,17 @@ async def test_only_one_of_several_jobs_starts_a_cluster(autojump_clock, world):
     assert [e for e, nodes in zip(world.starts, world.nodes, strict=True) if nodes] == [moves]
 
 
-async def test_an_essential_cell_that_was_missed_beside_other_jobs_is_retried_alone(
+async def test_an_essential_scenario_that_was_missed_beside_other_jobs_is_retried_alone(
     autojump_clock, world, monkeypatch
 ):
-    async def run_round(live, cell, cut_s=None):
-        found = await world.run_round(live, cell)
-        is_missed = str(cell) == RESETS[0] and world.open_count > 1
+    async def run_round(live, scenario, cut_s=None):
+        found = await world.run_round(live, scenario)
+        is_missed = str(scenario) == RESETS[0] and world.open_count > 1
         return (
             replace(found, unreached="too late", end="stuck", is_void=True) if is_missed else found
         )
 
-    monkeypatch.setattr(cell_runner, "run_round", run_round)
+    monkeypatch.setattr(scenario_runner, "run_round", run_round)
     verdicts = await world.run(RESETS, essential=RESETS, jobs=3)
     assert (len(verdicts), verdicts[RESETS[0]].observed.unreached) == (len(RESETS), None)
 
@@ -130,13 +130,15 @@ async def test_the_search_ends_with_its_budget_and_each_job_gets_all_of_it(
     assert (set(verdicts), trio.current_time()) == (set(RESETS[: 5 * jobs]), 5)
 
 
-async def test_a_cell_that_takes_too_long_leaves_the_rest_of_the_budget_to_others(
+async def test_a_scenario_that_takes_too_long_leaves_the_rest_of_the_budget_to_others(
     autojump_clock, world
 ):
     assert list(await world.run(["db.1+down", "db.1+reset"], budget_s=2)) == ["db.1+reset"]
 
 
-async def test_a_cell_gets_a_cluster_or_a_fresh_broker_only_if_it_needs_one(autojump_clock, world):
+async def test_a_scenario_gets_a_cluster_or_a_fresh_broker_only_if_it_needs_one(
+    autojump_clock, world
+):
     together = [["db.1+reset"], ["idle+rolling-restart", "commit+move"], ["db.2+reset"]]
     together += [["first.commit+eviction", "db.3+reset"], ["idle+cold"], ["db.4+reset"]]
     await world.run([name for each in together for name in each])
@@ -167,7 +169,7 @@ async def test_a_failure_of_two_troubles_is_reduced_to_the_one_that_fails_alone(
 ):
     world.loses = lambda name: "sigkill" in name
     (verdict,) = (await world.run(["db.1+reset+sigkill"])).values()
-    assert (str(verdict.observed.cell), verdict.failures) == ("db.1+sigkill", 3)
+    assert (str(verdict.observed.scenario), verdict.failures) == ("db.1+sigkill", 3)
 
 
 async def test_two_troubles_are_tried_last_if_one_of_them_has_failed_alone(autojump_clock, world):
@@ -215,16 +217,16 @@ async def test_a_wrong_result_in_any_round_is_checked_by_another_calm_round(
     async def learn_varying_fields(service):
         calm_rounds.append(len(world.starts))
 
-    async def run_round(live, cell, cut_s=None):
-        observed = await world.run_round(live, cell)
+    async def run_round(live, scenario, cut_s=None):
+        observed = await world.run_round(live, scenario)
         for each in live.late:
             live.ledger.add(invoice(each, minute=2))
         live.ledger.end_round(observed.number)
         return observed
 
     calm_rounds, world.loses = [], lambda name: name == RESETS[1]
-    monkeypatch.setattr(cell_runner, "learn_varying_fields", learn_varying_fields)
-    monkeypatch.setattr(cell_runner, "run_round", run_round)
+    monkeypatch.setattr(scenario_runner, "learn_varying_fields", learn_varying_fields)
+    monkeypatch.setattr(scenario_runner, "run_round", run_round)
     world.books.expected_results.may_differ = has_invariant
     await world.run(RESETS[:2])
     assert calm_rounds == after_starts
@@ -242,19 +244,19 @@ async def test_the_time_of_another_calm_round_does_not_count_as_a_wait_for_resul
         await trio.sleep(1)
 
     times_s, calm_rounds_s = [], []
-    monkeypatch.setattr(cell_runner, "judge_start", judge)
-    monkeypatch.setattr(cell_runner, "learn_varying_fields", learn_varying_fields)
-    monkeypatch.setattr(cell_runner.Rounds, "has_wrong_results", lambda _: True)
+    monkeypatch.setattr(scenario_runner, "judge_start", judge)
+    monkeypatch.setattr(scenario_runner, "learn_varying_fields", learn_varying_fields)
+    monkeypatch.setattr(scenario_runner.Rounds, "has_wrong_results", lambda _: True)
     await world.run(RESETS[:1])
     assert max(times_s) <= calm_rounds_s[0]
 
 
 @pytest.mark.parametrize(("failures", "is_reached"), [(1, True), (9, False)])
-async def test_a_cell_is_tried_once_more_if_its_round_has_shown_nothing(
+async def test_a_scenario_is_tried_once_more_if_its_round_has_shown_nothing(
     autojump_clock, world, monkeypatch, failures, is_reached
 ):
-    async def run_round(live, cell, cut_s=None):
-        observed = await world.run_round(live, cell)
+    async def run_round(live, scenario, cut_s=None):
+        observed = await world.run_round(live, scenario)
         is_void = len(world.starts) <= failures
         return (
             replace(observed, is_void=True, unreached="no start", end="stuck")
@@ -262,7 +264,7 @@ async def test_a_cell_is_tried_once_more_if_its_round_has_shown_nothing(
             else observed
         )
 
-    monkeypatch.setattr(cell_runner, "run_round", run_round)
+    monkeypatch.setattr(scenario_runner, "run_round", run_round)
     (verdict,) = (await world.run(RESETS[:1])).values()
     assert (verdict.observed.unreached is None, len(world.starts)) == (is_reached, 2)
     assert verdict.observed.hit.output == ("" if is_reached else "printed")
@@ -322,7 +324,7 @@ async def test_a_loss_that_does_not_recur_after_the_same_rounds_is_only_a_warnin
 @pytest.mark.parametrize(
     ("alone_again", "blamed", "counts"), [("010", RESETS[1], (1, 6)), ("000", RESETS[0], (2, 3))]
 )
-async def test_a_history_that_does_not_always_fail_is_blamed_only_if_its_last_cell_passes_again(
+async def test_a_history_that_does_not_always_fail_is_blamed_only_if_its_last_scenario_passes_again(
     autojump_clock, world, alone_again, blamed, counts
 ):
     # The search's own round, three alone, one that tries the history, and three with it.
@@ -335,7 +337,7 @@ async def test_a_history_that_does_not_always_fail_is_blamed_only_if_its_last_ce
     assert bool(verdicts[blamed].history) is (blamed == RESETS[0])
 
 
-async def test_a_cells_time_includes_its_last_wait_and_reruns_and_slow_work_is_announced(
+async def test_a_scenarios_time_includes_its_last_wait_and_reruns_and_slow_work_is_announced(
     autojump_clock, world, monkeypatch
 ):
     async def conclude(live, rounds):
@@ -343,7 +345,7 @@ async def test_a_cells_time_includes_its_last_wait_and_reruns_and_slow_work_is_a
         return rounds
 
     told, world.loses = [], lambda name: name == RESETS[1]
-    monkeypatch.setattr(cell_runner, "conclude", conclude)
+    monkeypatch.setattr(scenario_runner, "conclude", conclude)
     verdicts = await world.run(RESETS[:2], on_long_work=told.append)
     assert [each.observed.transcript.seconds for each in verdicts.values()] == [1, 3 * 40]
     assert [each for each in told if each.startswith("Still")][:3] == [
@@ -370,7 +372,7 @@ async def test_two_troubles_are_tried_last_if_one_has_an_accepted_failure(autoju
     assert world.starts[-1][-1] == "db.1+reset+sigkill"
 
 
-async def test_a_service_that_an_accepted_history_has_broken_gets_no_other_cell(
+async def test_a_service_that_an_accepted_history_has_broken_gets_no_other_scenario(
     autojump_clock, world
 ):
     world.loses = lambda _: RESETS[0] in world.starts[-1][:-1]
@@ -379,12 +381,14 @@ async def test_a_service_that_an_accepted_history_has_broken_gets_no_other_cell(
 
 
 @pytest.mark.parametrize("round_s", [1, 100])
-async def test_a_budget_of_0_runs_all_essential_cells_and_no_other(autojump_clock, world, round_s):
+async def test_a_budget_of_0_runs_all_essential_scenarios_and_no_other(
+    autojump_clock, world, round_s
+):
     world.round_s = round_s
     assert list(await world.run(RESETS, budget_s=0, essential=RESETS[:9])) == RESETS[:9]
 
 
-async def test_the_budget_begins_after_the_essential_cells(autojump_clock, world):
+async def test_the_budget_begins_after_the_essential_scenarios(autojump_clock, world):
     await world.run(RESETS, budget_s=5, essential=RESETS[:9])
     assert (world.starts, trio.current_time()) == ([RESETS[:9], RESETS[9:14]], 14)
 
@@ -455,7 +459,7 @@ async def test_jobs_that_meet_the_same_bug_do_not_wait_for_its_confirmation(auto
     world.loses = lambda name: name in RESETS[:3]
     verdicts = await world.run(RESETS[:12], jobs=3)
     assert sorted(count for count, _ in failed(verdicts).values()) == [0, 0, 3]
-    # One round, three repeats and the last one. Meanwhile two jobs have run nine cells.
+    # One round, three repeats and the last one. Meanwhile two jobs have run nine scenarios.
     assert (len(verdicts), trio.current_time()) == (12, pytest.approx(7, abs=1))
 
 
@@ -489,10 +493,10 @@ async def test_the_first_failure_of_the_search_is_confirmed_after_the_budget(aut
 async def test_an_essential_trouble_that_failed_to_happen_is_tried_twice_more(
     autojump_clock, world, monkeypatch
 ):
-    async def run_round(live, cell, cut_s=None):
-        return replace(await world.run_round(live, cell), unreached="no call came")
+    async def run_round(live, scenario, cut_s=None):
+        return replace(await world.run_round(live, scenario), unreached="no call came")
 
-    monkeypatch.setattr(cell_runner, "run_round", run_round)
+    monkeypatch.setattr(scenario_runner, "run_round", run_round)
     await world.run(RESETS[:2], essential=RESETS[:1])
     assert world.starts == [*[RESETS[:1]] * 3, RESETS[1:2]]
 
@@ -500,24 +504,24 @@ async def test_an_essential_trouble_that_failed_to_happen_is_tried_twice_more(
 async def test_an_essential_trouble_that_was_missed_in_a_false_alarm_is_tried_again(
     autojump_clock, world, monkeypatch
 ):
-    async def run_round(live, cell, cut_s=None):
+    async def run_round(live, scenario, cut_s=None):
         reason = "too slow" if len(world.starts) == 1 else None
-        return replace(await world.run_round(live, cell), unreached=reason)
+        return replace(await world.run_round(live, scenario), unreached=reason)
 
-    monkeypatch.setattr(cell_runner, "run_round", run_round)
+    monkeypatch.setattr(scenario_runner, "run_round", run_round)
     world.loses = lambda _: len(world.starts) == 1
     await world.run(RESETS[:1], essential=RESETS[:1])
-    assert world.search.verdicts.reached == {cell(RESETS[0])}
+    assert world.search.verdicts.reached == {scenario(RESETS[0])}
 
 
 async def test_the_last_try_of_an_essential_trouble_waits_as_long_as_the_user_allows(
     autojump_clock, world, monkeypatch
 ):
-    async def run_round(live, cell, cut_s=None):
+    async def run_round(live, scenario, cut_s=None):
         reason = "too slow" if live.limits.stuck_s < 60 else None
-        return replace(await world.run_round(live, cell), unreached=reason)
+        return replace(await world.run_round(live, scenario), unreached=reason)
 
-    monkeypatch.setattr(cell_runner, "run_round", run_round)
+    monkeypatch.setattr(scenario_runner, "run_round", run_round)
     (verdict,) = (await world.run(RESETS[:1], essential=RESETS[:1])).values()
     assert verdict.observed.unreached is None
 
@@ -540,31 +544,31 @@ async def test_a_kept_history_is_run_on_one_start_whatever_the_budget(autojump_c
 async def test_a_kept_history_has_not_happened_unless_one_start_met_all_its_troubles(
     autojump_clock, world, monkeypatch, can_share_start, missed, reason
 ):
-    async def run_round(live, cell, cut_s=None):
-        is_missed = str(cell) == missed and len(world.starts) == 1
-        found = await world.run_round(live, cell)
+    async def run_round(live, scenario, cut_s=None):
+        is_missed = str(scenario) == missed and len(world.starts) == 1
+        found = await world.run_round(live, scenario)
         return replace(found, unreached="no call came") if is_missed else found
 
-    monkeypatch.setattr(cell_runner, "run_round", run_round)
+    monkeypatch.setattr(scenario_runner, "run_round", run_round)
     names = RESETS[:2]
     await world.run(names, can_share_start=can_share_start, essential=names, histories=[names])
-    assert world.search.missed_histories.get(tuple(map(cell, names))) == reason
+    assert world.search.missed_histories.get(tuple(map(scenario, names))) == reason
 
 
-async def test_a_kept_history_stays_whole_although_its_first_cell_was_missed_before(
+async def test_a_kept_history_stays_whole_although_its_first_scenario_was_missed_before(
     autojump_clock, world, monkeypatch
 ):
-    async def run_round(live, cell, cut_s=None):
-        found = await world.run_round(live, cell)
+    async def run_round(live, scenario, cut_s=None):
+        found = await world.run_round(live, scenario)
         return replace(found, unreached="too late") if live.names == RESETS[:1] else found
 
-    monkeypatch.setattr(cell_runner, "run_round", run_round)
+    monkeypatch.setattr(scenario_runner, "run_round", run_round)
     histories = [[RESETS[0], each] for each in RESETS[1:4]]
     await world.run(RESETS[:4], essential=RESETS[:4], histories=histories, jobs=2)
     assert histories[2] in world.starts
 
 
-async def test_a_kept_history_may_have_the_same_cell_twice(autojump_clock, world):
+async def test_a_kept_history_may_have_the_same_scenario_twice(autojump_clock, world):
     history = RESETS[:1] * 2
     world.loses = lambda _: world.starts[-1] == history
     verdicts = await world.run(RESETS[:1], essential=RESETS[:1], histories=[history])
@@ -596,43 +600,43 @@ async def test_a_run_announces_its_estimated_time_and_then_its_progress(autojump
     told, world.round_s = [], 7
     await world.run(RESETS, budget_s=40, essential=RESETS[:6], on_long_work=told.append)
     assert told == [
-        "Trying 6 essential cells, for about 10 s. The search has 40 s for 14 other cells. "
+        "Trying 6 essential scenarios, for about 10 s. The search has 40 s for 14 other scenarios. "
         "--order 7 reruns them in this order.",
-        "Tried 4 of 6 essential cells. The rest takes about 5 s.",
-        "Tried 8 of 20 cells. The search has 22 s left.",
+        "Tried 4 of 6 essential scenarios. The rest takes about 5 s.",
+        "Tried 8 of 20 scenarios. The search has 22 s left.",
     ]
 
 
-async def test_a_pass_in_one_kept_history_does_not_replace_a_finding_of_the_same_cell_in_another(
+async def test_a_pass_in_one_kept_history_does_not_replace_a_finding_of_the_same_scenario_in_another(
     autojump_clock, world
 ):
     histories = [[RESETS[0], RESETS[2]], [RESETS[1], RESETS[2]]]
     world.findings = lambda _: [checked(NEW, "warning")] * (world.starts[-1] == histories[0])
     verdicts = await world.run(RESETS[:3], essential=RESETS[:3], histories=histories)
     assert [each.rule for each in verdicts[RESETS[2]].findings] == [NEW]
-    rounds = world.search.verdicts.on_rounds(cell(RESETS[2]))
+    rounds = world.search.verdicts.on_rounds(scenario(RESETS[2]))
     assert [(str(*e.observed.earlier), len(e.findings)) for e in rounds] == [
         (RESETS[0], 1),
         (RESETS[1], 0),
     ]
 
 
-async def test_two_kept_histories_that_fail_after_the_same_first_cell_each_keep_their_failure(
+async def test_two_kept_histories_that_fail_after_the_same_first_scenario_each_keep_their_failure(
     autojump_clock, world
 ):
     histories = [[RESETS[0], each] for each in RESETS[1:3]]
     world.findings = lambda name: [error_of(name)] * (world.starts[-1] in histories)
     await world.run(RESETS[:3], essential=RESETS[:3], histories=histories)
-    rounds = world.search.verdicts.on_rounds(cell(RESETS[0]))
+    rounds = world.search.verdicts.on_rounds(scenario(RESETS[0]))
     assert [[*map(str, each.history)] for each in rounds if each.errors] == histories
 
 
-async def test_a_kept_history_is_untried_although_other_histories_have_run_its_cells(
+async def test_a_kept_history_is_untried_although_other_histories_have_run_its_scenarios(
     autojump_clock, world
 ):
     histories, world.interrupted_at_s = [RESETS[:2], RESETS[1::-1]], 2.5
     await world.run(RESETS[:2], essential=RESETS[:2], histories=histories)
-    assert world.search.missed_histories == {tuple(map(cell, histories[1])): ""}
+    assert world.search.missed_histories == {tuple(map(scenario, histories[1])): ""}
 
 
 async def test_unchanged_progress_is_not_announced_again_during_a_confirmation(
@@ -640,4 +644,4 @@ async def test_unchanged_progress_is_not_announced_again_during_a_confirmation(
 ):
     told, world.round_s, world.loses = [], 29, lambda _: True
     await world.run(RESETS[:1], budget_s=float("inf"), on_long_work=told.append)
-    assert [each for each in told if each.startswith("Tried")] == ["Tried 1 of 1 cell."]
+    assert [each for each in told if each.startswith("Tried")] == ["Tried 1 of 1 scenario."]

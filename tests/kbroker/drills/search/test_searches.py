@@ -21,7 +21,7 @@ from .store import store
 pytest.importorskip("confluent_kafka")
 
 SHOP = [sys.executable, str(Path(__file__).with_name("shop.py"))]
-# Each bug, the cell in which it loses records, and some words of the cause.
+# Each bug, the scenario in which it loses records, and some words of the cause.
 BUGS = {
     "quick-stop": ("db.2+sigterm", "polled but not finished"),
     "without-group": ("idle+sigterm", "starts at the end"),
@@ -34,7 +34,7 @@ BUGS = {
     "full-queue": ("busy+sigterm", ""),
 }
 # The recordings have the faulty versions of the last three.
-CELLS_OF_FIXES = {name: cell for name, (cell, _) in BUGS.items()} | {
+SCENARIOS_OF_FIXES = {name: scenario for name, (scenario, _) in BUGS.items()} | {
     "lost-coordinator": "commit+move",
     "unchecked-dead-letter": "db.2+down+rejection",
     "two-epochs": "write+split",
@@ -78,10 +78,10 @@ def test_a_failed_insert_is_confirmed_by_three_repeats(searched):
     ("way", "more"), [("fixed", []), ("exits", ["db.2+status-404", "db.2+poison-record"])]
 )
 def test_a_sink_that_writes_a_dead_letter_or_exits_after_a_status_passes(searched, way, more):
-    cells = [*more, "db.2+status-413", "db.2+status-409-after"]
-    report = searched("permanent-errors", way, only=cells)
+    scenarios = [*more, "db.2+status-413", "db.2+status-409-after"]
+    report = searched("permanent-errors", way, only=scenarios)
     outcomes = [(each.result, each.has_warning) for each in report.drills]
-    assert outcomes == [("ok", False)] * (1 + len(cells))
+    assert outcomes == [("ok", False)] * (1 + len(scenarios))
 
 
 @pytest.mark.full
@@ -91,7 +91,7 @@ def test_a_sink_that_drops_a_record_whose_call_always_fails_has_lost_it(searched
 
 
 @pytest.mark.slow
-def test_a_spent_budget_leaves_only_the_cells_untried_that_are_not_essential(searched):
+def test_a_spent_budget_leaves_only_the_scenarios_untried_that_are_not_essential(searched):
     report = searched("failed-insert", "fixed", only=["eviction", "work.30+freeze"], budget=0.1)
     assert [(each.outcome, each.is_essential) for each in report.drills[1:]] == [
         ("ok", True),
@@ -111,7 +111,7 @@ def test_the_essential_troubles_alone_tell_a_bug_from_its_fix(searched, words, h
 
 
 @pytest.mark.slow
-def test_after_ctrl_c_the_report_has_the_cells_that_were_tried(folder):
+def test_after_ctrl_c_the_report_has_the_scenarios_that_were_tried(folder):
     words = [sys.executable, "-m", "kbroker", "drill", "--service", "--seed", "seed.jsonl"]
     words += ["--json=out", "--only=fetch+short,write+blackout,write+down", "--jobs=1", "--nodes=1"]
     words += ["--", *SHOP, "unchecked-delivery", "fixed"]
@@ -165,16 +165,16 @@ def test_ctrl_c_leaves_no_process_and_closes_the_port_of_the_link(folder):
 
 @pytest.mark.full
 @pytest.mark.parametrize("name", BUGS)
-def test_the_cell_for_a_bug_finds_and_names_it(searched, name):
-    cell, cause = BUGS[name]
-    (found, *_) = errors_in(searched(name, only=[cell], patience=10))
+def test_the_scenario_for_a_bug_finds_and_names_it(searched, name):
+    scenario, cause = BUGS[name]
+    (found, *_) = errors_in(searched(name, only=[scenario], patience=10))
     assert (found.rule, cause in found.cause) == ("lost", True), found
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("name", CELLS_OF_FIXES)
-def test_the_cell_for_a_bug_passes_once_that_is_fixed(searched, name):
-    report = searched(name, "fixed", only=[CELLS_OF_FIXES[name]])
+@pytest.mark.parametrize("name", SCENARIOS_OF_FIXES)
+def test_the_scenario_for_a_bug_passes_once_that_is_fixed(searched, name):
+    report = searched(name, "fixed", only=[SCENARIOS_OF_FIXES[name]])
     assert [(each.result, each.has_warning) for each in report.drills] == [("ok", False)] * 2
 
 
@@ -205,14 +205,14 @@ def test_a_failure_is_named_repeated_and_kept_with_its_smallest_sizes(searched):
     assert least.failures == least.repeats > 0
     assert least.name == "db.2+down:lasts=7s"
     assert f"--only {least.name} --" in least.repeat
-    assert tomllib.loads(least.to_keep) == {"keep": [{"cells": [least.name]}]}
+    assert tomllib.loads(least.to_keep) == {"keep": [{"scenarios": [least.name]}]}
 
 
 @pytest.mark.full
 def test_an_outage_is_blamed_for_a_loss_in_the_round_after_it(searched):
-    cells = ["db.2+long-down", "commit+refused"]
-    _, outage, later = searched("broken-by-outage", only=cells, patience=4).drills
-    assert (outage.result, outage.confirmed_in) == ("failed", cells[0])
+    scenarios = ["db.2+long-down", "commit+refused"]
+    _, outage, later = searched("broken-by-outage", only=scenarios, patience=4).drills
+    assert (outage.result, outage.confirmed_in) == ("failed", scenarios[0])
     assert outage.failures == outage.repeats  # how many fit depends on the machine's load
     assert (later.result, later.has_warning) == ("ok", False)
-    assert f"--only {','.join(cells)} --" in outage.repeat
+    assert f"--only {','.join(scenarios)} --" in outage.repeat

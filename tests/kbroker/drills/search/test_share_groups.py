@@ -31,13 +31,13 @@ from kbroker.testing import drill
 from kbroker.wire.errors import ErrorCode
 from tests.kbroker.drills.readers import FIRST, group
 from tests.kbroker.drills.samples import (
-    cell,
     expected_results_of,
     observed,
     options,
     page_with,
     profile,
     records,
+    scenario,
     verdict_on,
 )
 from tests.kbroker.drills.traces import trace
@@ -137,7 +137,7 @@ async def test_records_that_reach_the_delivery_limit_are_only_a_warning():
 @pytest.mark.parametrize(("name", "level"), [("db+down", "error"), ("db+poison-record", "warning")])
 async def test_a_rejected_record_is_lost_unless_the_trouble_is_its_own(name, level):
     async with followed() as seen:
-        seen.troubles = cell(name).troubles
+        seen.troubles = scenario(name).troubles
         await in_thread(seen.member.acknowledge, {0: ACCEPT, 1: REJECT, 2: REJECT})
         assert [each[:2] for each in await seen.findings()] == [("lost", level)]
 
@@ -212,8 +212,10 @@ def test_locks_count_as_abandoned_only_while_each_member_keeps_fetching(committe
         ("idle+rebalance-timeout", False, True),
     ],
 )
-def test_a_cell_is_planned_only_for_the_groups_to_which_it_can_happen(name, of_shares, of_others):
-    found = [why_impossible(cell(name), each, False) is None for each in (SHARED, profile())]
+def test_a_scenario_is_planned_only_for_the_groups_to_which_it_can_happen(
+    name, of_shares, of_others
+):
+    found = [why_impossible(scenario(name), each, False) is None for each in (SHARED, profile())]
     assert found == [of_shares, of_others]
 
 

@@ -3,9 +3,9 @@
 import pytest
 import trio
 
-from kbroker.drills.search import cell_runner
+from kbroker.drills.search import scenario_runner
 from kbroker.drills.search.suspicions import REDUCTION_S
-from tests.kbroker.drills.samples import cell, checked
+from tests.kbroker.drills.samples import checked, scenario
 
 from .searches import RESETS, World, accepting, failed
 
@@ -19,7 +19,7 @@ def world(monkeypatch):
 
 
 def loses_from(lasts_s):
-    return lambda name: "down" in name and cell(name).lasts_s >= lasts_s
+    return lambda name: "down" in name and scenario(name).lasts_s >= lasts_s
 
 
 async def test_a_slow_trickle_waits_in_a_job_of_its_own_too(autojump_clock, world):
@@ -45,13 +45,13 @@ async def test_a_wait_that_cannot_end_in_time_leaves_its_job_to_a_shorter_one(
 
 
 @pytest.mark.parametrize(("budget_s", "is_tried"), [(80, False), (90, True)])
-async def test_one_job_waits_for_minutes_only_after_all_short_cells(
+async def test_one_job_waits_for_minutes_only_after_all_short_scenarios(
     autojump_clock, world, budget_s, is_tried
 ):
     told = []
     verdicts = await world.run([MINUTE, *RESETS], budget_s=budget_s, on_long_work=told.append)
     assert list(verdicts) == [*RESETS, *[MINUTE] * is_tried]
-    assert told[0].endswith("With one job, cells that wait for minutes come last: 1 of them.")
+    assert told[0].endswith("With one job, scenarios that wait for minutes come last: 1 of them.")
 
 
 async def test_a_long_wait_gives_way_to_a_confirmation_and_begins_again(autojump_clock, world):
@@ -88,7 +88,7 @@ async def test_a_failure_is_reported_with_the_smallest_sizes_that_show_it(
 async def test_a_failure_in_a_backlog_is_confirmed_with_the_fewest_copies_that_show_it(
     autojump_clock, world, name
 ):
-    least, world.loses = "idle+backlog:copies=10", lambda each: cell(each).backlog_copies >= 10
+    least, world.loses = "idle+backlog:copies=10", lambda each: scenario(each).backlog_copies >= 10
     assert failed(await world.run([name])) == {least: (3, None), name: (0, least)}
     assert world.starts[1:] == [["idle+backlog:copies=3"], *[[least]] * (1 + 3)]
 
@@ -126,7 +126,7 @@ async def test_recreated_input_meets_a_service_that_has_seen_no_earlier_offsets(
     assert world.starts == [[RESETS[0]], ["idle+recreated-input"]]
 
 
-async def test_a_cell_to_which_a_failure_was_reduced_is_not_tried_again(autojump_clock, world):
+async def test_a_scenario_to_which_a_failure_was_reduced_is_not_tried_again(autojump_clock, world):
     world.loses = loses_from(0)
     verdicts = await world.run(["write+down:lasts=8s", "write+down"])
     assert failed(verdicts)["write+down"] == (3, None)
@@ -142,7 +142,7 @@ async def test_a_long_outage_is_not_reduced_to_one_below_a_default_that_passes(
 
 
 async def test_a_trouble_that_is_not_needed_beside_a_load_is_left_out(autojump_clock, world):
-    world.loses = lambda name: cell(name).backlog_copies >= 400
+    world.loses = lambda name: scenario(name).backlog_copies >= 400
     verdicts = await world.run(["write+reset+backlog:copies=3000:batch=1000"])
     assert failed(verdicts)["idle+backlog:copies=400"] == (3, None)
 
@@ -170,7 +170,7 @@ async def test_the_reduction_of_the_first_failure_has_a_limit_beyond_the_budget(
     assert 4 * 48 < trio.current_time() <= 4 * 48 + REDUCTION_S
 
 
-async def test_a_larger_size_of_a_failed_cell_comes_last_and_is_not_confirmed_again(
+async def test_a_larger_size_of_a_failed_scenario_comes_last_and_is_not_confirmed_again(
     autojump_clock, world
 ):
     world.loses = loses_from(0)
@@ -190,7 +190,7 @@ async def test_a_larger_size_of_a_failed_cell_comes_last_and_is_not_confirmed_ag
         ("db.2+down", "db.1+down:lasts=8s", False),
     ],
 )
-async def test_an_accepted_cell_covers_larger_sizes_and_added_loads_but_not_less(
+async def test_an_accepted_scenario_covers_larger_sizes_and_added_loads_but_not_less(
     autojump_clock, world, entry, name, is_covered
 ):
     world.loses = lambda tried: tried == name
@@ -206,6 +206,6 @@ async def test_only_a_non_essential_backlog_has_a_time_limit_and_a_large_one_for
         return await world.run_round(live, tried)
 
     cuts, names = [], ["idle+backlog:copies=3", "idle+backlog:copies=30000", "idle+backlog"]
-    monkeypatch.setattr(cell_runner, "run_round", run_round)
+    monkeypatch.setattr(scenario_runner, "run_round", run_round)
     await world.run(names, essential=names[:1])
     assert (cuts, world.starts) == ([float("inf"), 60, 299], [[each] for each in names])

@@ -7,7 +7,7 @@ import pytest
 
 from kbroker.drills.round_verdicts import Verdict
 from kbroker.drills.search.suspicions import CONFIRMATIONS_MAX, REDUCTION_S, Ruling, Suspicions
-from tests.kbroker.drills.samples import cell, checked, observed
+from tests.kbroker.drills.samples import checked, observed, scenario
 
 ESSENTIAL, OTHER, DRAWN = "db.1+reset", "db.2+reset", "write+down:lasts=48s"
 
@@ -18,7 +18,7 @@ def failing(name, rule="lost"):
 
 @pytest.fixture
 def suspicions():
-    return Suspicions([cell(ESSENTIAL)], {})
+    return Suspicions([scenario(ESSENTIAL)], {})
 
 
 def test_reruns_for_an_already_confirmed_kind_of_harm_must_fit_into_the_budget(suspicions):
@@ -28,16 +28,16 @@ def test_reruns_for_an_already_confirmed_kind_of_harm_must_fit_into_the_budget(s
 
 
 @pytest.mark.parametrize(("attempts", "left_s"), [(1, 0), (CONFIRMATIONS_MAX, 100)])
-def test_false_alarms_end_the_reruns_of_all_but_essential_cells(suspicions, attempts, left_s):
+def test_false_alarms_end_the_reruns_of_all_but_essential_scenarios(suspicions, attempts, left_s):
     for _ in range(attempts):
-        suspicions.note_attempt(cell(OTHER), Ruling(Verdict(observed(OTHER))), left_s)
+        suspicions.note_attempt(scenario(OTHER), Ruling(Verdict(observed(OTHER))), left_s)
     times = [suspicions.time_to_confirm_s(failing(each), 9, left_s) for each in (OTHER, ESSENTIAL)]
     assert times == [0, math.inf]
 
 
 def test_a_failure_that_outlasts_the_budget_leaves_time_for_another_harm(suspicions):
     ruling = suspicions.rule(failing(OTHER, "stuck"), failing(OTHER, "stuck"))
-    suspicions.note_attempt(cell(OTHER), ruling, -1)
+    suspicions.note_attempt(scenario(OTHER), ruling, -1)
     assert suspicions.time_to_confirm_s(failing(OTHER), 9, -1) == math.inf
 
 
@@ -47,14 +47,16 @@ def test_a_harm_stays_unconfirmed_if_the_reruns_show_only_another_one(suspicions
 
 
 def test_only_the_first_failure_may_exceed_the_budget_to_try_smaller_sizes(suspicions):
-    assert suspicions.time_to_reduce_s(cell(DRAWN), 9, 0) == REDUCTION_S
-    assert suspicions.time_to_reduce_s(cell(OTHER), 9, 100) == 0
+    assert suspicions.time_to_reduce_s(scenario(DRAWN), 9, 0) == REDUCTION_S
+    assert suspicions.time_to_reduce_s(scenario(OTHER), 9, 100) == 0
     suspicions.rule(failing(ESSENTIAL), failing(ESSENTIAL))
-    assert [suspicions.time_to_reduce_s(cell(DRAWN), 9, left) for left in (0, 100)] == [0, 91]
+    assert [suspicions.time_to_reduce_s(scenario(DRAWN), 9, left) for left in (0, 100)] == [0, 91]
 
 
-def test_a_cell_that_passes_its_reruns_no_longer_postpones_cells_that_include_it(suspicions):
-    suspect, pair = failing(OTHER), cell(f"{OTHER}+sigkill")
+def test_a_scenario_that_passes_its_reruns_no_longer_postpones_scenarios_that_include_it(
+    suspicions,
+):
+    suspect, pair = failing(OTHER), scenario(f"{OTHER}+sigkill")
     suspicions.note_round(suspect)
     assert suspicions.is_foreseeable(pair)
     suspicions.rule(suspect, replace(suspect, findings=[]))
@@ -62,7 +64,9 @@ def test_a_cell_that_passes_its_reruns_no_longer_postpones_cells_that_include_it
     assert suspicions.is_new(suspect)
 
 
-def test_a_failure_is_reported_under_the_cell_with_its_smallest_sizes(suspicions):
+def test_a_failure_is_reported_under_the_scenario_with_its_smallest_sizes(suspicions):
     verdict, elsewhere = suspicions.rule(failing(DRAWN), failing("write+down"))
-    assert (verdict.same_as, elsewhere.observed.cell) == ("write+down", cell("write+down"))
-    assert [where for _, where in suspicions.known_errors(failing(DRAWN))] == [cell("write+down")]
+    assert (verdict.same_as, elsewhere.observed.scenario) == ("write+down", scenario("write+down"))
+    assert [where for _, where in suspicions.known_errors(failing(DRAWN))] == [
+        scenario("write+down")
+    ]

@@ -12,11 +12,11 @@ from kbroker.drills.troubles.definitions import TROUBLES
 from kbroker.drills.troubles.essentials import ESSENTIALS
 from kbroker.drills.troubles.moments import ANY_LINK
 from kbroker.drills.troubles.trouble import Concerns, Does, Exemption, Load, Target, Timing, Trouble
-from tests.kbroker.drills.samples import cell, legal_cells
+from tests.kbroker.drills.samples import legal_scenarios, scenario
 
 ROOT = Path(kbroker.__file__).parent
 DEFINITIONS = Path(definitions.__file__).parent
-# The named drills and the essential troubles are lists of cells, by the names that users give.
+# The named drills and the essential troubles are lists of scenarios, by the names that users give.
 # former.py has the frozen words with which earlier releases printed some troubles.
 LISTS = ("catalogue.py", "plans.py", "essentials.py", "former.py")
 OTHER_CODE = [
@@ -82,12 +82,12 @@ def test_a_trouble_that_can_fail_a_service_names_its_cause_in_production():
     assert not [each for each in TROUBLES.values() if each.in_production.endswith(".")]
 
 
-def test_each_trouble_has_a_legal_cell():
-    assert {e for each in legal_cells() for e in each.troubles} == set(TROUBLES.values())
+def test_each_trouble_has_a_legal_scenario():
+    assert {e for each in legal_scenarios() for e in each.troubles} == set(TROUBLES.values())
 
 
 def test_a_default_run_plans_each_trouble_unless_the_reference_says_otherwise():
-    alone = (each for each in legal_cells() if len(each.troubles) == 1)
+    alone = (each for each in legal_scenarios() if len(each.troubles) == 1)
     planned = {e.troubles[0].name for e in alone if e.troubles[0].planned(e.moment)}
     # The first needs --only, the second has a named drill, and the third a moment of its own.
     assert set(TROUBLES) - planned == {"dead-connection", "transactions", "late-start"}
@@ -121,8 +121,8 @@ def test_a_service_may_exit_and_repeat_records_after_any_outage_of_its_calls():
 
 
 def test_an_essential_trouble_can_fail_a_drill():
-    cells = [e for each in ESSENTIALS for choice in each.choices for e in choice]
-    assert [each for each in cells if each.exempts(Exemption.LOSS)] == []
+    scenarios = [e for each in ESSENTIALS for choice in each.choices for e in choice]
+    assert [each for each in scenarios if each.exempts(Exemption.LOSS)] == []
 
 
 def test_a_graceful_stop_and_the_loads_excuse_no_harm():
@@ -133,6 +133,6 @@ def test_a_graceful_stop_and_the_loads_excuse_no_harm():
 
 @pytest.mark.parametrize("name", ["delayed", "down", "standstill", "node-crash"])
 def test_an_outage_beyond_the_timeouts_of_clients_excuses_their_retries(name):
-    short, long = (cell(f"write+{name}:lasts={each}s").troubles[0] for each in (1, 7))
+    short, long = (scenario(f"write+{name}:lasts={each}s").troubles[0] for each in (1, 7))
     assert short.exemptions == TROUBLES[name].exemptions
     assert long.exemptions == Exemption.REPEATS | Exemption.RESTARTS | Exemption.COMMITS_GOING_BACK

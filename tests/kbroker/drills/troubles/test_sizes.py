@@ -4,14 +4,14 @@ from dataclasses import replace
 import pytest
 
 from kbroker.drills.accepting.tables import read_accepted, read_kept
-from kbroker.drills.plan.planning import cell_named, chosen_drills
-from kbroker.drills.troubles.cells import why_illegal
+from kbroker.drills.plan.planning import chosen_drills, scenario_named
 from kbroker.drills.troubles.definitions import TROUBLES
-from kbroker.drills.troubles.names import parse_cell
+from kbroker.drills.troubles.names import parse_scenario
+from kbroker.drills.troubles.scenarios import why_illegal
 from kbroker.drills.troubles.sizes import CLIENT_TIMEOUTS_S, DURATIONS_S, Size, Unit
 from kbroker.drills.troubles.trouble import Does, applied
 from kbroker.harness.control.errors import InvalidArgument
-from tests.kbroker.drills.samples import cell
+from tests.kbroker.drills.samples import scenario
 
 DOWN = TROUBLES["down"]
 
@@ -24,18 +24,18 @@ def test_each_value_of_a_size_has_a_plain_name_and_a_sentence_of_its_own(trouble
         assert len({each.clause for each in troubles}) == len(troubles) > 1
         for each in troubles:
             name = f"idle+{each}"
-            assert cell(name).troubles == (each,)
+            assert scenario(name).troubles == (each,)
             assert shlex.quote(name) == name
             assert "," not in name
             assert each.plain is trouble
 
 
 def test_a_size_changes_the_trouble_and_its_sentence():
-    found = cell("write+down:lasts=48s+sigkill")
+    found = scenario("write+down:lasts=48s+sigkill")
     assert (found.lasts_s, found.size(DOWN.sizes[0])) == (48, 48)
     assert found.sentence.startswith("A write fails, as do all like it for 48 seconds, and ")
-    assert found.plain == cell("write+down+sigkill") != found
-    assert found.parts == [cell("write+down:lasts=48s"), cell("write+sigkill")]
+    assert found.plain == scenario("write+down+sigkill") != found
+    assert found.parts == [scenario("write+down:lasts=48s"), scenario("write+sigkill")]
 
 
 @pytest.mark.parametrize(
@@ -50,11 +50,11 @@ def test_a_size_changes_the_trouble_and_its_sentence():
         ("idle+trickle:gap=20ms", "idle+trickle:gap=0.02s"),
     ],
 )
-def test_a_cell_has_one_spelling(name, spelled):
-    assert (str(cell(name)), cell(name)) == (spelled, cell(spelled))
-    assert read_kept([{"cells": [name]}], []) == [spelled]
-    (accepted,) = read_accepted([{"cells": [name], "harm": "lost", "reason": "known"}], [])
-    assert accepted.cells == [spelled]
+def test_a_scenario_has_one_spelling(name, spelled):
+    assert (str(scenario(name)), scenario(name)) == (spelled, scenario(spelled))
+    assert read_kept([{"scenarios": [name]}], []) == [spelled]
+    (accepted,) = read_accepted([{"scenarios": [name], "harm": "lost", "reason": "known"}], [])
+    assert accepted.scenarios == [spelled]
     assert [each.name for each in chosen_drills([name, spelled], [], [])] == [spelled]
     assert chosen_drills([spelled], [name], []) == []
 
@@ -84,16 +84,18 @@ def test_a_definition_can_derive_other_fields_from_a_size():
 )
 def test_a_misspelled_size_gets_the_right_spelling(sizes):
     name = f"write+down:{sizes}"
-    assert parse_cell(name, []) is None
+    assert parse_scenario(name, []) is None
     with pytest.raises(InvalidArgument, match="Write them as in down:lasts=3s"):
-        cell_named(name, [])
+        scenario_named(name, [])
     with pytest.raises(InvalidArgument, match="Write them as in down:lasts=3s"):
-        read_kept([{"cells": [name]}], [])
+        read_kept([{"scenarios": [name]}], [])
 
 
 @pytest.mark.parametrize("value", ["0", "313s", "1h"])
 def test_a_size_beyond_its_limits_is_illegal(value):
-    assert why_illegal(cell(f"write+down:lasts={value}")) == "down takes lasts from 0.3s to 312s"
+    assert (
+        why_illegal(scenario(f"write+down:lasts={value}")) == "down takes lasts from 0.3s to 312s"
+    )
 
 
 @pytest.mark.parametrize("timeout_s", CLIENT_TIMEOUTS_S)
@@ -112,11 +114,11 @@ def test_durations_lie_just_below_and_just_above_each_default_timeout(timeout_s)
     ],
 )
 def test_a_sentence_has_the_value_of_a_size_in_place_of_the_default(name, words):
-    assert cell(name).sentence.endswith(words)
+    assert scenario(name).sentence.endswith(words)
 
 
 def test_a_pair_lasts_as_long_as_its_longer_trouble():
-    assert cell("write+down:lasts=32s+sigterm").lasts_s == 32
+    assert scenario("write+down:lasts=32s+sigterm").lasts_s == 32
 
 
 @pytest.mark.parametrize(
@@ -124,10 +126,10 @@ def test_a_pair_lasts_as_long_as_its_longer_trouble():
     [("idle+trickle", False), ("idle+trickle:gap=2s", True), ("write+down+trickle", True)],
 )
 def test_a_load_is_drawn_at_random_unless_it_is_alone_and_has_its_default_size(name, is_drawn):
-    assert cell(name).is_drawn == is_drawn
+    assert scenario(name).is_drawn == is_drawn
 
 
 def test_a_backlog_does_not_replace_the_input_that_a_trouble_needs():
     needing = [each for each in TROUBLES.values() if each.prepare or Does.USE_PORTIONS in each.does]
-    assert not any(cell(f"idle+{each}+backlog").begins_with_backlog for each in needing)
-    assert cell("idle+sigkill+backlog").begins_with_backlog
+    assert not any(scenario(f"idle+{each}+backlog").begins_with_backlog for each in needing)
+    assert scenario("idle+sigkill+backlog").begins_with_backlog

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Concatenate, Final, ParamSpec, TypeAlias
 
 from kbroker.drills.troubles.events import Aborted, Committed, Joined, ProcessChange, Wrote
 from kbroker.drills.troubles.moments import IDLE
-from kbroker.drills.troubles.names import parse_cell
+from kbroker.drills.troubles.names import parse_scenario
 from kbroker.drills.troubles.trouble import Target
 from kbroker.harness.check.libraries import FRAMEWORKS
 from kbroker.harness.check.libraries.known_bugs import KNOWN_BUGS
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
     from kbroker.drills.events.trace import Trace
     from kbroker.drills.judge.attribute.evidence import Evidence
-    from kbroker.drills.troubles.cells import Cell
+    from kbroker.drills.troubles.scenarios import Scenario
     from kbroker.harness.check.libraries.rows import Fact, KnownBug, Product, Sign
 
 P = ParamSpec("P")
@@ -58,8 +58,11 @@ def _met(evidence: Evidence, bug: KnownBug) -> Mistake | None:
     affected = [v for v in versions if any(f"{v}.".startswith(f"{e}.") for e in bug.versions)]
     if versions and not affected:
         return None
-    cells = filter(None, (parse_cell(each, []) for each in bug.cells))
-    if not (any(_is_like(observed.cell, each, sign) for each in cells) and _shows(evidence, sign)):
+    scenarios = filter(None, (parse_scenario(each, []) for each in bug.scenarios))
+    if not (
+        any(_is_like(observed.scenario, each, sign) for each in scenarios)
+        and _shows(evidence, sign)
+    ):
         return None
     verb = "is" if sign.is_conclusive and versions and affected == versions else "may be"
     subject = bug.subject.replace("The ", "the ")
@@ -82,18 +85,18 @@ def _versions_of(evidence: Evidence, product: Product) -> list[str]:
     return sorted({each[1] for each in found if each})
 
 
-def _is_like(cell: Cell, known: Cell, sign: Sign) -> bool:
+def _is_like(scenario: Scenario, known: Scenario, sign: Sign) -> bool:
     """Return True if a round had the troubles that provoke a known bug, and no others.
 
     A load does not count. Further troubles are allowed if the bug is recognized by what it prints.
     """
     own, needed = (
         {each.plain for each in which.troubles if each.target is not Target.LOAD}
-        for which in (cell, known)
+        for which in (scenario, known)
     )
     if known.ends_instance and not known.moment.is_in_restart and sign.error:
-        return cell.ends_instance  # the error shows that it is the restart which has failed
-    is_there = known.moment == IDLE or known.moment.callee == cell.moment.callee
+        return scenario.ends_instance  # the error shows that it is the restart which has failed
+    is_there = known.moment == IDLE or known.moment.callee == scenario.moment.callee
     return is_there and (own >= needed if sign.prints else own == needed)
 
 

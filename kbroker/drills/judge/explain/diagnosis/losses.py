@@ -141,7 +141,7 @@ def _why_lost(evidence: Evidence) -> Mistake:
         # If the record had no call of its own, a rebalance or a second trouble may have lost it.
         had_call = trace.has_blind_calls or trace.own_calls(got_s)
         has_rebalanced = trace.of(Joined, trace.deliveries[0].time_s, released_s)
-        if not had_call and (has_rebalanced or evidence.observed.cell.parts):
+        if not had_call and (has_rebalanced or evidence.observed.scenario.parts):
             return UNKNOWN
         return _failure_ignored(evidence, failed)
     if trace.changes(*ENDS, ProcessChange.SIGTERM, after_s=released_s) or trace.failed_calls(
@@ -209,7 +209,7 @@ def _why_unwritten(evidence: Evidence, last: Wrote, got_s: float) -> Mistake:
         return UNKNOWN
     if last.offset is not None and not last.is_void:
         is_unreplicated = (
-            last.acks == 1 and not last.failure and evidence.observed.cell.wants_cluster
+            last.acks == 1 and not last.failure and evidence.observed.scenario.wants_cluster
         )
         return _unreplicated(evidence) if is_unreplicated else UNKNOWN
     if last.is_void and trace.locations:
@@ -230,7 +230,7 @@ def _why_unwritten(evidence: Evidence, last: Wrote, got_s: float) -> Mistake:
         return _unacknowledged(evidence)
     if evidence.has_noticed(last) and trace.released_s < last.time_s:
         return _released_early(evidence, got_s)
-    if last.failure and evidence.observed.cell.does(Does.FAIL_WRITES_FOR_GOOD):
+    if last.failure and evidence.observed.scenario.does(Does.FAIL_WRITES_FOR_GOOD):
         found = _failed_for_good(evidence, last)
         return _for_outbox(found, evidence, last) if _may_have_kept(evidence, got_s) else found
     if evidence.has_noticed(last):

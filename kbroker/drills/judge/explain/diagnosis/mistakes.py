@@ -60,7 +60,7 @@ def result_kind(evidence: Evidence) -> str:
 
 def bad_record_name(evidence: Evidence) -> str:
     """Return the name of the trouble that has put a bad record amid the input."""
-    return next(each.name for each in evidence.observed.cell.troubles if each.bad_record)
+    return next(each.name for each in evidence.observed.scenario.troubles if each.bad_record)
 
 
 def fix_for(evidence: Evidence, change: Change) -> str:

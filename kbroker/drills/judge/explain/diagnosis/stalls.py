@@ -64,13 +64,13 @@ def _why_stuck(evidence: Evidence) -> Mistake:
         )
         if observed.is_evicted_in_backlog(evidence.service):
             return _slow_batch(evidence).in_place_of(cannot)
-        if observed.cell.backlog_copies and not has_exited:
+        if observed.scenario.backlog_copies and not has_exited:
             cause = f"The service may be unable to handle {evidence.bad_value}, or the backlog."
             cannot = cannot._replace(cause=cause)
         # Another trouble may have stopped the service before it came to the bad record.
-        is_unread = observed.cell.has_action and trace.locations and not trace.deliveries
+        is_unread = observed.scenario.has_action and trace.locations and not trace.deliveries
         return UNKNOWN.in_place_of(cannot) if is_unread and not has_exited else cannot
-    hints = [each.hints for each in observed.cell.troubles]
+    hints = [each.hints for each in observed.scenario.troubles]
     of_start = (each.why_never_reads for each in hints if each.why_never_reads)
     if not trace.deliveries and (known := next(of_start, None)) is not None:
         waits = Mistake(*known)
@@ -125,7 +125,7 @@ def _why_stuck(evidence: Evidence) -> Mistake:
 
 def _slow_batch(evidence: Evidence) -> Mistake:
     # Amid bad records, those may be what makes a batch slow.
-    is_of_load = evidence.observed.cell.backlog_copies and evidence.bad_value is None
+    is_of_load = evidence.observed.scenario.backlog_copies and evidence.bad_value is None
     return Mistake(
         "slow-batch",
         f"{'With many records at once' if is_of_load else 'Each time'}, a batch takes longer than "

@@ -64,7 +64,7 @@ class Shop:
         self.page, self.orders = books.open()
         self.page.given_count = len(self.orders)
         self.page.locations = {at: Location(("in", 0), at) for at in range(3)}
-        self.cell, self.pages, self.hits_all = "commit+sigkill", [self.page], False
+        self.scenario, self.pages, self.hits_all = "commit+sigkill", [self.page], False
         self.logs = {name: EventLog() for name in SERVICES}
         self.time_s, self.ends = 10.0, {"placed": 0, "paid": 0}
 
@@ -119,11 +119,11 @@ class Shop:
         for each in self.orders[1:]:
             self.handle(each)
         self.books.ledger.end_round(1)
-        round_ = observed(self.cell, **fields)
+        round_ = observed(self.scenario, **fields)
         services = {e: ServiceRound(name=e, **(own or {}).get(e, {})) for e in SERVICES}
         services[target] = replace(services[target], summary=round_.hit.summary)
-        cell = replace(round_.cell, service="" if self.hits_all else target)
-        round_ = replace(round_, cell=cell, services=services, target=target)
+        scenario = replace(round_.scenario, service="" if self.hits_all else target)
+        round_ = replace(round_, scenario=scenario, services=services, target=target)
         differences = self.expected_results.differences_by_round(self.pages, {"in", "placed"})[1]
         its_blame = Blame(self.options, *self.observed(round_))
         return judge_round(self.options, round_, differences, its_blame).findings

@@ -114,7 +114,7 @@ def test_only_the_service_that_reads_aborted_input_is_blamed_for_its_results(rea
     )
     shop.handle(shop.orders[0])
     page, (aborted, *_) = shop.books.open(is_aborted=True)
-    shop.cell, shop.pages = "idle+aborted-input", [shop.page, page]
+    shop.scenario, shop.pages = "idle+aborted-input", [shop.page, page]
     shop.books.add(placed(aborted), paid(aborted), charge(aborted))
     assert errors(shop.findings("orders")) == [("orders", "repeated", ["placed"])]
 

@@ -241,7 +241,7 @@ def test_an_exemption_never_covers_a_loss_or_a_service_that_hangs(
 
 
 @pytest.mark.parametrize(
-    ("cell", "outputs", "facts", "found"),
+    ("scenario", "outputs", "facts", "found"),
     [
         ("start.get-metadata+server-error", records("1"), STALLED, ("stuck", "warning")),
         ("start.get-metadata+server-error", records("1", "3"), {}, ("lost", "error")),
@@ -249,6 +249,6 @@ def test_an_exemption_never_covers_a_loss_or_a_service_that_hangs(
     ],
 )
 def test_a_stall_is_a_warning_only_at_a_call_that_stock_clients_retry_after_minutes(
-    cell, outputs, facts, found
+    scenario, outputs, facts, found
 ):
-    assert summary(judged(outcome(outputs, cell, **facts))) == [found]
+    assert summary(judged(outcome(outputs, scenario, **facts))) == [found]

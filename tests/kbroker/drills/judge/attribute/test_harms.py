@@ -101,8 +101,8 @@ def test_at_least_once_does_not_allow_starting_over_after_a_failed_offset_fetch(
 def test_a_result_of_an_aborted_record_is_an_error_unless_it_may_be_a_repeat():
     for exemptions, level in ((Exemption.NOTHING, "error"), (Exemption.REPEATS, "warning")):
         _, round_ = excusing(exemptions, CALM)
-        trouble = replace(round_.cell.troubles[0], does=Does.ABORT_INPUT)
-        round_ = replace(round_, cell=replace(round_.cell, troubles=(trouble,)))
+        trouble = replace(round_.scenario.troubles[0], does=Does.ABORT_INPUT)
+        round_ = replace(round_, scenario=replace(round_.scenario, troubles=(trouble,)))
         verdict = verdict_on(options(), round_, Differences(additional=records("4")))
         assert summary(verdict.findings) == [("repeated", level)]
 

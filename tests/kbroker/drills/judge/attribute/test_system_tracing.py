@@ -43,7 +43,7 @@ def test_the_story_of_a_record_in_two_input_topics_follows_the_topic_that_was_sk
 
 def test_a_story_names_no_service_for_a_trouble_of_the_brokers():
     shop = Shop()
-    shop.cell, shop.hits_all = "idle+rolling-restart", True
+    shop.scenario, shop.hits_all = "idle+rolling-restart", True
     shop.add("orders", Remarked, "node 1 was restarted")
     shop.place(shop.orders[0])
     shop.fetch()

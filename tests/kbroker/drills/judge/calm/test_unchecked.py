@@ -50,7 +50,7 @@ def test_a_service_that_writes_without_all_acks_is_told_that_no_leader_will_cras
     assert said == f"{FEW_ACKS} --only write+isolated-node shows such a loss."
 
 
-def test_a_service_with_acks_0_is_not_pointed_to_a_cell_that_it_cannot_meet():
+def test_a_service_with_acks_0_is_not_pointed_to_a_scenario_that_it_cannot_meet():
     (said,) = unchecked(expected_results_of(CALM), profile(acks=frozenset({0})))
     assert said == FEW_ACKS
     assert "isolated-node" not in said

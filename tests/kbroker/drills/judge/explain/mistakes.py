@@ -5,7 +5,7 @@ from dataclasses import fields
 from kbroker.drills.events.observations import Observations, ServiceRound
 from kbroker.drills.judge.attribute.evidence import Evidence
 from kbroker.drills.troubles.profile import Profile
-from tests.kbroker.drills.samples import cell, checked, profile, round_with
+from tests.kbroker.drills.samples import checked, profile, round_with, scenario
 from tests.kbroker.drills.traces import trace
 
 TOPIC = {"topic": "out"}
@@ -19,7 +19,7 @@ def saw(rule):
 
 
 def at(name):
-    return {"cell": cell(name)}
+    return {"scenario": scenario(name)}
 
 
 def mistake(why, words, facts):

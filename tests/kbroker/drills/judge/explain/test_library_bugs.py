@@ -10,18 +10,18 @@ from kbroker.drills.judge.explain.diagnosis.losses import why_lost
 from kbroker.drills.judge.explain.diagnosis.repeats import why_repeated
 from kbroker.drills.judge.explain.diagnosis.stalls import why_stuck
 from kbroker.drills.report_types import Accepted
-from kbroker.drills.troubles.cells import why_illegal
+from kbroker.drills.troubles.scenarios import why_illegal
 from kbroker.harness.check.libraries import FRAMEWORKS, LIBRARIES
 from kbroker.harness.check.libraries.known_bugs import KNOWN_BUGS
 from kbroker.harness.check.libraries.rows import Fact
 from tests.kbroker.drills.samples import (
     STALLED,
-    cell,
     checked,
     observed,
     options,
     profile,
     record,
+    scenario,
     verdict_on,
 )
 from tests.kbroker.drills.traces import IN
@@ -95,7 +95,7 @@ def test_a_known_bug_is_named_if_library_trouble_and_symptom_fit(why, words, fac
         (why_stuck, "fetch exit", KAFKA_GO | PANIC | at("idle+tombstone")),
         (why_stuck, "fetch void", HANGING | at("heartbeat+no-coordinator")),
         (why_stuck, "join term start", KAFKAJS | {"unreached": "it never came"}),
-        # A mistake of the service in the same cell.
+        # A mistake of the service in the same scenario.
         (why_stuck, "fetch exit", KAFKA_GO | PANIC | {"output": "panic: nil map"}),
         (why_repeated, "fetch write exit fetch write", GAPS | AT_1),
         (why_stuck, "term start join", KAFKAJS),
@@ -148,6 +148,8 @@ def test_each_row_names_only_what_exists():
     assert set(FACTS) == set(get_args(Fact))
     for bug in KNOWN_BUGS:
         assert bug.product.row in LIBRARIES | FRAMEWORKS
-        assert all(each in NAMED or why_illegal(cell(each)) is None for each in bug.cells), bug
+        assert all(
+            each in NAMED or why_illegal(scenario(each)) is None for each in bug.scenarios
+        ), bug
         assert bug.harms or not (bug.sign or bug.test), bug
         assert bug.program or not bug.test, bug

@@ -218,7 +218,7 @@ Any unconfirmed finding is a warning, although its rule alone would make it a no
     set-aside NOT_CONFIRMED -> warning
 A repeat has also come in rounds without any trouble.
     repeated NEEDS_NO_TROUBLE -> error
-A loss without any trouble is an error, although it has not come again in its own cell.
+A loss without any trouble is an error, although it has not come again in its own scenario.
     lost NEEDS_NO_TROUBLE NOT_CONFIRMED -> error
 """
 

@@ -17,9 +17,9 @@ from kbroker.drills.run.rounds import round_runner
 from kbroker.harness.control.batches import Batch, encode
 from tests.kbroker.drills.run.scripted import judged
 from tests.kbroker.drills.run.worlds import CONFIGS, World
-from tests.kbroker.drills.samples import cell, given, profile, record
+from tests.kbroker.drills.samples import given, profile, record, scenario
 
-TEXT, KEY, SIZE = (cell(f"idle+{e}") for e in ("awkward-text", "binary-key", "largest-record"))
+TEXT, KEY, SIZE = (scenario(f"idle+{e}") for e in ("awkward-text", "binary-key", "largest-record"))
 
 
 def serializing(change):
@@ -229,5 +229,9 @@ async def test_a_command_that_chokes_on_an_awkward_record_fails_no_service(
 
 @pytest.mark.parametrize("order", range(3))
 def test_a_default_search_begins_with_the_awkward_records(order):
-    cells = {cell for e in plan(profile(), [], [], has_cluster=True) for cell in e.drill.cells}
-    assert {TEXT, KEY, SIZE} <= {*in_order(cells, profile(), order)[:15]}
+    scenarios = {
+        scenario
+        for e in plan(profile(), [], [], has_cluster=True)
+        for scenario in e.drill.scenarios
+    }
+    assert {TEXT, KEY, SIZE} <= {*in_order(scenarios, profile(), order)[:15]}

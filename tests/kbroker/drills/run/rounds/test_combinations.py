@@ -9,18 +9,18 @@ import trio
 
 from kbroker.drills.run.context.feed import BAD_KEY
 from kbroker.drills.seed.inputs import visible
-from kbroker.drills.troubles.cells import Cell, why_illegal
 from kbroker.drills.troubles.definitions import TROUBLES
 from kbroker.drills.troubles.moments import Phase
+from kbroker.drills.troubles.scenarios import Scenario, why_illegal
 from kbroker.drills.troubles.trouble import Target
 from tests.kbroker.drills.run import stored_worlds
 from tests.kbroker.drills.run.scripted import ORDERS
 from tests.kbroker.drills.run.stored_worlds import StoredWorld
-from tests.kbroker.drills.samples import cell, has_opposite_needs, legal_cells
+from tests.kbroker.drills.samples import has_opposite_needs, legal_scenarios, scenario
 
 # The smallest backlog takes the same ways as the others. The longest gap outlasts most timeouts.
-LOADS = [(), *(cell(f"idle+{e}").troubles for e in ("backlog:copies=3", "trickle", "large"))]
-SLOWEST = cell("idle+trickle:gap=47s").troubles
+LOADS = [(), *(scenario(f"idle+{e}").troubles for e in ("backlog:copies=3", "trickle", "large"))]
+SLOWEST = scenario("idle+trickle:gap=47s").troubles
 SHARES = 13  # as one test, all combinations would outlast pytest's watchdog on a busy machine
 
 
@@ -31,17 +31,17 @@ def combinations():
     Troubles without a fault come twice, since some differ before the first commit.
     """
     moments = defaultdict(list)
-    for each in filterfalse(has_opposite_needs, legal_cells()):
+    for each in filterfalse(has_opposite_needs, legal_scenarios()):
         if not each.of(Target.LOAD):
             is_first = each.moment.phase is Phase.FIRST and not each.call_fault
             moments[each.troubles, is_first].append(each.moment)
     found = []
     for turn, ((troubles, _), at) in enumerate(moments.items()):
         loads = [*LOADS, *[SLOWEST] * (troubles[-1].target is Target.INPUT)]
-        loads = loads[troubles[0].target is Target.CALL :]  # test_every_cell.py has those alone
-        found += [Cell(at[n % len(at)], troubles + each) for n, each in enumerate(loads, turn)]
+        loads = loads[troubles[0].target is Target.CALL :]  # test_every_scenario.py has those alone
+        found += [Scenario(at[n % len(at)], troubles + each) for n, each in enumerate(loads, turn)]
     # This load goes with few troubles, so taking turns would miss its moment.
-    found += [each for each in legal_cells() if each.load.is_quiet]
+    found += [each for each in legal_scenarios() if each.load.is_quiet]
     return [each for each in found if why_illegal(each) is None]
 
 
@@ -68,8 +68,8 @@ async def blame_in(monkeypatch, tried, **service):
     "share", ["sample", *(pytest.param(n, marks=pytest.mark.full) for n in range(SHARES))]
 )
 async def test_a_correct_service_passes_each_combination(autojump_clock, monkeypatch, share):
-    cells = sample() if share == "sample" else combinations()[share::SHARES]
-    found = {str(each): await blame_in(monkeypatch, each) for each in cells}
+    scenarios = sample() if share == "sample" else combinations()[share::SHARES]
+    found = {str(each): await blame_in(monkeypatch, each) for each in scenarios}
     assert {name: blame for name, blame in found.items() if blame} == {}
 
 
@@ -79,19 +79,19 @@ async def test_a_correct_service_passes_each_combination(autojump_clock, monkeyp
 async def test_no_input_comes_before_a_start_that_stands_for_the_first_one(
     autojump_clock, monkeypatch, name, load, starts_at_end
 ):
-    assert await blame_in(monkeypatch, cell(name + load), starts_at_end=starts_at_end) == []
+    assert await blame_in(monkeypatch, scenario(name + load), starts_at_end=starts_at_end) == []
 
 
 def test_a_trickle_that_outlasts_an_open_transaction_is_illegal():
-    assert why_illegal(cell("idle+open-transaction+trickle:gap=12s")) is None
-    assert "would time out" in why_illegal(cell("idle+open-transaction+trickle:gap=47s"))
+    assert why_illegal(scenario("idle+open-transaction+trickle:gap=12s")) is None
+    assert "would time out" in why_illegal(scenario("idle+open-transaction+trickle:gap=47s"))
 
 
 async def test_a_transaction_of_the_input_that_times_out_is_not_held_against_the_service(
     autojump_clock, monkeypatch
 ):
     monkeypatch.setattr(stored_worlds, "TRANSACTION_TIMEOUT_S", 1)
-    assert await blame_in(monkeypatch, cell("idle+open-transaction")) == [
+    assert await blame_in(monkeypatch, scenario("idle+open-transaction")) == [
         "a step of the drill failed: The transaction is not open."
     ]
 
@@ -104,7 +104,7 @@ async def test_each_copy_of_a_backlog_has_a_bad_record_amid_its_own(
     autojump_clock, monkeypatch, name, count
 ):
     world = StoredWorld(monkeypatch)
-    assert (await world.verdict_on(cell(name))).findings == []
+    assert (await world.verdict_on(scenario(name))).findings == []
     places = [at for at, each in enumerate(visible(world.entries)) if each.key == BAD_KEY]
     assert len(places) == count
     assert min(b - a for a, b in pairwise(places)) > ORDERS // 2
@@ -121,7 +121,7 @@ async def test_a_service_that_leaks_at_each_bad_record_is_stuck_only_in_a_backlo
 
         world = StoredWorld(monkeypatch)
         real, world._work = world._work, work
-        return [each.rule for each in (await world.verdict_on(cell(name))).findings]
+        return [each.rule for each in (await world.verdict_on(scenario(name))).findings]
 
     assert await rules_in("idle+unreadable") == []
     assert await rules_in("idle+unreadable+backlog:copies=10") == ["stuck"]
@@ -132,7 +132,7 @@ async def test_a_round_notes_the_records_that_are_stored_twice_in_all_copies_of_
 ):
     world = StoredWorld(monkeypatch)
     doubled = (
-        await world.verdict_on(cell("idle+upstream-duplicates+backlog:copies=30"))
+        await world.verdict_on(scenario("idle+upstream-duplicates+backlog:copies=30"))
     ).observed.doubled
     pages, counts = world.live.ledger.pages, Counter(e.value for e in visible(world.entries))
     noted = {
@@ -142,14 +142,14 @@ async def test_a_round_notes_the_records_that_are_stored_twice_in_all_copies_of_
 
 
 async def test_a_transaction_stays_open_for_its_time_after_a_restart(autojump_clock, monkeypatch):
-    assert await blame_in(monkeypatch, cell("idle+sigkill+open-transaction:lasts=32s")) == []
+    assert await blame_in(monkeypatch, scenario("idle+sigkill+open-transaction:lasts=32s")) == []
     assert trio.current_time() >= 32
 
 
 async def test_a_kill_explains_repeats_beside_aborted_input_but_no_result_for_an_aborted_record(
     autojump_clock, monkeypatch
 ):
-    tried = cell("idle+sigkill+aborted-input+backlog:copies=3")
+    tried = scenario("idle+sigkill+aborted-input+backlog:copies=3")
     assert await blame_in(monkeypatch, tried) == []
     monkeypatch.setattr(
         stored_worlds.Partition, "readable", lambda e: {at: r for at, (r, _) in e.records.items()}

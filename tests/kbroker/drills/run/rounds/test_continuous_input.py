@@ -16,7 +16,7 @@ from kbroker.drills.run.system.feeding import TopicFeeder
 from kbroker.drills.seed.inputs import Portions
 from tests.kbroker.drills.readers import FIRST, group
 from tests.kbroker.drills.run.scripted import ORDERS, Scripted
-from tests.kbroker.drills.samples import PROMPT, cell, profile
+from tests.kbroker.drills.samples import PROMPT, profile, scenario
 
 
 def handling_a_copy_in(busy_s):
@@ -33,9 +33,9 @@ async def times_of_input(service, name="busy+sigkill", trouble_s=0):
     live, times, real = service.live, [], service.live.feeder.write
     live.feeder.write, pages = write, [live.open_page()]
     live.progress.stuck_s = 60
-    load = RoundLoad(live, cell(name), pages)
+    load = RoundLoad(live, scenario(name), pages)
     feed = RoundFeed(live, pages[0], Portions([], pages[0].copy.inputs, [], []), load)
-    async with streamed(RoundContext(live, cell(name), feed), pages):
+    async with streamed(RoundContext(live, scenario(name), feed), pages):
         await trio.sleep(trouble_s)
     assert len(times) == ORDERS * len(pages), "each copy that is judged is written whole"
     return times

@@ -8,7 +8,7 @@ from kbroker.drills.plan.waiting import limits_of
 from kbroker.drills.run.rounds import round_runner
 from kbroker.drills.run.services import leftovers
 from tests.kbroker.drills.run.scripted import ORDERS, Scripted, judged
-from tests.kbroker.drills.samples import cell
+from tests.kbroker.drills.samples import scenario
 
 
 @pytest.fixture(autouse=True)
@@ -29,21 +29,21 @@ async def last_verdict(live, observed):
 
 async def test_a_correct_service_gets_one_more_copy_after_the_last_round(autojump_clock):
     system = Scripted()
-    observed = await round_runner.run_round(system.live, cell("idle+sigkill"))
+    observed = await round_runner.run_round(system.live, scenario("idle+sigkill"))
     assert await last_verdict(system.live, observed) == (None, [])
     assert len(system.orders) == 2 * ORDERS
 
 
 async def test_the_last_round_fails_if_the_service_drops_later_input(autojump_clock):
     live = Scripted().live
-    observed = await round_runner.run_round(live, cell("idle+sigkill"))
+    observed = await round_runner.run_round(live, scenario("idle+sigkill"))
     live.ledger.add = lambda _: None
     assert await last_verdict(live, observed) == (None, [("lost", ORDERS)])
 
 
 async def test_the_last_round_fails_if_the_service_takes_no_later_input(autojump_clock):
     system = Scripted()
-    observed = await round_runner.run_round(system.live, cell("idle+sigkill"))
+    observed = await round_runner.run_round(system.live, scenario("idle+sigkill"))
     system.works = lambda: False
     _, findings = await last_verdict(system.live, observed)
     assert [rule for rule, _ in findings] == ["stuck"]
@@ -60,7 +60,7 @@ async def test_a_last_round_that_lacks_a_result_gets_another_copy_only_once_that
     system, withheld = Scripted(), []
     live, add = system.live, system.live.ledger.add
     live.ledger.add = lambda each: add(each) if withheld else withheld.append(each)
-    observed = await round_runner.run_round(live, cell("idle+sigkill"))
+    observed = await round_runner.run_round(live, scenario("idle+sigkill"))
     due_s = trio.current_time() + 5
     live.ledger.add, system.on_look = lambda _: None, add_withheld
     assert await last_verdict(live, observed) == (None, [("lost", lost)])
@@ -81,14 +81,14 @@ async def test_a_result_that_comes_after_a_lease_is_awaited_only_with_a_given_pa
     live.limits = limits_of(live.pace, patience_s, is_thorough=True)
     live.ledger.add = lambda each: add(each) if leased else leased.append(each)
     system.on_look = end_lease
-    observed = await round_runner.run_round(live, cell("idle+sigkill"))
+    observed = await round_runner.run_round(live, scenario("idle+sigkill"))
     assert await last_verdict(live, observed) == (None, found)
     assert trio.current_time() < (45 if patience_s else 25)
 
 
 async def test_no_further_copy_comes_if_its_results_could_not_be_told_apart(autojump_clock):
     system = Scripted()
-    observed = await round_runner.run_round(system.live, cell("idle+sigkill"))
+    observed = await round_runner.run_round(system.live, scenario("idle+sigkill"))
     system.live.ledger = Ledger(None)
     await round_runner.conclude(system.live, [observed])
     assert len(system.orders) == ORDERS
@@ -102,6 +102,6 @@ async def test_the_final_sigterm_does_not_count_as_the_last_rounds_trouble(autoj
     system = Scripted()
     supervisor = system.live.instances.supervisor
     stop, supervisor.begin_stop = supervisor.begin_stop, stop_in_vain
-    observed = await round_runner.run_round(system.live, cell("idle+sigterm"))
+    observed = await round_runner.run_round(system.live, scenario("idle+sigterm"))
     supervisor.begin_stop = stop
     assert await last_verdict(system.live, observed) == ("no SIGTERM was sent", [])

@@ -15,7 +15,7 @@ from kbroker.drills.troubles.sizes import LASTS
 from kbroker.drills.troubles.trouble import Load
 from tests.kbroker.drills.run.scripted import ORDERS
 from tests.kbroker.drills.run.worlds import World, ended_with, nothing
-from tests.kbroker.drills.samples import cell, legal_cells, profile
+from tests.kbroker.drills.samples import legal_scenarios, profile, scenario
 
 
 @pytest.fixture
@@ -45,8 +45,8 @@ async def world(monkeypatch):
     ],
 )
 async def test_a_trouble_lasts_as_long_as_its_name_says(autojump_clock, world, name):
-    assert ended_with(await world.verdict_on(cell(name))) == (None, [])
-    assert cell(name).lasts_s <= trio.current_time() <= cell(name).lasts_s + 15
+    assert ended_with(await world.verdict_on(scenario(name))) == (None, [])
+    assert scenario(name).lasts_s <= trio.current_time() <= scenario(name).lasts_s + 15
 
 
 def lasting_troubles():
@@ -60,7 +60,7 @@ def lasting_troubles():
 async def test_a_round_waits_for_a_longer_size_of_each_trouble(autojump_clock, world, trouble):
     (size,) = (each for each in trouble.sizes if each.name == LASTS)
     lasts_s = min(size.steps[-1], size.default + 12)
-    alone = next(each for each in legal_cells() if each.troubles == (trouble,))
+    alone = next(each for each in legal_scenarios() if each.troubles == (trouble,))
     assert ended_with(await world.verdict_on(alone.resized(trouble, size, lasts_s))) == (None, [])
     assert trio.current_time() >= lasts_s
 
@@ -70,7 +70,7 @@ async def test_a_service_that_misses_a_new_partition_is_restarted_unless_it_had_
     autojump_clock, world, monkeypatch, lasts_s, is_restarted
 ):
     monkeypatch.setattr(brokers, "has_request", nothing)
-    verdict = await world.verdict_on(cell(f"idle+more-partitions:lasts={lasts_s}s"))
+    verdict = await world.verdict_on(scenario(f"idle+more-partitions:lasts={lasts_s}s"))
     assert any("SIGTERM" in each for each in verdict.observed.transcript.troubles) == is_restarted
     assert trio.current_time() >= lasts_s
 
@@ -79,14 +79,14 @@ async def test_a_service_that_misses_a_new_partition_is_restarted_unless_it_had_
 async def test_the_timeout_of_a_round_grows_with_its_sizes(autojump_clock, world, name):
     live = world.live
     live.system = replace(live.system, options=replace(live.system.options, timeout_s=10))
-    assert ended_with(await world.verdict_on(cell(name))) == (None, [])
+    assert ended_with(await world.verdict_on(scenario(name))) == (None, [])
 
 
 @pytest.mark.parametrize(
     "name", ["write+down", "commit+sigkill", "start.join+refused", "idle+tombstone", "busy+flaky"]
 )
 async def test_any_trouble_can_meet_a_backlog(autojump_clock, world, name):
-    assert ended_with(await world.verdict_on(cell(f"{name}+backlog:copies=30"))) == (None, [])
+    assert ended_with(await world.verdict_on(scenario(f"{name}+backlog:copies=30"))) == (None, [])
     size = ORDERS + ("tombstone" in name)  # each copy has one
     assert max(len(records) for _, records in world.writes) == 30 * size
 
@@ -96,7 +96,7 @@ async def test_a_record_that_is_lost_amid_the_backlog_of_a_trouble_is_reported(
 ):
     numbers, add = count(), world.live.ledger.add
     world.live.ledger.add = lambda each: next(numbers) != 150 and add(each)
-    (lost,) = (await world.verdict_on(cell("write+down+backlog:copies=30"))).findings
+    (lost,) = (await world.verdict_on(scenario("write+down+backlog:copies=30"))).findings
     assert (lost.rule, lost.count) == ("lost", 1)
 
 
@@ -106,7 +106,7 @@ async def test_a_service_that_stalls_above_some_lag_is_stuck_only_in_a_larger_ba
 ):
     world.works = lambda: len(world.orders) - world.done < 100
     # The cut does not spare a service that makes no progress.
-    verdict = await world.verdict_on(cell(f"idle+backlog:copies={copies}"), cut_s=1)
+    verdict = await world.verdict_on(scenario(f"idle+backlog:copies={copies}"), cut_s=1)
     assert ended_with(verdict)[1] == found
 
 
@@ -119,7 +119,7 @@ async def test_a_backlog_that_outlasts_the_budget_is_not_reached_and_no_failure(
         await real()
         world.orders = orders
 
-    tried = cell(f"{name}+backlog:copies=10")
+    tried = scenario(f"{name}+backlog:copies=10")
     real = world._look
     world._look = world.live.watch.look_at_brokers = look
     verdict = await world.verdict_on(tried, cut_s=20)
@@ -137,14 +137,14 @@ async def test_a_backlog_that_outlasts_the_budget_is_not_reached_and_no_failure(
     ],
 )
 def test_a_load_that_cannot_be_made_has_a_reason(name, seen, reason):
-    assert reason in why_impossible(cell(name), profile(**seen), True)
-    assert why_impossible(cell(name), profile(), True) is None
+    assert reason in why_impossible(scenario(name), profile(**seen), True)
+    assert why_impossible(scenario(name), profile(), True) is None
 
 
 async def test_a_trickle_comes_record_by_record_before_during_and_after_an_outage(
     autojump_clock, world
 ):
-    tried = cell("write+down:lasts=12s+trickle:gap=7s")
+    tried = scenario("write+down:lasts=12s+trickle:gap=7s")
     assert ended_with(await world.verdict_on(tried)) == (None, [])
     assert [len(records) for _, records in world.writes] == [1] * ORDERS
     gaps = [b - a for (a, _), (b, _) in pairwise(world.writes)]
@@ -154,7 +154,7 @@ async def test_a_trickle_comes_record_by_record_before_during_and_after_an_outag
 
 async def test_large_records_keep_their_values_and_have_a_limit(autojump_clock, world, monkeypatch):
     monkeypatch.setattr(load, "PADDING_BYTES_MAX", 3 * 20_000)
-    verdict = await world.verdict_on(cell("commit+sigkill+large:bytes=20000"))
+    verdict = await world.verdict_on(scenario("commit+sigkill+large:bytes=20000"))
     headers = [e.headers for _, records in world.writes for e in records if e.headers]
     assert (ended_with(verdict), [len(each[0][1]) for each in headers]) == (
         (None, []),
@@ -163,8 +163,8 @@ async def test_large_records_keep_their_values_and_have_a_limit(autojump_clock, 
 
 
 def test_a_pair_with_a_load_has_the_trouble_and_the_load_as_its_parts():
-    found = cell("db.2+reset+sigkill+backlog:copies=400")
-    assert found.parts == [cell("db.2+reset+sigkill"), cell("idle+backlog:copies=400")]
+    found = scenario("db.2+reset+sigkill+backlog:copies=400")
+    assert found.parts == [scenario("db.2+reset+sigkill"), scenario("idle+backlog:copies=400")]
     assert (found.load, found.parts[0].load) == (Load(copies=400), Load())
 
 
@@ -177,4 +177,4 @@ def test_a_pair_with_a_load_has_the_trouble_and_the_load_as_its_parts():
     ],
 )
 def test_a_backlog_is_possible_by_default_up_to_its_limit_and_without_ids_at_idle(name, seen):
-    assert why_impossible(cell(name), profile(**seen), True) is None
+    assert why_impossible(scenario(name), profile(**seen), True) is None

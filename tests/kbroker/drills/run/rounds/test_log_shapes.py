@@ -8,15 +8,15 @@ from kbroker.drills.run.context.load import RoundLoad
 from kbroker.drills.run.context.round_context import RoundContext
 from kbroker.drills.seed.ids import ID_MARK
 from kbroker.drills.seed.inputs import NO_POSITION, portions_of, visible
-from kbroker.drills.troubles.cells import Cell
 from kbroker.drills.troubles.context import Unreached
 from kbroker.drills.troubles.definitions import TROUBLES, log_transactions, logs
+from kbroker.drills.troubles.scenarios import Scenario
 from kbroker.drills.troubles.trouble import Trouble
 from kbroker.harness.control.batches import Batch, encode
 from kbroker.harness.control.entries import Transaction
 from kbroker.storage.record import any_format
 from tests.kbroker.drills.run.live_systems import live_system_of
-from tests.kbroker.drills.samples import cell, given, profile
+from tests.kbroker.drills.samples import given, profile, scenario
 
 DEFINED = [e for m in (logs, log_transactions) for e in vars(m).values() if isinstance(e, Trouble)]
 SHAPES = [each for each in DEFINED if each is not logs.DAMAGED_BATCH]  # that one changes a fetch
@@ -32,7 +32,7 @@ async def inputs_with(trouble, seed):
     page = live.open_page()
     portions = portions_of(page.copy.inputs)
     feed = RoundFeed(live, page, portions)
-    await trouble.prepare(RoundContext(live, Cell(troubles=(trouble,)), feed))
+    await trouble.prepare(RoundContext(live, Scenario(troubles=(trouble,)), feed))
     return [*portions.before, *feed.during, *feed.meanwhile, *feed.after], page.copy.records
 
 
@@ -67,7 +67,9 @@ async def test_a_shape_keeps_each_record_in_its_place_and_ends_its_transactions(
     ],
 )
 async def test_compaction_removes_the_offsets_that_its_name_says(name, field):
-    inputs, _ = await inputs_with(cell(f"idle+{name}:offsets=7").troubles[0], {"in": orders(20)})
+    inputs, _ = await inputs_with(
+        scenario(f"idle+{name}:offsets=7").troubles[0], {"in": orders(20)}
+    )
     batches = [each.entry for each in inputs if isinstance(each.entry, Batch)]
     assert {each.compression for each in batches} == {"none", "gzip"}
     for each in batches:
@@ -75,7 +77,7 @@ async def test_compaction_removes_the_offsets_that_its_name_says(name, field):
 
 
 async def test_high_offsets_put_the_next_record_just_below_the_boundary():
-    trouble = cell("idle+high-offsets:offset=2147483648").troubles[0]
+    trouble = scenario("idle+high-offsets:offset=2147483648").troubles[0]
     inputs, _ = await inputs_with(trouble, {"in": orders(20)})
     assert [e.entry.skipped for e in inputs if isinstance(e.entry, Batch)] == [2**31 - 1]
 
@@ -93,7 +95,7 @@ async def test_a_load_of_large_records_pads_each_batch_within_the_limit_of_a_top
     page, live.feeder.write = live.open_page(), write
     inputs, records = page.copy.inputs, page.copy.records
     batches = [inputs[at]._replace(entry=Batch(records[at : at + 20])) for at in (0, 20)]
-    await RoundLoad(live, cell("idle+lz4+large"), [page]).send(page, batches)
+    await RoundLoad(live, scenario("idle+lz4+large"), [page]).send(page, batches)
     assert [500_000 < each <= logs.BATCH_BYTES_MAX for each in sizes] == [True, True]
 
 

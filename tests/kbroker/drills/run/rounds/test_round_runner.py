@@ -26,7 +26,7 @@ from kbroker.harness.control.errors import InvalidArgument
 from tests.kbroker.drills.links.relays import unopened_relay
 from tests.kbroker.drills.readers import BY, FIRST
 from tests.kbroker.drills.run.scripted import ORDERS, Scripted, judged
-from tests.kbroker.drills.samples import DB, cell, profile
+from tests.kbroker.drills.samples import DB, profile, scenario
 
 
 @pytest.fixture(autouse=True)
@@ -42,7 +42,7 @@ async def verdict_on(system, name):
     live = system.live
     async with trio.open_nursery() as nursery:
         nursery.start_soon(call_for_ever, live.interceptor)
-        observed = await round_runner.run_round(live, cell(name))
+        observed = await round_runner.run_round(live, scenario(name))
         nursery.cancel_scope.cancel()
     return judged(live, observed)
 
@@ -72,7 +72,7 @@ async def test_no_later_record_repairs_a_table_after_a_freeze_at_a_link(
     expected_results.last_values.results = set(
         expected_results.expected.outputs if is_table else ()
     )
-    _, feed = await round_runner._lead_up(system.live, cell(name))
+    _, feed = await round_runner._lead_up(system.live, scenario(name))
     assert (feed.after == []) == (is_table and name == "db.1+freeze")
     assert len([*system.orders, *feed.during, *feed.meanwhile, *feed.after]) == ORDERS
 
@@ -189,7 +189,7 @@ async def test_the_time_of_an_outage_is_not_taken_from_the_patience(autojump_clo
     live = system.live
     page = live.open_page()
     context = RoundContext(
-        live, cell("db.1+down"), RoundFeed(live, page, portions_of(page.copy.inputs))
+        live, scenario("db.1+down"), RoundFeed(live, page, portions_of(page.copy.inputs))
     )
     context.call = Call(DB)
     await live.progress.decide(lambda state: "finished" if state.stalled_s > 5 else None)
@@ -213,9 +213,9 @@ async def test_three_evictions_without_a_commit_end_a_backlog(autojump_clock):
 @pytest.mark.parametrize("name", ["idle+sigkill", "write+sigterm"])
 def test_removing_a_dead_instances_member_is_not_reported_as_an_eviction(name):
     seen = evicted, again = [Incident(kind="evicted"), Incident(kind="redelivered", cause=EVICTION)]
-    assert observation._as_caused(evicted, cell(name)) is None
-    assert observation._as_caused(again, cell(name)).cause == NEW_START
-    assert [observation._as_caused(each, cell("commit+eviction")) for each in seen] == seen
+    assert observation._as_caused(evicted, scenario(name)) is None
+    assert observation._as_caused(again, scenario(name)).cause == NEW_START
+    assert [observation._as_caused(each, scenario("commit+eviction")) for each in seen] == seen
 
 
 async def test_input_that_a_round_had_no_time_to_write_is_not_lost(autojump_clock):
@@ -226,7 +226,7 @@ async def test_input_that_a_round_had_no_time_to_write_is_not_lost(autojump_cloc
     assert (found.rule, "had not finished after 1 s" in found.message) == ("stuck", True)
 
 
-async def test_a_cell_with_an_eviction_is_not_reached_if_the_group_was_empty(
+async def test_a_scenario_with_an_eviction_is_not_reached_if_the_group_was_empty(
     autojump_clock, monkeypatch
 ):
     async def perform(hub, operation, arguments):
@@ -338,7 +338,10 @@ async def test_a_thorough_round_waits_longer_for_the_call_that_it_should_hit(aut
     async def waited_s(is_thorough):
         live, began_s = Scripted().live, trio.current_time()
         live.limits = limits_of(live.profile.pace, None, is_thorough=is_thorough)
-        assert "did not come" in (await round_runner.run_round(live, cell("write+reset"))).unreached
+        assert (
+            "did not come"
+            in (await round_runner.run_round(live, scenario("write+reset"))).unreached
+        )
         return trio.current_time() - began_s
 
     assert await waited_s(True) - await waited_s(False) == pytest.approx(LOST_S - SUSPECT_LOST_S)

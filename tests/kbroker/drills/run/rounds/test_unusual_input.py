@@ -9,11 +9,11 @@ from kbroker.drills.run.system.backlog import write_backlog
 from kbroker.drills.run.system.feeding import TopicFeeder
 from kbroker.drills.seed.ids import ID_MARK
 from kbroker.drills.seed.inputs import portions_of, visible
-from kbroker.drills.troubles.cells import Cell
 from kbroker.drills.troubles.definitions import TROUBLES
+from kbroker.drills.troubles.scenarios import Scenario
 from kbroker.harness.control.entries import Gap
 from tests.kbroker.drills.run.live_systems import live_system_of
-from tests.kbroker.drills.samples import cell, given
+from tests.kbroker.drills.samples import given, scenario
 
 SEED = {"in": [given(value=b"%d" % ID_MARK, partition=each) for each in range(5)]}
 
@@ -23,7 +23,7 @@ async def entries_with(trouble):
     page = live.open_page()
     portions = portions_of(page.copy.inputs)
     feed = RoundFeed(live, page, portions)
-    await trouble.prepare(RoundContext(live, Cell(troubles=(trouble,)), feed))
+    await trouble.prepare(RoundContext(live, Scenario(troubles=(trouble,)), feed))
     inputs = [*portions.before, *feed.during, *feed.meanwhile, *feed.after]
     return [each.entry for each in inputs], page.copy.records
 
@@ -68,5 +68,5 @@ async def test_a_backlog_is_written_whole_in_several_parts(monkeypatch):
     parts = []
     monkeypatch.setattr(TopicFeeder, "write", write)
     monkeypatch.setattr(backlog, "WRITE_MAX", 300)
-    await write_backlog(live_system_of(SEED), cell("idle+backlog"))
+    await write_backlog(live_system_of(SEED), scenario("idle+backlog"))
     assert (list(map(len, parts)), parts[0] & parts[1]) == ([300, 200], set())

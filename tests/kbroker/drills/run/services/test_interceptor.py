@@ -11,7 +11,7 @@ from kbroker.drills.troubles.moments import SITE_OF_API, Site
 from kbroker.harness.control.chaos.facts import Facts
 from kbroker.harness.control.chaos.scout import Scout
 from kbroker.harness.control.rules import Effect
-from tests.kbroker.drills.samples import DB, cell
+from tests.kbroker.drills.samples import DB, scenario
 
 COMMIT = Facts("OffsetCommit", "app", ["in"], ["g"])
 FETCH = Facts("Fetch", "app", ["in"], [])
@@ -221,7 +221,7 @@ def test_a_fault_gets_an_effect_that_apache_kafka_can_have_on_that_request(
 
 def test_a_write_with_acks_1_can_meet_an_isolated_node():
     call = Call(Site.WRITE, write(acks=1))
-    assert Interceptor(EventLog()).is_fit(call, cell("write+isolated-node"))
+    assert Interceptor(EventLog()).is_fit(call, scenario("write+isolated-node"))
 
 
 @pytest.mark.parametrize(
@@ -238,7 +238,7 @@ def test_a_write_with_acks_1_can_meet_an_isolated_node():
     ],
 )
 def test_no_call_is_chosen_that_even_a_correct_client_would_not_survive(name, facts, is_fit):
-    assert Interceptor(EventLog()).is_fit(Call(Site.WRITE, facts), cell(name)) is is_fit
+    assert Interceptor(EventLog()).is_fit(Call(Site.WRITE, facts), scenario(name)) is is_fit
 
 
 async def test_a_condition_hits_other_apis_in_its_partition_until_it_ends():

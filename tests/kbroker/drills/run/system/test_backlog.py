@@ -14,9 +14,9 @@ from kbroker.drills.troubles.profile import Pace
 from tests.kbroker.drills.readers import FIRST, group
 from tests.kbroker.drills.run.live_systems import live_system_of
 from tests.kbroker.drills.run.scripted import ORDERS, Scripted
-from tests.kbroker.drills.samples import NEVER, PROMPT, cell, given, profile, record
+from tests.kbroker.drills.samples import NEVER, PROMPT, given, profile, record, scenario
 
-SMALL = cell("idle+backlog:copies=3")
+SMALL = scenario("idle+backlog:copies=3")
 
 
 async def drained(system, tried=SMALL):
@@ -35,7 +35,7 @@ async def test_only_the_backlog_has_the_batch_size_of_its_name():
 
     live, limits = Scripted().live, []
     live.writer.write = write
-    await write_backlog(live, cell("idle+backlog:copies=3:batch=1000"))
+    await write_backlog(live, scenario("idle+backlog:copies=3:batch=1000"))
     assert (limits, live.writer._batch_bytes) == ([1000], BATCH_BYTES)
 
 
@@ -47,7 +47,7 @@ async def test_a_backlog_in_two_topics_comes_in_large_writes_that_take_turns(mon
     live, writes = live_system_of({"web": records, "phone": records}), []
     live.writer.write = write
     monkeypatch.setattr(backlog, "COPIES_A_TURN", 3)
-    await write_backlog(live, cell("idle+backlog:copies=10"))
+    await write_backlog(live, scenario("idle+backlog:copies=10"))
     assert writes == [("web", 1), ("phone", 1)] * 2 + [("web", 6), ("phone", 6)] * 3
 
 
@@ -79,7 +79,7 @@ async def test_a_slow_service_may_be_silent_during_one_batch_up_to_the_poll_inte
 async def test_the_timeout_grows_with_a_backlog_above_the_default(autojump_clock, copies, end):
     system = Scripted(timeout_s=2)
     system.works = lambda: trio.current_time() >= 2.5
-    assert await drained(system, cell(f"idle+backlog:copies={copies}")) == end
+    assert await drained(system, scenario(f"idle+backlog:copies={copies}")) == end
 
 
 @pytest.mark.parametrize(("commits", "end"), [(True, "timeout"), (False, "evictions")])

@@ -108,7 +108,7 @@ def test_the_scarcest_resource_limits_the_jobs(machine, used, count, words):
         ({"chooses_jobs": False}, False),
     ],
 )
-def test_a_given_number_or_a_history_of_cells_leaves_no_choice(asked, expected):
+def test_a_given_number_or_a_history_of_scenarios_leaves_no_choice(asked, expected):
     assert is_open(options(**{"chooses_jobs": True} | asked)) is expected
 
 

@@ -6,7 +6,7 @@ from kbroker.harness.control.rules import Effect
 ONCE = 0
 MOVED, TOO_FEW = Effect("NOT_LEADER_OR_FOLLOWER"), Effect("NOT_ENOUGH_REPLICAS")
 LOADING, ELSEWHERE = Effect("COORDINATOR_LOAD_IN_PROGRESS"), Effect("NOT_COORDINATOR")
-# By cell: for how long calls are hit, and the effects in the order in which they first come.
+# By scenario: for how long calls are hit, and the effects in the order in which they first come.
 REQUESTS = {
     "write+reset": (ONCE, Effect(disconnect="before")),
     "write+lost-response": (ONCE, Effect(disconnect="after")),

@@ -1,4 +1,4 @@
-"""Runs a cell on the scripted service, and writes down what the drill does to it.
+"""Runs a scenario on the scripted service, and writes down what the drill does to it.
 
 | step | meaning |
 |---|---|
@@ -26,7 +26,7 @@ from kbroker.drills.run.context.feed import RoundFeed
 from kbroker.drills.run.context.round_context import RoundContext
 from tests.kbroker.drills.run import scripted
 from tests.kbroker.drills.run.worlds import World
-from tests.kbroker.drills.samples import cell
+from tests.kbroker.drills.samples import scenario
 
 ORDERS = 40  # so that each step has input left to write
 PAUSE_S = 0.3  # shorter waits only let something arrive
@@ -51,7 +51,7 @@ class Script:
 
     async def of(self, name):
         """Return the steps, without a first `reach`, and with the reason if the drill gives up."""
-        self.verdict = await self.world.verdict_on(cell(name))
+        self.verdict = await self.world.verdict_on(scenario(name))
         steps = [step for step, _ in groupby(self._steps)]
         steps += filter(None, [self.verdict.observed.unreached])
         return "; ".join(steps[1:] if steps[0] == "reach" else ["first", *steps])

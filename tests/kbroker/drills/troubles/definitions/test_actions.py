@@ -7,7 +7,7 @@ from kbroker.drills.seed.inputs import visible
 from kbroker.drills.troubles.definitions.changes import WAS_MET
 from kbroker.drills.troubles.trouble import Does
 from kbroker.harness.control.batches import encode
-from tests.kbroker.drills.samples import cell
+from tests.kbroker.drills.samples import scenario
 
 from .scripts import Script
 from .steps import STEPS
@@ -42,7 +42,7 @@ async def test_each_trouble_performs_the_steps_that_are_listed_for_it(
 
 @pytest.mark.parametrize("name", STEPS)
 def test_a_trouble_declares_what_its_steps_do_to_the_instances(name):
-    (trouble,), steps = cell(name).troubles, STEPS[name].split("; ")
+    (trouble,), steps = scenario(name).troubles, STEPS[name].split("; ")
     assert (Does.START_SECOND in trouble.does) == ("run 2" in steps)
     assert (Does.RESTART in trouble.does) == ("run 1" in steps)
     may_stop = trouble.name == "more-partitions"
@@ -53,7 +53,7 @@ def test_a_trouble_declares_what_its_steps_do_to_the_instances(name):
 
 @pytest.mark.parametrize("name", SETTINGS)
 def test_the_brokers_begin_with_the_settings_that_a_trouble_needs(name):
-    assert cell(f"idle+{name}").broker_settings == SETTINGS[name]
+    assert scenario(f"idle+{name}").broker_settings == SETTINGS[name]
 
 
 @pytest.mark.parametrize(
@@ -113,7 +113,7 @@ async def test_an_operation_that_changes_nothing_is_not_reached(autojump_clock, 
 
 
 def test_a_change_that_a_request_should_meet_is_not_reached_without_one():
-    rows = [(cell(name).troubles[0], steps) for name, steps in STEPS.items()]
+    rows = [(scenario(name).troubles[0], steps) for name, steps in STEPS.items()]
     waiting = {each.name for each, steps in rows if "; met" in steps or "; hit" in steps}
     # A client that keeps to a swapped address has met that change, but never reaches the node.
     proving = {each.name for each, _ in rows if WAS_MET in each.evidence}

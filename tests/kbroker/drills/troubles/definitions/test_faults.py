@@ -6,13 +6,13 @@ import trio
 from kbroker.drills.run.context.brokers import RoundBrokers
 from kbroker.drills.troubles.definitions import TROUBLES
 from tests.kbroker.drills.run.worlds import CALL_S, World, ended_with
-from tests.kbroker.drills.samples import cell
+from tests.kbroker.drills.samples import scenario
 
 from .faults import CONDITIONS, FLAKY, HANGS, LINKS, REQUESTS
 
 
 class Calls:
-    """Runs a cell, and notes the times and effects of the calls that were hit."""
+    """Runs a scenario, and notes the times and effects of the calls that were hit."""
 
     def __init__(self, monkeypatch):
         self.world, self.hits, self.longest_s = World(monkeypatch), [], 0
@@ -22,7 +22,7 @@ class Calls:
 
     async def run_round(self, name):
         """Return for how long calls were hit, and their effects."""
-        assert ended_with(await self.world.verdict_on(cell(name))) == (None, [])
+        assert ended_with(await self.world.verdict_on(scenario(name))) == (None, [])
         times, effects = zip(*self.hits, strict=True) if self.hits else ([0], [])
         return times[-1] - times[0], *dict.fromkeys(effects)
 
@@ -69,7 +69,7 @@ async def test_calls_on_a_link_get_the_effect_for_the_time_in_the_row(
     (lasts_s, *effects), calls = LINKS[name], Calls(monkeypatch)
     assert await calls.run_round(f"db.1+{name}") == (about(lasts_s), effects[-1])
     assert lasts_s or len(calls.hits) == 1
-    assert cell(f"db.1+{name}").call_fault.link_effect(is_http=False) == effects[0]
+    assert scenario(f"db.1+{name}").call_fault.link_effect(is_http=False) == effects[0]
 
 
 @pytest.mark.parametrize("name", HANGS)

@@ -5,11 +5,11 @@ from dataclasses import replace
 import pytest
 
 from kbroker.drills.plan.planning import why_impossible
-from kbroker.drills.troubles.cells import Cell
 from kbroker.drills.troubles.definitions import TROUBLES
 from kbroker.drills.troubles.moments import CallMoment, Site
 from kbroker.drills.troubles.profile import Trait
-from tests.kbroker.drills.samples import DB, cell, profile, working
+from kbroker.drills.troubles.scenarios import Scenario
+from tests.kbroker.drills.samples import DB, profile, scenario, working
 
 # A transactional service in a classic group, which has all else that some trouble needs.
 SERVICE = profile(
@@ -25,7 +25,7 @@ SERVICE = profile(
 
 def is_spared(name, **facts):
     """Ask only the trouble's needs, at a call for which no moment has a need of its own."""
-    tried, seen = Cell(CallMoment(DB), (TROUBLES[name],)), replace(SERVICE, **facts)
+    tried, seen = Scenario(CallMoment(DB), (TROUBLES[name],)), replace(SERVICE, **facts)
     return not all(each.is_met(tried, seen) for each in TROUBLES[name].needs)
 
 
@@ -104,5 +104,5 @@ def test_a_service_without_an_input_topic_is_spared_each_trouble_of_records():
     ],
 )
 def test_a_need_can_depend_on_the_moment(name, possible, impossible):
-    assert why_impossible(cell(name), replace(SERVICE, **possible), True) is None
-    assert why_impossible(cell(name), replace(SERVICE, **impossible), True)
+    assert why_impossible(scenario(name), replace(SERVICE, **possible), True) is None
+    assert why_impossible(scenario(name), replace(SERVICE, **impossible), True)

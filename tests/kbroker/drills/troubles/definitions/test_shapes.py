@@ -15,7 +15,7 @@ from kbroker.harness.control.entries import Gap
 from tests.kbroker.drills.run.live_systems import live_system_of
 from tests.kbroker.drills.run.scripted import ORDERS
 from tests.kbroker.drills.run.worlds import World
-from tests.kbroker.drills.samples import cell, given
+from tests.kbroker.drills.samples import given, scenario
 
 from .shapes import DAY_MS, END, HEADER, LOADS, MINUTE_MS, NOW_MS, SHAPES
 
@@ -24,7 +24,7 @@ async def written(name, headers=()):
     """Return the six records of a round, and its inputs before and after the trouble's end."""
     seed = [given(value=b"%d" % ID_MARK, partition=0, timestamp_ms=NOW_MS + n) for n in range(6)]
     live = live_system_of({"in": [each._replace(headers=list(headers)) for each in seed]})
-    live.reading.ends["in", 0], tried = END, cell(f"idle+{name}")
+    live.reading.ends["in", 0], tried = END, scenario(f"idle+{name}")
     page = live.open_page()
     feed = RoundFeed(live, page, Portions([], page.copy.inputs[:4], page.copy.inputs[4:], []))
     await tried.troubles[0].prepare(RoundContext(live, tried, feed))
@@ -139,7 +139,7 @@ async def test_each_load_writes_the_input_as_its_sizes_say(autojump_clock, monke
         world, found = World(monkeypatch), []
         feeder = world.live.feeder
         real, feeder.write = feeder.write, write
-        await world.verdict_on(cell(f"idle+{name}"))
+        await world.verdict_on(scenario(f"idle+{name}"))
         return found
 
     backlog, trickle, large = [await writes_of(each) for each in LOADS]

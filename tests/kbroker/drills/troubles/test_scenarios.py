@@ -2,11 +2,11 @@ from itertools import product
 
 import pytest
 
-from kbroker.drills.troubles.cells import Cell, why_illegal
 from kbroker.drills.troubles.definitions import TROUBLES
 from kbroker.drills.troubles.moments import CallMoment, Phase, Site
-from kbroker.drills.troubles.names import parse_cell, why_misspelled
-from tests.kbroker.drills.samples import DB, cell, legal_cells
+from kbroker.drills.troubles.names import parse_scenario, why_misspelled
+from kbroker.drills.troubles.scenarios import Scenario, why_illegal
+from tests.kbroker.drills.samples import DB, legal_scenarios, scenario
 
 
 @pytest.mark.parametrize(
@@ -21,18 +21,20 @@ from tests.kbroker.drills.samples import DB, cell, legal_cells
     ],
 )
 def test_a_name_joins_the_moment_and_the_troubles(name, meant):
-    found = Cell(meant, tuple(TROUBLES[each] for each in name.split("+")[1:]))
-    assert (parse_cell(name, ["db"]), str(found)) == (found, name)
+    found = Scenario(meant, tuple(TROUBLES[each] for each in name.split("+")[1:]))
+    assert (parse_scenario(name, ["db"]), str(found)) == (found, name)
 
 
-def test_every_cell_with_a_trouble_is_found_by_its_name():
+def test_every_scenario_with_a_trouble_is_found_by_its_name():
     moments = [CallMoment(*each) for each in product([*Site, DB], (1, 12), Phase)]
-    cells = [*(Cell(each, (TROUBLES["reset"],)) for each in moments), *legal_cells()]
-    assert [parse_cell(str(each), ["db"]) for each in cells] == cells
+    scenarios = [*(Scenario(each, (TROUBLES["reset"],)) for each in moments), *legal_scenarios()]
+    assert [parse_scenario(str(each), ["db"]) for each in scenarios] == scenarios
 
 
-def test_each_cell_of_a_moment_has_a_sentence_of_its_own():
-    assert len({(each.moment, each.sentence) for each in legal_cells()}) == len(legal_cells())
+def test_each_scenario_of_a_moment_has_a_sentence_of_its_own():
+    assert len({(each.moment, each.sentence) for each in legal_scenarios()}) == len(
+        legal_scenarios()
+    )
 
 
 @pytest.mark.parametrize(
@@ -50,7 +52,7 @@ def test_each_cell_of_a_moment_has_a_sentence_of_its_own():
     ],
 )
 def test_a_list_of_troubles_that_no_round_can_run_has_a_reason(name, reason):
-    assert why_illegal(cell(name)) == reason
+    assert why_illegal(scenario(name)) == reason
 
 
 @pytest.mark.parametrize(
@@ -60,13 +62,16 @@ def test_a_list_of_troubles_that_no_round_can_run_has_a_reason(name, reason):
         "end.db.1+reset",
     ],
 )
-def test_a_misspelled_name_is_no_cell(name):
-    assert parse_cell(name, ["db"]) is None
+def test_a_misspelled_name_is_no_scenario(name):
+    assert parse_scenario(name, ["db"]) is None
 
 
-def test_a_pair_splits_into_two_cells_at_its_moment_and_a_single_trouble_does_not_split():
-    assert cell("db.2+reset+sigkill").parts == [cell("db.2+reset"), cell("db.2+sigkill")]
-    assert cell("db.2+reset").parts == cell("db.2+sigkill").parts == []
+def test_a_pair_splits_into_two_scenarios_at_its_moment_and_a_single_trouble_does_not_split():
+    assert scenario("db.2+reset+sigkill").parts == [
+        scenario("db.2+reset"),
+        scenario("db.2+sigkill"),
+    ]
+    assert scenario("db.2+reset").parts == scenario("db.2+sigkill").parts == []
 
 
 @pytest.mark.parametrize(
@@ -83,8 +88,8 @@ def test_a_pair_splits_into_two_cells_at_its_moment_and_a_single_trouble_does_no
         ),
     ],
 )
-def test_the_sentence_of_a_cell_names_its_moment_and_its_trouble(name, sentence):
-    assert cell(name).sentence == sentence
+def test_the_sentence_of_a_scenario_names_its_moment_and_its_trouble(name, sentence):
+    assert scenario(name).sentence == sentence
 
 
 @pytest.mark.parametrize(
@@ -92,15 +97,15 @@ def test_the_sentence_of_a_cell_names_its_moment_and_its_trouble(name, sentence)
     [("first.commit+eviction", True), ("idle+cold", True), ("start.db.1+reset", False)],
 )
 def test_only_a_trouble_of_the_first_work_needs_a_new_broker(name, does):
-    assert cell(name).needs_new_broker is does
+    assert scenario(name).needs_new_broker is does
 
 
 def test_a_trouble_without_a_moment_gets_an_example_that_can_be_run():
     for name in TROUBLES:
         example = why_misspelled(name, ["db"]).split(" as in ")[1].removesuffix(".")
-        assert why_illegal(parse_cell(example, ["db"])) is None, example
+        assert why_illegal(parse_scenario(example, ["db"])) is None, example
 
 
 @pytest.mark.parametrize("name", ["write+sigkill", "idle+tombstone", "first.idle+sigkill"])
 def test_a_quiet_topic_does_not_go_with_a_trouble_that_needs_input_first(name):
-    assert why_illegal(cell(f"{name}+quiet-topic"))
+    assert why_illegal(scenario(f"{name}+quiet-topic"))

@@ -1,4 +1,6 @@
-"""Bugs that only one cell of a drill shows. Each fails there, and its twin passes that cell."""
+"""Bugs that only one scenario of a drill shows. Each fails there, and its twin passes that
+scenario.
+"""
 
 import os
 import subprocess
@@ -73,11 +75,13 @@ CASES = {
 }
 
 
-@pytest.mark.parametrize(("options_in", "cell", "harm"), CASES.values(), ids=CASES)
-def test_a_bug_fails_its_cell_with_the_expected_harm_and_its_twin_passes(options_in, cell, harm):
+@pytest.mark.parametrize(("options_in", "scenario", "harm"), CASES.values(), ids=CASES)
+def test_a_bug_fails_its_scenario_with_the_expected_harm_and_its_twin_passes(
+    options_in, scenario, harm
+):
     def report(*, is_twin):
         return drill(
-            lambda folder: nullcontext(options_in(folder, is_twin=is_twin)), only=[cell]
+            lambda folder: nullcontext(options_in(folder, is_twin=is_twin)), only=[scenario]
         ).report
 
     assert [each.harm for each in report(is_twin=False).bugs] == [harm]

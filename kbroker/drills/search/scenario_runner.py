@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from kbroker.drills.judge.compare.ledger import Page
     from kbroker.drills.run.services.description import System
     from kbroker.drills.run.system.live_system import LiveSystem
-    from kbroker.drills.troubles.cells import Cell
+    from kbroker.drills.troubles.scenarios import Scenario
 
 EXTRA_CALM_ROUNDS_MAX: Final = 3  # that show whether a wrong field only varies with time
 SLOW_MARGIN: Final = 1.5  # times the longest silence from which the service has recovered
@@ -42,7 +42,7 @@ class Rounds:
     what to do next, and finally when the service has stopped.
     """
 
-    def __init__(self, system: System, live: LiveSystem, detailed: Collection[Cell]) -> None:
+    def __init__(self, system: System, live: LiveSystem, detailed: Collection[Scenario]) -> None:
         self._system, self._reference, self._live = system, system.reference, live
         self._detailed = detailed
         self._observations: list[Observations] = []
@@ -53,19 +53,19 @@ class Rounds:
         self.has_late_results = False  # a round's missing results have all come after its end
 
     @property
-    def cells(self) -> list[Cell]:
-        return [each.cell for each in self._observations]
+    def scenarios(self) -> list[Scenario]:
+        return [each.scenario for each in self._observations]
 
     @property
     def longest_wait_s(self) -> float:
         return self._live.progress.longest_wait_s
 
-    async def run_round(self, cell: Cell, cut_s: float = math.inf) -> Verdict:
-        """Run a cell, and return a provisional verdict that is based on the results so far.
+    async def run_round(self, scenario: Scenario, cut_s: float = math.inf) -> Verdict:
+        """Run a scenario, and return a provisional verdict that is based on the results so far.
 
         The round stops waiting for a backlog at the time `cut_s`. Raises UserError or ClientError.
         """
-        observed = replace(await run_round(self._live, cell, cut_s), earlier=self.cells)
+        observed = replace(await run_round(self._live, scenario, cut_s), earlier=self.scenarios)
         options = self._system.options
         differences = self._differences(self._live.ledger.last_changed)[observed.number]
         blame = Blame(options, self._reference, self._observed([*self._observations, observed]))
@@ -74,7 +74,7 @@ class Rounds:
         if differences.missing:
             self._lacking.add(observed.number)
         is_fit = self._system.can_share_start and is_fit_to_go_on(observed, differences)
-        self.can_go_on = is_fit and not cell.is_last
+        self.can_go_on = is_fit and not scenario.is_last
         return verdict
 
     async def conclude(self) -> None:
@@ -118,7 +118,7 @@ class Rounds:
         """
         observed = verdict.observed
         has_finding = any(each.level != "note" for each in verdict.findings)
-        if observed.cell in self._detailed or has_finding or observed.is_void:
+        if observed.scenario in self._detailed or has_finding or observed.is_void:
             return verdict
         told = observed.transcript
         left_out = told.moments_left_out + len(told.timeline)
@@ -129,11 +129,11 @@ class Rounds:
         )
 
 
-class CellRunner:
+class ScenarioRunner:
     """Starts the service for each job and each rerun, and learns how long to wait for it."""
 
-    def __init__(self, system: System, detailed: Collection[Cell]) -> None:
-        """Create a runner. Rounds of `detailed` cells keep their timeline even if they pass."""
+    def __init__(self, system: System, detailed: Collection[Scenario]) -> None:
+        """Create a runner. Rounds of `detailed` scenarios keep their timeline even if they pass."""
         self._system, self._detailed = system, detailed
         pace, patience_s = system.profile.pace, system.options.patience_s
         self._limits = limits_of(pace, patience_s, is_thorough=False)
@@ -142,8 +142,8 @@ class CellRunner:
         self.has_late_results = False  # if so, a missing result is no reason to end a start early
 
     @asynccontextmanager
-    async def start(self, first: Cell, *, is_thorough: bool = False) -> AsyncIterator[Rounds]:
-        """Run the service during the block, on the brokers that the cell `first` needs.
+    async def start(self, first: Scenario, *, is_thorough: bool = False) -> AsyncIterator[Rounds]:
+        """Run the service during the block, on the brokers that the scenario `first` needs.
 
         After the block, the service is stopped and the rounds have their final verdicts. Raises
         UserError.
@@ -161,18 +161,20 @@ class CellRunner:
         rounds.judge_finally()
         self.has_late_results |= rounds.has_late_results
 
-    async def rerun(self, *cells: Cell, is_thorough: bool, cut_s: float = math.inf) -> Rerun:
-        """Run cells in order on one fresh service, and return the verdict on the last.
+    async def rerun(
+        self, *scenarios: Scenario, is_thorough: bool, cut_s: float = math.inf
+    ) -> Rerun:
+        """Run scenarios in order on one fresh service, and return the verdict on the last.
 
         A backlog that the service is still working off at the time `cut_s` is not reached.
         """
-        async with self.start(cells[0], is_thorough=is_thorough) as rounds:
-            for cell in cells:
+        async with self.start(scenarios[0], is_thorough=is_thorough) as rounds:
+            for scenario in scenarios:
                 if rounds.can_go_on:
-                    await rounds.run_round(cell, cut_s)
+                    await rounds.run_round(scenario, cut_s)
         last, wait_s = rounds.verdicts[-1], rounds.longest_wait_s
-        # If an earlier round has ended the start, the last cell has shown nothing.
-        verdict = last if len(rounds.verdicts) == len(cells) else Verdict(last.observed)
+        # If an earlier round has ended the start, the last scenario has shown nothing.
+        verdict = last if len(rounds.verdicts) == len(scenarios) else Verdict(last.observed)
         return Rerun(verdict, wait_s if wait_s >= min(self._limits) else None)
 
     def wait_longer(self, silence_s: float) -> None:

@@ -1,4 +1,5 @@
-"""A cell is ok only if its troubles happened and the service worked afterwards: for every cell.
+"""A scenario is ok only if its troubles happened and the service worked afterwards: for every
+scenario.
 
 The rounds are those of the product, on a virtual clock. Only processes and brokers are scripted.
 """
@@ -31,12 +32,12 @@ from tests.kbroker.drills.run.worlds import World, ended_with, nothing
 from tests.kbroker.drills.samples import (
     DB,
     Books,
-    cell,
     has_opposite_needs,
-    legal_cells,
+    legal_scenarios,
     observed,
     options,
     profile,
+    scenario,
     verdict_on,
 )
 from tests.manual import DOCS, blocks
@@ -48,51 +49,51 @@ def new_world(monkeypatch):
 
 
 @pytest.mark.parametrize("is_transactional", [False, True])
-def test_a_cell_whose_troubles_have_opposite_needs_is_planned_for_no_service(is_transactional):
+def test_a_scenario_whose_troubles_have_opposite_needs_is_planned_for_no_service(is_transactional):
     seen = profile(has_transactions=is_transactional, has_transactional_offsets=is_transactional)
-    cells = list(filter(has_opposite_needs, legal_cells()))
-    assert cell("write+reset+fencing") in cells
-    assert all(why_impossible(each, seen, has_cluster=True) for each in cells)
+    scenarios = list(filter(has_opposite_needs, legal_scenarios()))
+    assert scenario("write+reset+fencing") in scenarios
+    assert all(why_impossible(each, seen, has_cluster=True) for each in scenarios)
 
 
 @cache
-def cells_by_last_trouble():
+def scenarios_by_last_trouble():
     found = defaultdict(list)
-    for each in filterfalse(has_opposite_needs, legal_cells()):
+    for each in filterfalse(has_opposite_needs, legal_scenarios()):
         found[each.troubles[-1].name].append(each)
     return found
 
 
-def cells_of(share):
-    """Return the simplest cell that ends with the named trouble, or a numbered share of all."""
-    found = cells_by_last_trouble()
+def scenarios_of(share):
+    """Return the simplest scenario that ends with the named trouble, or a numbered share of all."""
+    found = scenarios_by_last_trouble()
     if share in TROUBLES:
         return [min(found[share], key=lambda each: len(each.troubles))]
     return [*chain(*found.values())][share::SHARES]
 
 
-SHARES = 23  # all cells of one trouble can outlast pytest's watchdog on a busy machine
+SHARES = 23  # all scenarios of one trouble can outlast pytest's watchdog on a busy machine
 ONE_OR_ALL = pytest.mark.parametrize(
     "share", [*TROUBLES, *(pytest.param(n, marks=pytest.mark.full) for n in range(SHARES))]
 )
 
 
 @ONE_OR_ALL
-async def test_a_cell_is_run_and_leaves_the_evidence_of_each_trouble(
+async def test_a_scenario_is_run_and_leaves_the_evidence_of_each_trouble(
     autojump_clock, new_world, share
 ):
-    cells = cells_of(share)
-    found = {str(each): ended_with(await new_world().verdict_on(each)) for each in cells}
+    scenarios = scenarios_of(share)
+    found = {str(each): ended_with(await new_world().verdict_on(each)) for each in scenarios}
     # The scripted service has a result for each input record, also for one that is stored twice.
-    notes = {str(e): ["repeated"] * ("upstream-duplicates" in str(e)) for e in cells}
+    notes = {str(e): ["repeated"] * ("upstream-duplicates" in str(e)) for e in scenarios}
     assert found == {name: (None, rules) for name, rules in notes.items()}
 
 
 @ONE_OR_ALL
-async def test_a_cell_is_not_ok_if_nothing_that_the_drill_does_has_an_effect(
+async def test_a_scenario_is_not_ok_if_nothing_that_the_drill_does_has_an_effect(
     autojump_clock, new_world, share
 ):
-    for each in cells_of(share):
+    for each in scenarios_of(share):
         world = new_world()
         world.makes_calls = world.has_operations = world.processes.takes_signals = False
         world.processes.tells_instances_apart = False
@@ -101,7 +102,7 @@ async def test_a_cell_is_not_ok_if_nothing_that_the_drill_does_has_an_effect(
         assert (await world.verdict_on(each)).observed.unreached is not None, each
 
 
-def test_no_cell_is_ok_without_any_one_of_its_proofs_or_without_work_afterwards():
+def test_no_scenario_is_ok_without_any_one_of_its_proofs_or_without_work_afterwards():
     def judged(round_):
         return verdict_on(asked, round_, its_profile=seen, books=books).observed.unreached
 
@@ -109,8 +110,8 @@ def test_no_cell_is_ok_without_any_one_of_its_proofs_or_without_work_afterwards(
         return judged(whole.with_service(replace(whole.hit, summary=replace(summary, **changes))))
 
     asked, seen, books = options(), profile(), Books()
-    assert len(legal_cells()) > 1000
-    for each in legal_cells():
+    assert len(legal_scenarios()) > 1000
+    for each in legal_scenarios():
         whole = observed(str(each))
         summary = whole.hit.summary
         assert judged(whole) is None, each
@@ -133,7 +134,7 @@ def test_no_cell_is_ok_without_any_one_of_its_proofs_or_without_work_afterwards(
     ],
 )
 def test_an_event_that_only_resembles_a_trouble_is_no_evidence(name, event):
-    summary = RoundSummary((), cell(name).troubles)
+    summary = RoundSummary((), scenario(name).troubles)
     summary.feed(event)
     assert summary.proved == {}
 
@@ -141,7 +142,7 @@ def test_an_event_that_only_resembles_a_trouble_is_no_evidence(name, event):
 async def test_a_service_is_killed_while_its_backlog_waits(autojump_clock, new_world):
     world = new_world()
     world.works = lambda: world.live.instances.running and len(world.live.log.steps()) > 1
-    verdict = await world.verdict_on(cell("idle+sigkill+backlog"))
+    verdict = await world.verdict_on(scenario("idle+sigkill+backlog"))
     assert (ended_with(verdict), len(world.orders)) == ((None, []), 100 * ORDERS)
     assert verdict.observed.transcript.troubles == ["instance 1 got SIGKILL"]
     assert verdict.observed.transcript.records_per_second is None
@@ -158,7 +159,7 @@ async def test_a_service_that_had_all_its_input_before_the_trouble_gets_more(
 
     world = new_world()
     real, world.processes.begin_stop = world.processes.begin_stop, stop
-    verdict = await world.verdict_on(cell("idle+sigkill+backlog"))
+    verdict = await world.verdict_on(scenario("idle+sigkill+backlog"))
     assert len(world.orders) == 101 * ORDERS
     assert ended_with(verdict) == (None, [] if recovers else ["stuck"])
 
@@ -185,10 +186,10 @@ async def test_a_new_definition_is_planned_chosen_run_and_reported(
     monkeypatch.setitem(TROUBLES, new.name, new)
     assert "write+election" in [e.drill.name for e in plan(profile(), [], [], has_cluster=False)]
     (planned,) = plan(profile(), ["write+election"], [], has_cluster=False)
-    verdicts = {each: await world.verdict_on(each) for each in planned.drill.cells}
+    verdicts = {each: await world.verdict_on(each) for each in planned.drill.scenarios}
     system = world.live.system
     result = drill_result(system.options, system.reference, planned, verdicts, ())
-    assert (result.result, result.cells[0].incident) == ("ok", "election")
+    assert (result.result, result.scenarios[0].incident) == ("ok", "election")
     assert result.trouble == "A write is under way, and the leaders are elected."
     assert result.troubles == ["the leaders were elected"]
 
@@ -201,7 +202,7 @@ async def test_the_example_of_the_recipe_is_a_trouble_that_works(
     exec(code, names)
     monkeypatch.setitem(TROUBLES, "not-found", names["NOT_FOUND"])
     world = new_world()
-    assert ended_with(await world.verdict_on(cell("db.1+not-found"))) == (None, [])
+    assert ended_with(await world.verdict_on(scenario("db.1+not-found"))) == (None, [])
     statuses = [each.effect.status for each in world.live.log.steps() if isinstance(each, Called)]
     assert statuses.count(404) == 1
 
@@ -211,10 +212,10 @@ async def test_a_round_stays_ok_if_only_a_later_one_never_gets_its_results(
 ):
     world = new_world()
     live, add = world.live, world.live.ledger.add
-    first = await round_runner.run_round(live, cell("idle+sigkill"))
+    first = await round_runner.run_round(live, scenario("idle+sigkill"))
     numbers = count()
     live.ledger.add = lambda each: next(numbers) != 4 and add(each)
-    second = await round_runner.run_round(live, cell("idle+sigterm"))
+    second = await round_runner.run_round(live, scenario("idle+sigterm"))
     live.reading.ends[FIRST] += 1  # so that the missing result may still be on its way
     live.watch.note_change()
     assert [each.end for each in await round_runner.conclude(live, [first, second])] == [
@@ -225,7 +226,7 @@ async def test_a_round_stays_ok_if_only_a_later_one_never_gets_its_results(
 
 async def test_a_round_notes_the_records_that_its_trouble_concerns(autojump_clock, new_world):
     world = new_world()
-    ended = (await world.verdict_on(cell("idle+upstream-duplicates"))).observed
+    ended = (await world.verdict_on(scenario("idle+upstream-duplicates"))).observed
     number = min(ended.doubled)
     count = len(world.live.ledger.pages[number].copy.records)
     assert set() < ended.doubled[number] < set(ended.given[number]) < set(range(count))

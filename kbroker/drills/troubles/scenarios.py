@@ -1,4 +1,4 @@
-"""A cell is a moment and the troubles of one round. Its name joins them: `db.2+reset+sigkill`.
+"""A scenario is a moment and the troubles of one round. Its name joins them: `db.2+reset+sigkill`.
 
 A trouble may have other sizes than its definition, as in `db.2+down:lasts=48s+sigkill`.
 In a system, the name begins with the service that is hit, as in `payments:commit+sigkill`.
@@ -24,8 +24,10 @@ _OPEN_S_MAX: Final = 55.0  # a transaction of the input times out after a minute
 
 
 @dataclass(frozen=True, slots=True)
-class Cell:
-    """The plan for one round: a moment, and the troubles caused at it. `Cell()` has no trouble."""
+class Scenario:
+    """The plan for one round: a moment, and the troubles caused at it. `Scenario()` has no
+    trouble.
+    """
 
     moment: CallMoment = IDLE
     troubles: tuple[Trouble, ...] = ()
@@ -39,47 +41,55 @@ class Cell:
         return next((each for each in self.troubles if each.target is target), None)
 
     def size(self, which: Size) -> float:
-        """Return the cell's value for a size. If several troubles have it, the last one counts."""
+        """Return the scenario's value for a size. If several troubles have it, the last one
+        counts.
+        """
         having = (each for each in reversed(self.troubles) if which in each.sizes)
         return next((each.size(which) for each in having), which.default)
 
     @property
-    def plain(self) -> Cell:
-        """The cell with the default sizes."""
+    def plain(self) -> Scenario:
+        """The scenario with the default sizes."""
         return replace(self, troubles=tuple(each.plain for each in self.troubles))
 
     @property
     def hits_all(self) -> bool:
-        """True if the troubles hit all services of a system, so the cell names no service."""
+        """True if the troubles hit all services of a system, so the scenario names no service."""
         is_between_calls = self.moment.callee in (Site.IDLE, Site.BUSY)
         return is_between_calls and not any(each.hits_one_service for each in self.troubles)
 
     @property
-    def general(self) -> Cell:
-        """The same cell without its service and its aim."""
+    def general(self) -> Scenario:
+        """The same scenario without its service and its aim."""
         return (
-            Cell(self.aimed("").moment, self.troubles) if self.service or self.moment.aim else self
+            Scenario(self.aimed("").moment, self.troubles)
+            if self.service or self.moment.aim
+            else self
         )
 
-    def aimed(self, aim: str) -> Cell:
+    def aimed(self, aim: str) -> Scenario:
         return replace(self, moment=replace(self.moment, aim=aim))
 
-    def in_service(self, service: str) -> Cell:
-        """Return the cell directed at one service of a system, unless it hits all services."""
+    def in_service(self, service: str) -> Scenario:
+        """Return the scenario directed at one service of a system, unless it hits all services."""
         return replace(self, service="" if self.hits_all else service)
 
-    def stands_for(self, other: Cell) -> bool:
-        """Return True if `other` equals this cell, where an empty service or aim matches any."""
+    def stands_for(self, other: Scenario) -> bool:
+        """Return True if `other` equals this scenario, where an empty service or aim matches
+        any.
+        """
         is_open = self.service in ("", other.service) and self.moment.aim in ("", other.moment.aim)
         return is_open and self.general == other.general
 
     @property
     def is_drawn(self) -> bool:
-        """True if the cell is a variant, with non-default sizes or a load added to a trouble."""
+        """True if the scenario is a variant, with non-default sizes or a load added to a
+        trouble.
+        """
         return self != self.plain or bool(self.troubles[1:] and self.of(Target.LOAD))
 
-    def includes(self, other: Cell) -> bool:
-        """Return True if this cell has all troubles of `other`, at its moment and no smaller.
+    def includes(self, other: Scenario) -> bool:
+        """Return True if this scenario has all troubles of `other`, at its moment and no smaller.
 
         A default size in `other` matches any size, and an empty service or aim matches any.
         """
@@ -91,8 +101,8 @@ class Cell:
             for each in other.troubles
         )
 
-    def resized(self, trouble: Trouble, which: Size, value: float) -> Cell:
-        """Return the cell with another value for a size of one of its troubles."""
+    def resized(self, trouble: Trouble, which: Size, value: float) -> Scenario:
+        """Return the scenario with another value for a size of one of its troubles."""
         changed = (
             e.sized({which: value}) if e.plain is trouble.plain else e for e in self.troubles
         )
@@ -108,20 +118,20 @@ class Cell:
         return None if self.faulty is None else self.faulty.call_fault
 
     @property
-    def parts(self) -> list[Cell]:
-        """The two simpler cells into which a pair of troubles splits, or an empty list.
+    def parts(self) -> list[Scenario]:
+        """The two simpler scenarios into which a pair of troubles splits, or an empty list.
 
-        A cell with a load splits into the load and all its other troubles.
+        A scenario with a load splits into the load and all its other troubles.
         """
         if (load := self.of(Target.LOAD)) and self.troubles[1:]:
-            return [self._with_only(self.troubles[:-1]), Cell(IDLE, (load,))]
+            return [self._with_only(self.troubles[:-1]), Scenario(IDLE, (load,))]
         pair = (self.of(Target.SYSTEM), self.of(Target.CALL) or self.unusual_input)
         if None in pair:
             return []
         return [self._with_only(tuple(e for e in self.troubles if e is not out)) for out in pair]
 
-    def _with_only(self, troubles: tuple[Trouble, ...]) -> Cell:
-        return Cell(self.moment, troubles).in_service(self.service)
+    def _with_only(self, troubles: tuple[Trouble, ...]) -> Scenario:
+        return Scenario(self.moment, troubles).in_service(self.service)
 
     @property
     def broker_settings(self) -> dict[str, str]:
@@ -134,7 +144,7 @@ class Cell:
 
     @property
     def is_last(self) -> bool:
-        """True if the brokers and the service must be started afresh after this cell."""
+        """True if the brokers and the service must be started afresh after this scenario."""
         return any(e.broker_settings or e.start is not Start.SHARED for e in self.troubles)
 
     @property
@@ -252,27 +262,27 @@ def naming(service: str, sentences: str) -> str:
     return named if count else f"In {service}, {sentences[:1].lower()}{sentences[1:]}"
 
 
-def why_illegal(cell: Cell) -> str | None:
-    """Return why a cell's moment and troubles cannot be combined, or None if they can.
+def why_illegal(scenario: Scenario) -> str | None:
+    """Return why a scenario's moment and troubles cannot be combined, or None if they can.
 
     This does not depend on any service. It is the only such check, for the names that users give,
     for the plan, and for the named drills.
     """
-    moment, troubles = cell.moment, cell.troubles
+    moment, troubles = scenario.moment, scenario.troubles
     is_too_late = moment.number > _NUMBERS_MAX.get(moment.callee, moment.number)
     has_no_phases = moment.callee is Site.BUSY and moment.phase
     if is_too_late or has_no_phases or (moment.is_timed and moment.is_in_restart):
         return f"there is no moment {moment}"
     if moment.aim and moment.party is None:
         return f"{replace(moment, aim='')} has no group, producer or topic to aim at"
-    if cell.service and cell.hits_all:
-        return f"{cell.general} hits all services, and so names none"
+    if scenario.service and scenario.hits_all:
+        return f"{scenario.general} hits all services, and so names none"
     for first, second in pairwise(troubles):
         if first.target is second.target:
             return f"a round cannot have both {first} and {second}"
         if first.target.value > second.target.value:
             return f"{second} must come before {first}"
-    unloaded = Cell(moment, tuple(each for each in troubles if each.target is not Target.LOAD))
+    unloaded = Scenario(moment, tuple(each for each in troubles if each.target is not Target.LOAD))
     for each in troubles:
         for size, value in each.chosen.items():
             if not size.steps[0] <= value <= size.steps[-1]:
@@ -282,10 +292,14 @@ def why_illegal(cell: Cell) -> str | None:
             return f"{each} does not happen at {moment}"
         if each.is_alone and troubles[1:]:
             return f"{each} happens only alone"
-        if not each.goes_with(cell if each.target is Target.LOAD else unloaded):
+        if not each.goes_with(scenario if each.target is Target.LOAD else unloaded):
             others = " and ".join(str(other) for other in unloaded.troubles if other is not each)
             return f"at {moment}, {each} does not happen {f'with {others}' if others else 'alone'}"
-    paced_s = cell.load.paced_records * cell.load.gap_s
-    if cell.does(Does.KEEP_TRANSACTION_OPEN) and paced_s and paced_s + cell.lasts_s > _OPEN_S_MAX:
+    paced_s = scenario.load.paced_records * scenario.load.gap_s
+    if (
+        scenario.does(Does.KEEP_TRANSACTION_OPEN)
+        and paced_s
+        and paced_s + scenario.lasts_s > _OPEN_S_MAX
+    ):
         return f"a transaction of the input would time out during {troubles[-1]}"
     return None
