@@ -1,15 +1,15 @@
-"""Renders the named drills and the troubles for docs/troubles.md, from their definitions."""
+"""Renders the named drills and the faults for docs/drill-faults.md, from their definitions."""
 
 from __future__ import annotations
 
 import re
 
 from kbroker.drills.catalogue import NAMED
+from kbroker.drills.faults.definitions import FAULTS
+from kbroker.drills.faults.essentials import ESSENTIALS
+from kbroker.drills.faults.fault import Concerns, Exemption, Fault, Target
+from kbroker.drills.faults.moments import ANY_LINK, ANYWHERE, Site
 from kbroker.drills.suite.plans import DRILLS
-from kbroker.drills.troubles.definitions import TROUBLES
-from kbroker.drills.troubles.essentials import ESSENTIALS
-from kbroker.drills.troubles.moments import ANY_LINK, ANYWHERE, Site
-from kbroker.drills.troubles.trouble import Concerns, Exemption, Target, Trouble
 
 _OF_RECORDS = {Exemption.LOSS: "loss", Exemption.REPLAYS: "duplicates"}
 _CONCERNED = {
@@ -30,12 +30,12 @@ _USUAL_RANGE = " (0.3s to 312s)"  # the page gives it once
 
 def tables() -> dict[str, str]:
     """Return the tables by the names of their markers."""
-    of_troubles = {f"{each.name.lower()} troubles": _troubles(each) for each in Target}
-    return {"drills": _drills(), "essential troubles": _essentials(), **of_troubles}
+    of_faults = {f"{each.name.lower()} faults": _faults(each) for each in Target}
+    return {"drills": _drills(), "essential faults": _essentials(), **of_faults}
 
 
 def _essentials() -> str:
-    rows = ["| trouble | scenarios | if none of those can happen |", "|---|---|---|"]
+    rows = ["| fault | scenarios | if none of those can happen |", "|---|---|---|"]
     for each in ESSENTIALS:
         first, *others = (
             ", ".join(f"`{scenario}`" for scenario in scenarios) for scenarios in each.choices
@@ -46,22 +46,22 @@ def _essentials() -> str:
 
 
 def _drills() -> str:
-    rows = ["| drill | trouble | for a test suite | for a service |", "|---|---|---|---|"]
+    rows = ["| drill | fault | for a test suite | for a service |", "|---|---|---|---|"]
     for name, each in NAMED.items():
-        trouble = each.trouble
-        if name in DRILLS and DRILLS[name].trouble != trouble:
-            trouble = f"{DRILLS[name].trouble} For a service: {trouble}"
+        fault = each.fault
+        if name in DRILLS and DRILLS[name].fault != fault:
+            fault = f"{DRILLS[name].fault} For a service: {fault}"
         scenarios = ", ".join(f"`{scenario}`" for scenario in each.scenarios)
         if each.at_links:
             scenarios += f", and `{'+'.join(map(str, each.at_links))}` at a call to each link"
-        rows.append(f"| `{name}` | {trouble} | {'yes' if name in DRILLS else 'no'} | {scenarios} |")
+        rows.append(f"| `{name}` | {fault} | {'yes' if name in DRILLS else 'no'} | {scenarios} |")
     return "\n".join(rows)
 
 
-def _troubles(target: Target) -> str:
-    """Render a table, in which troubles that differ only in their HTTP status share a row."""
+def _faults(target: Target) -> str:
+    """Render a table, in which faults that differ only in their HTTP status share a row."""
     names_by_row: dict[str, list[str]] = {}
-    for each in (each for each in TROUBLES.values() if each.target is target):
+    for each in (each for each in FAULTS.values() if each.target is target):
         text = each.manual
         if status := re.match(r"status-(\d+)", each.name):
             text = text.replace(f"the status {status[1]}", "that status")
@@ -79,26 +79,26 @@ def _troubles(target: Target) -> str:
     return "\n".join([head, "|---|---|---|---|", *rows])
 
 
-def _warned(trouble: Trouble) -> str:
-    """Name the harm that is only a warning after a trouble."""
-    harms = [word for each, word in _OF_RECORDS.items() if each in trouble.exemptions]
-    found = ["a stop"] if Exemption.STOPS in trouble.exemptions else []
+def _warned(fault: Fault) -> str:
+    """Name the harm that is only a warning after a fault."""
+    harms = [word for each, word in _OF_RECORDS.items() if each in fault.exemptions]
+    found = ["a stop"] if Exemption.STOPS in fault.exemptions else []
     if harms:
-        found.append(f"{' or '.join(harms)} of {_CONCERNED[trouble.concerns]}")
+        found.append(f"{' or '.join(harms)} of {_CONCERNED[fault.concerns]}")
     return ", and ".join(found)
 
 
-def _sizes(trouble: Trouble) -> str:
+def _sizes(fault: Fault) -> str:
     return "; ".join(
         f"`{each.name}={each.spelled(each.default)}` "
         f"({each.spelled(each.steps[0])} to {each.spelled(each.steps[-1])})"
-        for each in trouble.sizes
+        for each in fault.sizes
     )
 
 
-def _moments(trouble: Trouble) -> str:
-    is_most = len(trouble.at) >= len(ANYWHERE) - 1 and ANYWHERE.issuperset(trouble.at)
-    wanted = ANYWHERE.difference(trouble.at) if is_most else trouble.at
+def _moments(fault: Fault) -> str:
+    is_most = len(fault.at) >= len(ANYWHERE) - 1 and ANYWHERE.issuperset(fault.at)
+    wanted = ANYWHERE.difference(fault.at) if is_most else fault.at
     listed = (each for each in (*Site, ANY_LINK) if each in wanted)
     names = ", ".join("a link" if each == ANY_LINK else f"`{each}`" for each in listed)
     return (f"all but {names}" if names else "all") if is_most else names

@@ -14,6 +14,8 @@ from kbroker.controller.quota_entities import ACCOUNT_NAME_LENGTH_MAX, ACCOUNTS_
 from kbroker.controller.state.assignments import RECORDS_A_REQUEST_MAX
 from kbroker.drills import timeline
 from kbroker.drills.events import log
+from kbroker.drills.faults import fault
+from kbroker.drills.faults.definitions import loads
 from kbroker.drills.judge.explain import findings
 from kbroker.drills.links import relay
 from kbroker.drills.plan import planning, ranking, waiting
@@ -24,8 +26,6 @@ from kbroker.drills.run.services import supervisor
 from kbroker.drills.run.system import feeding, progress, system_start
 from kbroker.drills.search import suspicions
 from kbroker.drills.suite import command, plans, runs
-from kbroker.drills.troubles import trouble
-from kbroker.drills.troubles.definitions import loads
 from kbroker.harness.control import journal, rules, seed
 from kbroker.harness.control.chaos import cautions, director
 from kbroker.harness.control.operations import clock, parameters, records, state
@@ -76,8 +76,8 @@ def _chaos() -> dict[str, str]:
 def _drill_reports() -> dict[str, str]:
     output_bytes = _shared(command.OUTPUT_BYTES_MAX, supervisor.OUTPUT_BYTES_MAX)
     return {
-        "errors and troubles shown for a drill": (
-            f"{_shared(text.FINDINGS_MAX, text.TROUBLES_MAX):,} of each in the terminal, and "
+        "errors and faults shown for a drill": (
+            f"{_shared(text.FINDINGS_MAX, text.FAULTS_MAX):,} of each in the terminal, and "
             f"{page.LIST_MAX:,} in the HTML report"
         ),
         "lines of output shown for a drill": (
@@ -109,7 +109,7 @@ def _drill_reports() -> dict[str, str]:
         ),
         "connections of a link": f"{relay.CONNECTIONS_MAX:,}; further ones are reset",
         "distinct failures to confirm": (
-            f"{suspicions.CONFIRMATIONS_MAX:,} beyond those of the essential troubles; further "
+            f"{suspicions.CONFIRMATIONS_MAX:,} beyond those of the essential faults; further "
             "ones are warnings"
         ),
         "a backlog that is larger than the default": f"{loads.BACKLOG_RECORDS_MAX:,} records",
@@ -121,9 +121,9 @@ def _drill_reports() -> dict[str, str]:
             f"{_size(load.PADDING_BYTES_MAX)} in a round; further records get none"
         ),
         "output of the command": f"the last {_size(output_bytes)}, shown only for a failure",
-        "the waits for progress and results, after a long trouble": (
-            "longer by as much as the trouble has lasted, if that is over "
-            f"{_time(2 * trouble.OUTAGE_S)}"
+        "the waits for progress and results, after a long fault": (
+            "longer by as much as the fault has lasted, if that is over "
+            f"{_time(2 * fault.OUTAGE_S)}"
         ),
         "memory": (
             "the results of one start of the service, and the timelines of named drills and of "

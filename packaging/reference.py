@@ -146,7 +146,7 @@ def documents() -> Iterator[tuple[Path, str]]:
         "configuration.md": {"keys": reference()},
         "found.md": found_reference.lists(),
         "metrics.md": metric_tables(),
-        "troubles.md": drill_reference.tables(),
+        "drill-faults.md": drill_reference.tables(),
     }
     for (name, marker), table in limits_reference.tables().items():
         pages.setdefault(name, {})[marker] = table

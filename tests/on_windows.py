@@ -5,7 +5,7 @@ A single test that cannot run there has the mark `needs_posix`, from kit/signals
 
 import pytest
 
-_DEFINITIONS = "tests/kbroker/drills/troubles/definitions"
+_DEFINITIONS = "tests/kbroker/drills/faults/definitions"
 _OF_SERVICES = (
     *("accepting", "events", "judge", "links", "outcomes", "plan", "run", "search", "seed"),
     *("test_bug_keys.py", "test_verdicts.py"),

@@ -17,7 +17,7 @@ from tests.manual import DOCS, ROOT, blocks
 
 EXPLAINING = (
     "drills/judge/explain/diagnosis/*.py",
-    "drills/troubles/definitions/*.py",
+    "drills/faults/definitions/*.py",
 )
 EXAMPLES = (DOCS / "drill-examples.md").read_text("utf-8").split("\n## ")[1:]
 

@@ -8,8 +8,8 @@ from itertools import pairwise
 from kbroker.cli.shared.options.kafka_options import as_positionals
 from kbroker.common.inputs import UserError, parse_topic
 from kbroker.drills import runner
+from kbroker.drills.faults.definitions import FAULTS
 from kbroker.drills.plan import planning
-from kbroker.drills.troubles.definitions import TROUBLES
 from kbroker.harness.control.errors import InvalidArgument
 from tests.kit.signals import needs_posix
 from tests.manual import (
@@ -153,17 +153,17 @@ def test_every_name_after_only_or_skip_and_every_scenario_is_a_drill():
 
 
 def test_every_part_of_a_scenario_in_the_reference_exists():
-    page = {"troubles.md": pages()["docs/troubles.md"]}
+    page = {"drill-faults.md": pages()["docs/drill-faults.md"]}
     tables = found_in(page, r"(?s)\| what happens \| sizes \|\n(.*?)\n\n")
     rows = [row for _, table in tables for row in table.splitlines() if row[0] == "|"]
     named = {name for row in rows for name in spans(row.split("|")[1])}
-    assert named == set(TROUBLES)
+    assert named == set(FAULTS)
 
 
 def test_the_table_of_sizes_explains_every_size():
-    table = pages()["docs/troubles.md"].split("| size | meaning |\n")[1].split("\n\n")[0]
+    table = pages()["docs/drill-faults.md"].split("| size | meaning |\n")[1].split("\n\n")[0]
     named = {name for row in table.splitlines() for name in spans(row.split("|")[1])}
-    assert named == {size.name for trouble in TROUBLES.values() for size in trouble.sizes}
+    assert named == {size.name for fault in FAULTS.values() for size in fault.sizes}
 
 
 @needs_posix("the catalogue of programs in tests/interop")

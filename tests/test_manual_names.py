@@ -12,7 +12,7 @@ from kbroker.cli.shared.options.http_options import DEFAULT_PORTS
 from kbroker.common.releases.release import RELEASES
 from kbroker.config.topic import GROUP_KEYS, TOPIC_KEYS
 from kbroker.config.unknown_keys import is_known, is_of_plugin
-from kbroker.drills.troubles.definitions import TROUBLES
+from kbroker.drills.faults.definitions import FAULTS
 from kbroker.harness.check.rules import RULES
 from kbroker.harness.control.operations import OPERATIONS
 from kbroker.harness.control.signatures import http_path
@@ -66,7 +66,7 @@ def test_every_name_that_is_a_span_of_its_own_occurs_in_the_code_or_in_a_block_o
                 name = found[1]
                 if not (
                     name in vocabulary()
-                    or name in {*shown, *TROUBLES}
+                    or name in {*shown, *FAULTS}
                     or NOT_LOOKED_UP.fullmatch(name)
                 ):
                     unknown.add((page, name))

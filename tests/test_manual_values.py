@@ -11,11 +11,11 @@ from kbroker.cli import COMPAT_ERROR_STATUS, ERROR_STATUS
 from kbroker.cli.run import CHECK_FAILED_STATUS
 from kbroker.config.broker_values import BROKER_KEYS
 from kbroker.config.topic import GROUP_KEYS, TOPIC_KEYS
+from kbroker.drills.faults import fault
 from kbroker.drills.options import BUDGET_S
 from kbroker.drills.plan.waiting import PATIENCE_S
 from kbroker.drills.run.results import results_command
 from kbroker.drills.run.system import feeding, live_system, system_start
-from kbroker.drills.troubles import trouble
 from kbroker.harness.control.operations.waits import TIMEOUT_S
 from kbroker.harness.control.seed import read_seed
 from tests.manual import NUMBER, ROOT, SECONDS, blocks, found_in, number, prose, source, user_pages
@@ -41,8 +41,8 @@ def sentences():
         (r"^\| `--results` \|", results_command.RESULTS_S),
         (r"^\| `--feed` \|", feeding.FEED_S),
         (r"SIGKILL.*SIGTERM|SIGTERM.*SIGKILL", live_system.GRACE_S),
-        (r"^\|[^|]*`(long-down|blackout)`", trouble.LONG_OUTAGE_S),
-        (r"^\|[^|]*`(down|record-down|delayed|rejection|node-crash)`", trouble.OUTAGE_S),
+        (r"^\|[^|]*`(long-down|blackout)`", fault.LONG_OUTAGE_S),
+        (r"^\|[^|]*`(down|record-down|delayed|rejection|node-crash)`", fault.OUTAGE_S),
         (r" retention.*default", TOPIC_KEYS["retention.ms"].default / 1000),
     ],
 )

@@ -1,4 +1,4 @@
-"""`kbroker drill -- COMMAND`: runs a test suite or a service through one trouble after another.
+"""`kbroker drill -- COMMAND`: runs a test suite or a service through one fault after another.
 
 The exit status is 65 if a drill or the calm run has failed, 1 if the budget ended before any drill
 was reached, and 128 + n after signal n.
@@ -132,11 +132,11 @@ def run(arguments: argparse.Namespace) -> int:
     if arguments.options is not None:
         arguments = with_file(arguments, add_arguments)
     arguments.service |= bool(arguments.services)
-    troubles = _chosen(arguments)
+    faults = _chosen(arguments)
     if arguments.list:
-        width = max(map(len, troubles), default=0)
-        for name, trouble in troubles.items():
-            print(f"{name:<{width}}  {trouble}")
+        width = max(map(len, faults), default=0)
+        for name, fault in faults.items():
+            print(f"{name:<{width}}  {fault}")
         return 0
     if arguments.service:
         _require_signals()
@@ -264,15 +264,15 @@ def _repeating(arguments: argparse.Namespace) -> list[str]:
 
 
 def _chosen(arguments: argparse.Namespace) -> dict[str, str]:
-    """Return the troubles of the chosen drills by their names. Raises UserError."""
+    """Return the faults of the chosen drills by their names. Raises UserError."""
     only, skip = arguments.only, arguments.skip
     if not arguments.service:
-        return {each.name: each.trouble for each in chosen_drills(only, skip)}
+        return {each.name: each.fault for each in chosen_drills(only, skip)}
     from kbroker.drills.plan import planning
 
     links, services = names_in(vars(arguments))
     drills = planning.chosen_drills(only, skip, links, services)
-    return {each.name: each.trouble for each in drills}
+    return {each.name: each.fault for each in drills}
 
 
 async def _until_signal(

@@ -3,11 +3,11 @@
 Two findings are one bug if they have the same harm and the same diagnosed mistake. A rule of the
 checker is itself a mistake. If no mistake is known, the findings must have the same symptom:
 
-- Some symptoms point to one fault, whichever trouble came first: the process has outlived its
+- Some symptoms point to one fault, whichever fault came first: the process has outlived its
   consumer, it keeps exiting with one error, or it sets all records aside.
 - A service that only stands still may be waiting for anything. So its symptom names what the
-  trouble has hit: a link, its producer, the cluster, one kind of input, or else its consumer.
-- A lost or repeated result says nothing about the code, so its symptom names the kind of trouble.
+  fault has hit: a link, its producer, the cluster, one kind of input, or else its consumer.
+- A lost or repeated result says nothing about the code, so its symptom names the kind of fault.
 
 Two bugs with one symptom count as one, until the first is fixed. A symptom has no moment, size or
 load, and nothing that depends on how long the drill has waited, such as the time of the last fetch.
@@ -22,14 +22,14 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Final, TypeAlias
 
 from .events.proof import why_not_recovered
-from .troubles.moments import Site
-from .troubles.trouble import Target
+from .faults.fault import Target
+from .faults.moments import Site
 from .wording import OWN_HARMS
 
 if TYPE_CHECKING:
     from .events.observations import Observations
+    from .faults.scenarios import Scenario
     from .report_types import DrillFinding
-    from .troubles.scenarios import Scenario
 
 BugKey: TypeAlias = tuple[str, ...]
 
@@ -51,7 +51,7 @@ def bug_of(observed: Observations, finding: DrillFinding) -> BugKey:
 def as_standstill(observed: Observations, finding: DrillFinding) -> BugKey:
     """Return the key that a finding would have if the service were still in its group.
 
-    A consumer that hangs is out of its group only if the trouble has evicted it, or if the drill
+    A consumer that hangs is out of its group only if the fault has evicted it, or if the drill
     has waited for longer than its timeout. So one stall can show either way.
     """
     services = {name: replace(each, has_members=True) for name, each in observed.services.items()}
@@ -74,7 +74,7 @@ def symptom_of(observed: Observations, finding: DrillFinding) -> str:
     has_happened = observed.unreached in (None, why_not_recovered(observed))
     if finding.rule not in ("stuck", "uncommitted"):
         return f"harm-{'after' if has_happened else 'before'}:{_kind_of(scenario)}"
-    # To get to a request of a rejoin, kbroker evicts the consumer, which is already a trouble.
+    # To get to a request of a rejoin, kbroker evicts the consumer, which is already a fault.
     is_after = has_happened or scenario.moment.is_in_rejoin
     if observed.end == "exits":
         return f"exits-{'after' if is_after else 'before'}:{_part_hit(scenario)}"
@@ -82,7 +82,7 @@ def symptom_of(observed: Observations, finding: DrillFinding) -> str:
 
 
 def own_symptom(observed: Observations, finding: DrillFinding) -> str:
-    """Return the id of a symptom that does not depend on the round's trouble, if it has one."""
+    """Return the id of a symptom that does not depend on the round's fault, if it has one."""
     if finding.rule != "stuck":
         return ""
     service = observed.of(finding.service)
@@ -107,20 +107,20 @@ def _error_name(printed: str) -> str:
 
 
 def _kind_of(scenario: Scenario) -> str:
-    """Join the names of a scenario's troubles, leaving out a load unless it is the only trouble.
+    """Join the names of a scenario's faults, leaving out a load unless it is the only fault.
 
     All faults of calls to one link, or of one kind of Kafka request, get the same name.
     """
-    unloaded = [each for each in scenario.troubles if each.target is not Target.LOAD]
+    unloaded = [each for each in scenario.faults if each.target is not Target.LOAD]
     names = (
         f"fault-at-{scenario.moment.callee}" if each.target is Target.CALL else each.name
-        for each in unloaded or scenario.troubles
+        for each in unloaded or scenario.faults
     )
     return "+".join(names) or "calm"
 
 
 def _part_hit(scenario: Scenario) -> str:
-    """Name the input, the link, the client or the cluster that a scenario's trouble hits."""
+    """Name the input, the link, the client or the cluster that a scenario's fault hits."""
     if unusual := scenario.of(Target.INPUT):
         return unusual.name
     if scenario.of(Target.CALL) and scenario.moment.is_on_link:

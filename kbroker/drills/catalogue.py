@@ -1,20 +1,20 @@
 """The drills that have a name: each is a list of scenarios, for services and for test suites.
 
 A service meets each scenario in a round of its own. In a test suite, the broker causes the same
-troubles by itself, at the requests that `suite/plans.py` chooses.
+faults by itself, at the requests that `suite/plans.py` chooses.
 """
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from .troubles.names import parse_scenario, split_service
-from .troubles.scenarios import naming, why_illegal
-from .troubles.trouble import OUTAGE_S, Target
+from .faults.fault import OUTAGE_S, Target
+from .faults.names import parse_scenario, split_service
+from .faults.scenarios import naming, why_illegal
 
 if TYPE_CHECKING:
-    from .troubles.scenarios import Scenario
-    from .troubles.trouble import Question, Trouble
+    from .faults.fault import Fault, Question
+    from .faults.scenarios import Scenario
 
 _WARNS: Final = "A service that stops gets only a warning."
 
@@ -23,37 +23,37 @@ class NamedDrill(NamedTuple):
     """Scenarios that are reported together. Those that cannot happen to a service are left out."""
 
     name: str
-    trouble: str  # a sentence
+    fault: str  # a sentence
     questions: tuple[Question, ...]
     scenarios: tuple[Scenario, ...]
     needs_transactions: bool = False
-    at_links: tuple[Trouble, ...] = ()  # these also happen at a call to each link
+    at_links: tuple[Fault, ...] = ()  # these also happen at a call to each link
     service: str = ""  # of a system, if its name restricts it to one
 
 
 def drill_of(scenario: Scenario) -> NamedDrill:
     """Return the drill of a scenario that is reported alone."""
-    last = (
-        scenario.parts[0] if scenario.of(Target.LOAD) and scenario.parts else scenario
-    ).troubles[-1]
+    last = (scenario.parts[0] if scenario.of(Target.LOAD) and scenario.parts else scenario).faults[
+        -1
+    ]
     questions = last.hints.questions
     if scenario.backlog_copies:
-        questions = tuple(dict.fromkeys([*questions, *scenario.troubles[-1].hints.questions]))
+        questions = tuple(dict.fromkeys([*questions, *scenario.faults[-1].hints.questions]))
     return NamedDrill(str(scenario), scenario.sentence, questions, (scenario,))
 
 
 def _named(
-    name: str, scenarios: str, trouble: str, questions: tuple[Question, ...] = ()
+    name: str, scenarios: str, fault: str, questions: tuple[Question, ...] = ()
 ) -> NamedDrill:
     parsed = tuple(filter(None, (parse_scenario(each, ()) for each in scenarios.split())))
     assert len(parsed) == len(scenarios.split()), f"a scenario of {name} is misspelled"
     assert not any(map(why_illegal, parsed)), f"a scenario of {name} is illegal"
     questions = questions or drill_of(parsed[0]).questions
-    return NamedDrill(name, trouble, questions, parsed)
+    return NamedDrill(name, fault, questions, parsed)
 
 
 def _also_at_links(drill: NamedDrill) -> NamedDrill:
-    return drill._replace(at_links=drill.scenarios[0].troubles)
+    return drill._replace(at_links=drill.scenarios[0].faults)
 
 
 CALM: Final = NamedDrill("calm", "No fault is injected.", (), ())
@@ -254,22 +254,22 @@ _NAMED: Final = (
 NAMED: Final = {each.name: each for each in _NAMED}
 
 
-def own_troubles(drill: NamedDrill) -> set[Trouble]:
-    """Return the troubles for which a named drill stands at any moment, and beside any other.
+def own_faults(drill: NamedDrill) -> set[Fault]:
+    """Return the faults for which a named drill stands at any moment, and beside any other.
 
-    Such a trouble is in all its scenarios, and either has its name or is what sets it apart from
+    Such a fault is in all its scenarios, and either has its name or is what sets it apart from
     the other drills. A fault is none, since it means something else at another call.
     """
     others = (each for each in _NAMED if each.scenarios != drill.scenarios)
-    shared = {trouble for each in others for trouble in common_troubles(each)}
+    shared = {fault for each in others for fault in common_faults(each)}
     name = split_service(drill.name)[1]
-    own = (each for each in common_troubles(drill) if each.target is not Target.CALL)
+    own = (each for each in common_faults(drill) if each.target is not Target.CALL)
     return {each for each in own if each.name == name or each not in shared}
 
 
-def common_troubles(drill: NamedDrill) -> set[Trouble]:
-    """Return the troubles that all scenarios of a drill have."""
-    return set.intersection(*({*each.plain.troubles} for each in drill.scenarios))
+def common_faults(drill: NamedDrill) -> set[Fault]:
+    """Return the faults that all scenarios of a drill have."""
+    return set.intersection(*({*each.plain.faults} for each in drill.scenarios))
 
 
 def drill_named(name: str) -> NamedDrill | None:
@@ -277,4 +277,4 @@ def drill_named(name: str) -> NamedDrill | None:
     service, rest = split_service(name)
     if (drill := NAMED.get(rest)) is None:
         return None
-    return drill._replace(name=name, trouble=naming(service, drill.trouble), service=service)
+    return drill._replace(name=name, fault=naming(service, drill.fault), service=service)

@@ -64,7 +64,7 @@ class Interruption:
             name=CALM.name,
             result="not reached",
             reason=self.reason,
-            trouble=CALM.trouble,
+            trouble=CALM.fault,
             questions=[],
             findings=[],
             troubles=[],

@@ -1,4 +1,4 @@
-"""Keeps the brokers' warnings about the drills' own troubles out of the user's log."""
+"""Keeps the brokers' warnings about the drills' own faults out of the user's log."""
 
 from __future__ import annotations
 

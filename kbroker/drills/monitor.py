@@ -43,7 +43,7 @@ class Monitor:
 
     @contextmanager
     def clearing_away(self) -> Iterator[None]:
-        """Log evictions during the block as the removal of dead members, and not as troubles."""
+        """Log evictions during the block as the removal of dead members, and not as faults."""
         self._clearings += 1
         try:
             yield

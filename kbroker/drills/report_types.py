@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Literal, TypeAlias
 from kbroker.testing.results import Finding
 
 if TYPE_CHECKING:
-    from .troubles.trouble import Question
+    from .faults.fault import Question
 
 ScenarioOutcome: TypeAlias = Literal[
     "ok", "warning", "accepted", "failed", "not reached", "untried"
@@ -36,6 +36,10 @@ class StoryLine:
     time: float | None  # in seconds since its round began; None for a remark on what followed
     text: str  # such as "fetched from orders-2, offset 17"
     is_trouble: bool = False
+
+    @property
+    def is_fault(self) -> bool:
+        return self.is_trouble
 
 
 @dataclass(frozen=True, slots=True)
@@ -122,20 +126,20 @@ class Moment:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ScenarioResult:
-    """One round of a service. A part of the trouble that the scenario lacks is an empty string."""
+    """One round of a service. A part of the fault that the scenario lacks is an empty string."""
 
     name: str  # which --only takes
     moment: str  # such as "db.2"
     fault: str  # of the call, such as "reset"
     incident: str  # of the process or the cluster, such as "sigkill"
-    service: str = ""  # of a system, unless the troubles hit all
+    service: str = ""  # of a system, unless the faults hit all
     result: ScenarioOutcome
     is_essential: bool = False  # it runs whatever the budget is, as a kept scenario does too
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EssentialResult:
-    """What became of a trouble that always runs. The drills with its scenarios say what harm it
+    """What became of a fault that always runs. The drills with its scenarios say what harm it
     did.
     """
 
@@ -159,13 +163,21 @@ class EssentialResult:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PartResult:
-    """How much a run has tried of the troubles for the application, or of those for its client."""
+    """How much a run has tried of the faults for the application, or of those for its client."""
 
     name: Literal["application", "library"]
     troubles: int
     troubles_tried: int  # in at least one scenario
     cells: int
     cells_tried: int
+
+    @property
+    def faults(self) -> int:
+        return self.troubles
+
+    @property
+    def faults_tried(self) -> int:
+        return self.troubles_tried
 
     @property
     def scenarios(self) -> int:
@@ -224,7 +236,7 @@ class DrillResult:
     cells: list[ScenarioResult] = field(default_factory=list)
     failures: int = 0  # among the `repeats` on a fresh service
     repeats: int = 0
-    confirmed_in: str | None = None  # the scenario that was repeated, with the fewest troubles
+    confirmed_in: str | None = None  # the scenario that was repeated, with the fewest faults
     same_as: str | None = (
         None  # the scenario of another drill, in which the same cause was confirmed
     )
@@ -236,6 +248,14 @@ class DrillResult:
     on_accepting: list[str] = field(default_factory=list)
     # Of the calm run: all fields that differ between its rounds, such as "the field at of out".
     masked: list[str] = field(default_factory=list)
+
+    @property
+    def fault(self) -> str:
+        return self.trouble
+
+    @property
+    def faults(self) -> list[str]:
+        return self.troubles
 
     @property
     def scenarios(self) -> list[ScenarioResult]:
@@ -293,9 +313,9 @@ class DrillReport:
     essential: list[EssentialResult] = field(default_factory=list)
     accepted: list[AcceptedResult] = field(default_factory=list)
     parts: list[PartResult] = field(default_factory=list)
-    promises: list[PromiseResult] = field(default_factory=list)  # in all rounds with troubles
+    promises: list[PromiseResult] = field(default_factory=list)  # in all rounds with faults
     services: list[ServiceResult] = field(default_factory=list)  # empty without [services]
-    # The groups and transactional producers that no trouble has hit, such as "the group audit".
+    # The groups and transactional producers that no fault has hit, such as "the group audit".
     never_hit: list[str] = field(default_factory=list)
     # Harms that are only warnings, such as "duplicates at a clean restart".
     tolerated: list[str] = field(default_factory=list)
@@ -305,12 +325,12 @@ class DrillReport:
 
     @property
     def missing_essentials(self) -> list[EssentialResult]:
-        """The essential troubles that were skipped, failed to happen, or were interrupted."""
+        """The essential faults that were skipped, failed to happen, or were interrupted."""
         return [each for each in self.essential if each.is_missing]
 
     @property
     def failed_essentials(self) -> list[EssentialResult]:
-        """The essential troubles that have failed to happen in all their tries."""
+        """The essential faults that have failed to happen in all their tries."""
         missed = (e for e in self.essential if e.state == "not reached" and not e.is_kept)
         return [] if self.interrupted_by else list(missed)
 
@@ -330,5 +350,5 @@ class DrillReport:
         """True if the run has ended with untried scenarios, before any drill was reached."""
         if not self.untried or any(each.result != "not reached" for each in self.drills[1:]):
             return False
-        # Without a search, a shard may have no essential trouble that the service can meet.
+        # Without a search, a shard may have no essential fault that the service can meet.
         return self.order is not None or self.shard is None

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Final, TypeAlias
 
 from .events.proof import INHERITED
-from .troubles.scenarios import Scenario
+from .faults.scenarios import Scenario
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
@@ -54,7 +54,7 @@ class Verdict:
 
     @property
     def is_reached(self) -> bool:
-        """True if the round counts as run: its troubles happened and the service recovered.
+        """True if the round counts as run: its faults happened and the service recovered.
 
         A round in which the service hangs also counts if the team has accepted the hang, unless the
         hang began in the round before.
@@ -80,7 +80,7 @@ class FinalVerdicts(Mapping[Scenario, Verdict]):
 
     A scenario can be run in several rounds, as when two kept failures include it, and all their
     verdicts are stored. A lookup returns the first verdict with an error. Without any error it
-    prefers a loss, then a round whose troubles happened, then a warning, and among equals the
+    prefers a loss, then a round whose faults happened, then a warning, and among equals the
     latest.
     """
 

@@ -39,7 +39,7 @@ if TYPE_CHECKING:
 
     from .options import Options
 
-# A test gives up on a node after half a minute, but the essential troubles run on any machine.
+# A test gives up on a node after half a minute, but the essential faults run on any machine.
 _NODE_PATIENCE: Final = 20.0
 # Creating and deleting the usual 50 of each would take longer than the broker's start.
 _INTERNAL_PARTITIONS: Final = (
@@ -91,7 +91,7 @@ async def open_sandbox(
     """
     keys = {**(defaults or {}), **options.settings, CHECK_KEY: "true", DRILL_KEY: name}
     keys = {key: value for key, value in keys.items() if key not in DIRECTORY_KEYS}
-    # In strict mode, each of these partitions has troubles of its own.
+    # In strict mode, each of these partitions has faults of its own.
     if options.is_service and STRICT_KEY not in keys:
         keys = dict.fromkeys(_INTERNAL_PARTITIONS, str(options.nodes or 1)) | keys
     # Numbered, because the names of listeners ignore case.

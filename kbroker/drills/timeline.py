@@ -1,4 +1,4 @@
-"""Notes what happened around the troubles of a drill. It never holds keys or values of records."""
+"""Notes what happened around the faults of a drill. It never holds keys or values of records."""
 
 from __future__ import annotations
 
@@ -20,13 +20,15 @@ from kbroker.harness.check.events import (
     Written,
 )
 
+from .old_words import FAULT
+
 if TYPE_CHECKING:
     from kbroker.harness.check.events import Event
 
 Kind: TypeAlias = Literal["fetch", "write", "commit", "transaction", "group", "trouble", "process"]
 
 MOMENTS_MAX: Final = 2000
-BEFORE_MAX: Final = 100  # the moments of clients that are kept before a trouble
+BEFORE_MAX: Final = 100  # the moments of clients that are kept before a fault
 AFTER_MAX: Final = 300  # and after it, or after the start
 CHARACTERS_MAX: Final = 300
 _KIND_OF_API: Final[dict[str, Kind]] = {
@@ -67,7 +69,7 @@ class Timeline:
             return
         actor = ": ".join(filter(None, (service, noted.actor)))
         noted = noted._replace(actor=actor[:CHARACTERS_MAX], text=noted.text[:CHARACTERS_MAX])
-        if noted.kind in ("trouble", "process"):
+        if noted.kind in (FAULT, "process"):
             self._kept += [*self._recent, noted][len(self._kept) - MOMENTS_MAX :]
             self._recent.clear()
             self._wanted = AFTER_MAX

@@ -22,7 +22,7 @@ OWN_HARMS: Final = ("lost", "wrong", "repeated", "reordered", "stuck", "uncommit
 OWN_RULES: Final = (COMMAND_FAILED, *OWN_HARMS, "set-aside")
 CALM_IS_NEEDED: Final = "The calm run cannot be skipped: the drills are compared with it."
 NO_ACTION: Final = "No action is needed."  # ends an item of "Not tested"
-TROUBLES_MAX: Final = 50  # that the result of a drill lists
+FAULTS_MAX: Final = 50  # that the result of a drill lists
 SENTENCE_CHARACTERS_MAX: Final = 600
 RESULT_CHARACTERS_MAX: Final = 160
 NAMES_MAX: Final = 4
@@ -154,7 +154,7 @@ def mistake_of(finding: DrillFinding) -> tuple[str, ...]:
     """Return a key that is equal for all findings about one mistake, in any drill.
 
     The key has no topic or client id, since tests often choose random ones. It has no cause for a
-    finding of the checker, since those causes name the trouble.
+    finding of the checker, since those causes name the fault.
     """
     cause = finding.cause if finding.rule in OWN_RULES else ""
     return finding.rule, finding.level, cause, finding.fix, finding.service
@@ -205,9 +205,9 @@ def unverified_text(promise: str) -> str:
 
 
 def never_hit_text(report: DrillReport, names_max: int = NAMES_MAX) -> str:
-    """Name the groups and producers that no trouble has hit, or return an empty string."""
+    """Name the groups and producers that no fault has hit, or return an empty string."""
     names = names_text([one_line(each) for each in report.never_hit], names_max)
-    return f"No trouble hit {names}." if names else ""
+    return f"No fault hit {names}." if names else ""
 
 
 def _tolerated_text(report: DrillReport) -> str:
@@ -217,7 +217,7 @@ def _tolerated_text(report: DrillReport) -> str:
 
 
 def _tally(report: DrillReport) -> str:
-    """Count the drills by their result. The calm run is no drill, since it has no trouble."""
+    """Count the drills by their result. The calm run is no drill, since it has no fault."""
     counts = Counter(each.result for each in report.drills if each.name != CALM)
     total = count_text(counts.total(), "drill")
     warned = sum(each.has_warning for each in report.drills if each.name != CALM)
@@ -270,7 +270,7 @@ def bug_title(report: DrillReport, number: int) -> str:
         return f"{count}: {harm}"
     if bug.harm in ("other", "stuck"):
         count += ", or a problem of the set-up"
-    return f"{count}: {harm}, without any trouble"
+    return f"{count}: {harm}, without any fault"
 
 
 def subject_of(report: DrillReport) -> str:
@@ -306,7 +306,7 @@ def _search_text(report: DrillReport) -> str:
 def _parts_text(report: DrillReport) -> str:
     whose = {"application": "that reach the service's code", "library": "that its client absorbs"}
     shares = [
-        f"{each.troubles_tried} of the {count_text(each.troubles, 'trouble')} {whose[each.name]} "
+        f"{each.faults_tried} of the {count_text(each.faults, 'fault')} {whose[each.name]} "
         f"({each.scenarios_tried} of {count_text(each.scenarios, 'scenario')})"
         for each in report.parts
         if each.scenarios

@@ -102,7 +102,7 @@ nav:
       - Configuration: configuration.md
       - APIs: apis.md
       - Drills: drill-reference.md
-      - Troubles: troubles.md
+      - Faults: drill-faults.md
       - Differences: differences.md
       - Kafka releases: releases.md
       - Groups: groups.md

@@ -1,1 +1,1 @@
-"""The errors of Kafka's responses, each with the troubles of drills that cause it."""
+"""The errors of Kafka's responses, each with the faults of drills that cause it."""

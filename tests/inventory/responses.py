@@ -33,16 +33,16 @@ UNKNOWN = "UNKNOWN_TOPIC_OR_PARTITION"
 
 
 class Entry(NamedTuple):
-    """Keys that a client must treat alike, with either their troubles or a reason to have none."""
+    """Keys that a client must treat alike, with either their faults or a reason to have none."""
 
     keys: tuple[str, ...]
-    troubles: tuple[str, ...] = ()
+    faults: tuple[str, ...] = ()
     reason: str = ""
 
 
-def covered(keys, *troubles):
-    """Name the troubles that put a service through one key, or through each of a list."""
-    return Entry((keys,) if isinstance(keys, str) else tuple(keys), troubles)
+def covered(keys, *faults):
+    """Name the faults that put a service through one key, or through each of a list."""
+    return Entry((keys,) if isinstance(keys, str) else tuple(keys), faults)
 
 
 def ruled_out(keys, reason):
@@ -62,7 +62,7 @@ def fields(names):
     return [f"field {each}" for each in names.split()]
 
 
-# The troubles cause these very errors.
+# The faults cause these very errors.
 CAUSED = [
     covered(pairs(LEADERS, MOVED), "old-leader", "no-leader", "lagging-leader", "failed-disk"),
     covered(pairs("Metadata", "LEADER_NOT_AVAILABLE"), "no-leader"),
@@ -165,7 +165,7 @@ CAUSED = [
     covered(pairs(CREATIONS, "THROTTLING_QUOTA_EXCEEDED"), "mutation-quota"),
 ]
 
-# The troubles cause another error, or the same in another API, which a client must treat alike.
+# The faults cause another error, or the same in another API, which a client must treat alike.
 ALIKE = [
     # It asks for metadata, and tries again.
     covered(

@@ -1,11 +1,11 @@
-"""The troubles of responses return the errors that the inventory says, and no others."""
+"""The faults of responses return the errors that the inventory says, and no others."""
 
 from functools import cache
 from itertools import product
 
 import pytest
 
-from kbroker.drills.troubles.definitions import TROUBLES
+from kbroker.drills.faults.definitions import FAULTS
 from kbroker.harness.control.chaos.facts import Facts
 from kbroker.wire.api_keys import API_TABLE
 
@@ -13,7 +13,7 @@ from . import responses
 
 CONDITIONS = {
     name: each.call_fault.condition
-    for name, each in TROUBLES.items()
+    for name, each in FAULTS.items()
     if each.call_fault and each.call_fault.condition
 }
 PLACES = (("in", 0),)
@@ -35,9 +35,9 @@ def returned_by(name):
     return found
 
 
-def test_each_error_api_and_field_has_an_entry_whose_troubles_exist():
+def test_each_error_api_and_field_has_an_entry_whose_faults_exist():
     assert responses.table() <= {key for each in responses.ENTRIES for key in each.keys}
-    assert {name for each in responses.ENTRIES for name in each.troubles} <= TROUBLES.keys()
+    assert {name for each in responses.ENTRIES for name in each.faults} <= FAULTS.keys()
 
 
 def test_each_pair_names_an_api_and_an_error_that_exist():
@@ -46,14 +46,14 @@ def test_each_pair_names_an_api_and_an_error_that_exist():
 
 @pytest.mark.parametrize("name", CONDITIONS)
 def test_a_condition_returns_only_errors_that_are_listed_for_it(name):
-    # A trouble that no entry names may repeat the errors of others.
-    entries = [each for each in responses.CAUSED if name in each.troubles] or responses.CAUSED
+    # A fault that no entry names may repeat the errors of others.
+    entries = [each for each in responses.CAUSED if name in each.faults] or responses.CAUSED
     listed = {key for each in entries for key in each.keys}
     assert set() < returned_by(name) <= listed
 
 
 def test_an_error_that_only_conditions_cause_is_returned_by_one_of_them():
     for each in responses.CAUSED:
-        if CONDITIONS.keys() >= set(each.troubles):
-            returned = {key for name in each.troubles for key in returned_by(name)}
+        if CONDITIONS.keys() >= set(each.faults):
+            returned = {key for name in each.faults for key in returned_by(name)}
             assert set(each.keys) - FOLLOWING <= returned

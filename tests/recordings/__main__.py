@@ -77,7 +77,7 @@ def record(arguments):
         spy(ExpectedResults, "learn", lambda _, page: learned.append(page))
         spy(scenario_runner, "judge_start", note_start)
         patch.setattr(Confirmer, "time_s", lambda *_: 0.0)
-        patch.setattr(drilled, "try_without_trouble", no_further_rounds)
+        patch.setattr(drilled, "try_without_fault", no_further_rounds)
         drill(**arguments)
     return recording_of(*calm_runs[-1], starts)
 

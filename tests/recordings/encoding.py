@@ -11,8 +11,8 @@ import importlib
 import inspect
 from functools import cache
 
-from kbroker.drills.troubles.definitions import TROUBLES
-from kbroker.drills.troubles.trouble import Proof, Trouble
+from kbroker.drills.faults.definitions import FAULTS
+from kbroker.drills.faults.fault import Fault, Proof
 
 MODULES = (
     *("client.record_json.forms", "harness.control.batches", "harness.control.entries"),
@@ -20,7 +20,7 @@ MODULES = (
     *("drills.seed.ids", "drills.seed.inputs", "drills.judge.inputs", "drills.judge.topology"),
     *("drills.judge.compare.ledger", "drills.judge.compare.outputs"),
     *(f"drills.events.{each}" for each in ("log", "observations", "summary", "survivors", "trace")),
-    *(f"drills.troubles.{each}" for each in ("scenarios", "events", "moments", "profile")),
+    *(f"drills.faults.{each}" for each in ("scenarios", "events", "moments", "profile")),
 )
 _STORED_AS = {"Observations": "Played", "observed": "played"}
 _READ_AS = {stored: name for name, stored in _STORED_AS.items()}
@@ -71,10 +71,10 @@ def encode(value, scrub=lambda text: text):
             return {"range": [value.start, value.stop]}
         if isinstance(value, dict):
             return {"dict": [[convert(key), convert(each)] for key, each in value.items()]}
-        if kind is Trouble:
-            return {"trouble": value.name, "sizes": {e.name: n for e, n in value.chosen.items()}}
+        if kind is Fault:
+            return {"fault": value.name, "sizes": {e.name: n for e, n in value.chosen.items()}}
         if kind is Proof:
-            owner = next(each for each in TROUBLES.values() if value in each.evidence)
+            owner = next(each for each in FAULTS.values() if value in each.evidence)
             return {"proof": owner.name, "number": owner.evidence.index(value)}
         assert _classes().get(kind.__name__) is kind, f"add the module of {kind} to MODULES"
         if isinstance(value, enum.Enum):
@@ -103,11 +103,11 @@ def decode(encoded):
                 return range(*bounds)
             case {"dict": pairs}:
                 return {convert(key): convert(each) for key, each in pairs}
-            case {"trouble": name, "sizes": sizes}:
-                trouble = TROUBLES[name]
-                return trouble.sized({e: sizes[e.name] for e in trouble.sizes if e.name in sizes})
+            case {"fault": name, "sizes": sizes}:
+                fault = FAULTS[name]
+                return fault.sized({e: sizes[e.name] for e in fault.sizes if e.name in sizes})
             case {"proof": name, "number": number}:
-                return TROUBLES[name].evidence[number]
+                return FAULTS[name].evidence[number]
             case {"same": number}:
                 return objects[number]
             case {"class": name, "member": member}:

@@ -223,7 +223,7 @@ RECIPES: dict[str, Recipe] = {
     "dead-letter": shop("permanent-errors fixed", "db.2+status-404 db.2+poison-record"),
     "feed-fixed": service("shop early-response fixed", "write+delayed+sigkill", **FED),
     "share-group": service("share_billing", "commit+sigkill write+expired-locks"),
-    # Each lease ends during the last round, whose trouble excuses no repeat.
+    # Each lease ends during the last round, whose fault excuses no repeat.
     "leased-outbox": service(
         [*UNHURRIED, "leased-outbox", "8"],
         "write+sigkill write+delayed+sigkill idle+trickle:gap=2s",

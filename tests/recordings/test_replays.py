@@ -9,9 +9,9 @@ from dataclasses import replace
 import pytest
 
 from kbroker.drills.accepting.tables import REASON, read_accepted
+from kbroker.drills.faults.events import Fetched
 from kbroker.drills.options.services import UNNAMED
 from kbroker.drills.report_types import Accepted
-from kbroker.drills.troubles.events import Fetched
 
 from .encoding import encode
 from .recorded_drills import CRASH, RECIPES
@@ -429,11 +429,11 @@ def test_a_loss_says_how_long_the_drill_has_waited_and_which_option_waits_longer
     assert re.fullmatch(r"no result came in the next \d+ s \(--patience .*", lost.story[-1].text)
 
 
-def test_a_failed_insert_is_reported_with_its_record_its_trouble_and_a_command():
+def test_a_failed_insert_is_reported_with_its_record_its_fault_and_a_command():
     result = drill_in(report_of("failed-insert"), "db.2+reset")
     (lost,) = result.findings
     assert (lost.count, lost.headline) == (1, f"Record {lost.results[0]} was lost.")
-    assert [each.text for each in lost.story if each.is_trouble] == ["its call to db was reset"]
+    assert [each.text for each in lost.story if each.is_fault] == ["its call to db was reset"]
     assert "--only db.2+reset --" in result.repeat
 
 
@@ -453,7 +453,7 @@ def test_the_story_and_the_timeline_of_a_system_follow_a_record_through_its_serv
     found = bug.example.findings[0]
     assert (bug.harm, bug.scenarios) == ("repeated", [f"orders:{CRASH}"])
     assert (found.service, found.sources) == ("payments", ["payments:results"])
-    assert {each.text.partition(": ")[0] for each in found.story if each.is_trouble} == {"orders"}
+    assert {each.text.partition(": ")[0] for each in found.story if each.is_fault} == {"orders"}
     assert {"orders", "payments"} <= {each.text.partition(": ")[0] for each in found.story}
     fetchers = {e.actor.partition(": ")[0] for e in bug.example.timeline if e.kind == "fetch"}
     assert fetchers == {"orders", "payments", "shipping"}

@@ -4,10 +4,10 @@ import json
 
 import pytest
 
+from kbroker.drills.faults.events import Wrote
 from kbroker.drills.judge.compare.outputs import LINES, Output
 from kbroker.drills.reports.files import json_text
 from kbroker.drills.reports.text import brief, details
-from kbroker.drills.troubles.events import Wrote
 from tests.kbroker.drills.reports.outcomes import page_of, unwrapped, words
 from tests.kbroker.drills.reports.summaries import check_summary
 

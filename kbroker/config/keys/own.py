@@ -99,7 +99,7 @@ class OwnKeys(Keyed):
         "kbroker.drill",
         STRING,
         None,
-        doc="Set by `kbroker drill`: the drill whose trouble the broker makes. It implies the "
+        doc="Set by `kbroker drill`: the drill whose fault the broker makes. It implies the "
         "checker.",
     )
     kbroker_drill_dir = Key[str | None](

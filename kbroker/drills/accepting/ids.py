@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from kbroker.config.parsers.allowances import RULE_NAMES
-from kbroker.drills.troubles.definitions import TROUBLES
-from kbroker.drills.troubles.moments import Site
+from kbroker.drills.faults.definitions import FAULTS
+from kbroker.drills.faults.moments import Site
 from kbroker.harness.check.libraries.known_bugs import KNOWN_BUGS
 from kbroker.harness.control.errors import InvalidArgument, unknown
 
@@ -28,7 +28,7 @@ _IDS: Final = tuple(dict.fromkeys((*OWN_IDS, *sorted(LIBRARY_IDS), *RULE_NAMES))
 # By the beginnings of their ids, the mistakes and symptoms whose variable part is known in advance.
 _OF_LINKS: Final = ("call-made-again", "failed-call-")
 _OF_BAD_RECORDS: Final = ("bad-record-",)
-_OF_TROUBLES: Final = ("exits-", "harm-", "stands-still")
+_OF_FAULTS: Final = ("exits-", "harm-", "stands-still")
 
 
 def check_id(bug_id: str, links: Collection[str]) -> None:
@@ -44,10 +44,10 @@ def check_id(bug_id: str, links: Collection[str]) -> None:
     if stem.startswith(_OF_LINKS):
         kind, names = "link", [*links]
     elif stem.startswith(_OF_BAD_RECORDS):
-        kind, names = "bad record", [name for name, each in TROUBLES.items() if each.bad_record]
-    elif stem.startswith(_OF_TROUBLES):
+        kind, names = "bad record", [name for name, each in FAULTS.items() if each.bad_record]
+    elif stem.startswith(_OF_FAULTS):
         faults = (f"fault-at-{each}" for each in (*Site, *links))
-        kind, names = "trouble", [*TROUBLES, *faults, "calm", "cluster", "consumer", "producer"]
+        kind, names = "fault", [*FAULTS, *faults, "calm", "cluster", "consumer", "producer"]
     else:
         return
     for each in (each for each in part.split("+") if each not in names):

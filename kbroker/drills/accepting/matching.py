@@ -2,7 +2,7 @@
 
 An entry of `[[accept]]` covers a finding if the harm, the service and the topics fit, and it names
 the finding's bug: by an id or, in older files, by a cause or a symptom. Such an entry holds in any
-scenario. An entry that names no bug holds only in its own scenarios, also with further troubles or
+scenario. An entry that names no bug holds only in its own scenarios, also with further faults or
 larger sizes. If an entry or its scenario leaves out the service or the aim, any service or aim
 fits. The key `also` has further ids, and rules of the checker, that the same bug has shown.
 """
@@ -16,9 +16,9 @@ from itertools import combinations
 from typing import TYPE_CHECKING, Final, TypeVar
 
 from kbroker.drills.bug_keys import own_symptom, symptom_of
+from kbroker.drills.faults.moments import RESERVED_NAMES
+from kbroker.drills.faults.names import parse_scenario
 from kbroker.drills.report_types import Accepted, Diagnosis
-from kbroker.drills.troubles.moments import RESERVED_NAMES
-from kbroker.drills.troubles.names import parse_scenario
 from kbroker.drills.wording import OWN_HARMS
 
 from .old_sentences import former_text
@@ -28,8 +28,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
 
     from kbroker.drills.events.observations import Observations
+    from kbroker.drills.faults.scenarios import Scenario
     from kbroker.drills.report_types import DrillFinding
-    from kbroker.drills.troubles.scenarios import Scenario
 
 
 T = TypeVar("T")
@@ -94,7 +94,7 @@ def entries_for(
         return []
 
     def entry_for(diagnosis: Diagnosis) -> Accepted:
-        # The last scenario of a history only reveals earlier damage, so its trouble is no symptom.
+        # The last scenario of a history only reveals earlier damage, so its fault is no symptom.
         name = own_symptom if history and not diagnosis.cause else symptom_of
         symptom = name(observed, finding)
         return Accepted(
@@ -215,25 +215,25 @@ def _is_of_bug(
         return False
     if entry.symptom:
         return entry.symptom in map(former_text, _symptoms(observed, finding))
-    return is_named(entry) or _has_trouble(entry, observed)
+    return is_named(entry) or _has_fault(entry, observed)
 
 
 def _symptoms(observed: Observations, finding: DrillFinding) -> Iterator[str]:
-    """Yield the id of a finding's symptom, and the ids that it would have with fewer troubles.
+    """Yield the id of a finding's symptom, and the ids that it would have with fewer faults.
 
-    If one trouble alone does a harm, the same harm with a further trouble is no new bug.
+    If one fault alone does a harm, the same harm with a further fault is no new bug.
     """
     yield symptom_of(observed, finding)
-    troubles = observed.scenario.troubles
-    for part in (each for size in range(1, len(troubles)) for each in combinations(troubles, size)):
+    faults = observed.scenario.faults
+    for part in (each for size in range(1, len(faults)) for each in combinations(faults, size)):
         yield symptom_of(
-            replace(observed, scenario=replace(observed.scenario, troubles=part)), finding
+            replace(observed, scenario=replace(observed.scenario, faults=part)), finding
         )
 
 
-def _has_trouble(entry: Accepted, observed: Observations) -> bool:
-    """Return True if a round has had the troubles of one of an entry's scenarios or histories."""
-    # A history counts even if its last trouble did not happen, since the service may be broken.
+def _has_fault(entry: Accepted, observed: Observations) -> bool:
+    """Return True if a round has had the faults of one of an entry's scenarios or histories."""
+    # A history counts even if its last fault did not happen, since the service may be broken.
     if any("," in each and is_round_of(each, observed) for each in entry.scenarios):
         return True
     named = (_parsed(each) for each in entry.scenarios if "," not in each)

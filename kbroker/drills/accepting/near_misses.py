@@ -47,5 +47,5 @@ def _difference(entry: Accepted, needed: Accepted) -> str:
     if is_named(entry):
         return ""
     if is_in_scenario:
-        return "without an id, it covers only rounds whose trouble has happened"
+        return "without an id, it covers only rounds whose fault has happened"
     return f"without an id, it covers only {names_text(entry.scenarios)}"

@@ -141,7 +141,7 @@ _BAD_RECORDS: Final = {
     "tombstone": "a tombstone",
     "unreadable": "unreadable bytes",
 }
-_TROUBLES: Final = {
+_FAULTS: Final = {
     "calm": "calm work",
     "cluster": "a trouble of the cluster",
     "consumer": "a trouble of its consumer",
@@ -155,10 +155,10 @@ def former_text(bug_id: str) -> str:
     if (sentence := SENTENCES.get(bug_id) or SENTENCES.get(f"{stem}:*")) is None:
         return bug_id
     error, _, checksum = part.partition("-")
-    troubles = part.replace("fault-at-", "a fault at ").replace("+", " and ")
+    faults = part.replace("fault-at-", "a fault at ").replace("+", " and ")
     return sentence.format(
         name=part,
         record=_BAD_RECORDS.get(part, part),
-        trouble=_TROUBLES.get(part, troubles),
+        trouble=_FAULTS.get(part, faults),
         error=f"{error} (message {checksum})" if checksum else error,
     )

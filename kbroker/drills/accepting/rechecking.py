@@ -22,10 +22,10 @@ from .tables import counts_in
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from kbroker.drills.faults.scenarios import Scenario
     from kbroker.drills.options import Options
     from kbroker.drills.report_types import Accepted
     from kbroker.drills.round_verdicts import FinalVerdicts, Verdict
-    from kbroker.drills.troubles.scenarios import Scenario
 
 LUCK_MAX: Final = 0.05  # the highest allowed chance of reporting an unfixed bug as fixed
 PASSES_MAX: Final = 5  # a failure that would need more passes is never reported as fixed
@@ -68,7 +68,7 @@ def scenarios_to_recheck(
     verdict on each round to `verdicts` before it takes the next item.
     """
     entry = options.accepted[number - 1]
-    # The search has run one round already, so this leaves one spare for a trouble that misses.
+    # The search has run one round already, so this leaves one spare for a fault that misses.
     for _ in range(PASSES_MAX * len(passes_by_scenario(entry, entry.scenarios[0], verdicts))):
         if not needs_more_rounds(state_of(number, entry, verdicts)):
             return

@@ -74,7 +74,7 @@ def unconfirmed_errors(verdict: Verdict) -> Iterator[Error]:
 def entries_to_accept(known: Sequence[Accepted], errors: Sequence[Error]) -> list[Accepted]:
     """Return the entries that must be added to the `known` ones to accept all these errors."""
     entries: list[Accepted] = []
-    in_order = sorted(errors, key=lambda e: (not e.frequency, len(e.observed.scenario.troubles)))
+    in_order = sorted(errors, key=lambda e: (not e.frequency, len(e.observed.scenario.faults)))
     for verdict, observed, finding, frequency in in_order:
         # The verdict on a history carries the round of its first scenario. Since the error came in
         # a later round, the first scenario cannot show whether an entry covers it.

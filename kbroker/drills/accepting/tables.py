@@ -15,10 +15,10 @@ from typing import TYPE_CHECKING, Final, TypeVar
 from kbroker.common.text import suggestion
 from kbroker.config.parsers.allowances import RULE_NAMES
 from kbroker.drills.catalogue import drill_named
+from kbroker.drills.faults.names import parse_scenario, why_misspelled, why_unknown_service
+from kbroker.drills.faults.scenarios import why_illegal
 from kbroker.drills.old_words import with_new_keys
 from kbroker.drills.report_types import Accepted
-from kbroker.drills.troubles.names import parse_scenario, why_misspelled, why_unknown_service
-from kbroker.drills.troubles.scenarios import why_illegal
 from kbroker.drills.wording import OWN_HARMS
 from kbroker.harness.control.errors import InvalidArgument, unknown
 
@@ -189,7 +189,7 @@ def _scenario(name: str, links: Collection[str], services: Collection[str]) -> s
     if (scenario := parse_scenario(name, links)) is None:
         raise InvalidArgument(
             why_misspelled(name, links)
-            or f"Unknown scenario {name[:200]!r}. A scenario is a moment and a trouble, such as "
+            or f"Unknown scenario {name[:200]!r}. A scenario is a moment and a fault, such as "
             "commit+sigkill."
         )
     if reason := why_illegal(scenario):

@@ -12,7 +12,7 @@ from hashlib import blake2b
 from itertools import islice
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from kbroker.drills.troubles.events import (
+from kbroker.drills.faults.events import (
     Aborted,
     AllInstancesEnded,
     BegunAtEnd,
@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Sequence
 
     from kbroker.client.cluster import TopicPartition
-    from kbroker.drills.troubles.events import DrillEvent, Event
+    from kbroker.drills.faults.events import DrillEvent, Event
 
 STEPS_MAX: Final = 50_000  # older ones are forgotten
 RECORDS_MAX: Final = 1000  # marks are kept for only so many records of a batch

@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Final, Literal, NamedTuple, TypeAlias
 
+from kbroker.drills.faults.scenarios import Scenario
 from kbroker.drills.options.services import UNNAMED
-from kbroker.drills.troubles.scenarios import Scenario
 
 from .summary import RoundSummary
 
@@ -38,7 +38,7 @@ class Waited(NamedTuple):
     limit_s: float
     is_separate: bool  # each topic has results of its own, and no result joins two records
     has_state: bool  # any service keeps a changelog
-    is_avoidable: bool = False  # it did not wait when it got such input again, without a trouble
+    is_avoidable: bool = False  # it did not wait when it got such input again, without a fault
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -69,7 +69,7 @@ class ServiceRound:
 class Transcript:
     """The details of a round that reports show. No verdict depends on them."""
 
-    troubles: Sequence[str] = ()
+    faults: Sequence[str] = ()
     unchecked: Sequence[str] = ()
     timeline: Sequence[Moment] = ()
     moments_left_out: int = 0
@@ -104,7 +104,7 @@ class Observations:
     violation: Violation | None = None
     waits: Sequence[Waited] = ()
     # Both map a copy of the seed to positions of its records. `given` has the records that the
-    # service got before the troubles were over, and `doubled` the records that a trouble stored
+    # service got before the faults were over, and `doubled` the records that a fault stored
     # twice.
     given: Mapping[int, Collection[int]] = field(default_factory=dict)
     doubled: Mapping[int, Collection[int]] = field(default_factory=dict)
@@ -119,7 +119,7 @@ class Observations:
 
     @property
     def hit(self) -> ServiceRound:
-        """The observations of the target service, which include the evidence of the troubles."""
+        """The observations of the target service, which include the evidence of the faults."""
         return self.services[self.target]
 
     def of(self, service: str) -> ServiceRound:

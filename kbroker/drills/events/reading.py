@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.client.admin.groups import SHARE_TYPE
 from kbroker.common.patterns import Pattern
-from kbroker.drills.troubles.events import (
+from kbroker.drills.faults.events import (
     AllInstancesEnded,
     BegunAtEnd,
     CallArrived,
@@ -16,7 +16,7 @@ from kbroker.drills.troubles.events import (
     Skipped,
     StartMoved,
 )
-from kbroker.drills.troubles.moments import Site
+from kbroker.drills.faults.moments import Site
 from kbroker.harness.check.events import (
     Fetching,
     Left,
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 
     from kbroker.client.admin.groups import GroupDescription, GroupMember
     from kbroker.client.cluster import TopicPartition
-    from kbroker.drills.troubles.events import Event
+    from kbroker.drills.faults.events import Event
     from kbroker.harness.control.chaos.facts import Facts
 
 IDLE_POLLS: Final = 3  # a client may fetch ahead once or twice

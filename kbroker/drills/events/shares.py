@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from kbroker.drills.troubles.events import Archived, Fetched, Joined, Settled, StartMoved
+from kbroker.drills.faults.events import Archived, Fetched, Joined, Settled, StartMoved
 from kbroker.harness.check import events
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from kbroker.client.cluster import TopicPartition
-    from kbroker.drills.troubles.events import DrillEvent
+    from kbroker.drills.faults.events import DrillEvent
 
 LAST_DELIVERIES_MAX: Final = 10_000  # ranges in one partition; Kafka locks at most so many records
 

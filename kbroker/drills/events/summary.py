@@ -6,7 +6,7 @@ import math
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from kbroker.drills.troubles.events import Acknowledged, Fetched, ProducerReplaced, time_of
+from kbroker.drills.faults.events import Acknowledged, Fetched, ProducerReplaced, time_of
 from kbroker.harness.check import events as checker
 from kbroker.harness.control.triggers.aim import is_refusable
 
@@ -16,16 +16,16 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
 
     from kbroker.client.cluster import TopicPartition
-    from kbroker.drills.troubles.events import Event
-    from kbroker.drills.troubles.trouble import Proof, Trouble
+    from kbroker.drills.faults.events import Event
+    from kbroker.drills.faults.fault import Fault, Proof
 
 
 @dataclass(slots=True)
 class RoundSummary:
     topics: Collection[str]  # the input topics
-    troubles: Sequence[Trouble] = ()
-    # Each proof of a trouble that was seen, with the time of the first event that showed it.
-    proved: dict[tuple[Trouble, Proof], float] = field(default_factory=dict)
+    faults: Sequence[Fault] = ()
+    # Each proof of a fault that was seen, with the time of the first event that showed it.
+    proved: dict[tuple[Fault, Proof], float] = field(default_factory=dict)
     input_s: float = float("-inf")  # when the service last fetched input, or acknowledged some
     survivors: Survivors = field(init=False, compare=False)
 
@@ -57,22 +57,22 @@ class RoundSummary:
         self.survivors = Survivors(self.topics)
 
     @property
-    def has_input_since_troubles(self) -> bool:
+    def has_input_since_faults(self) -> bool:
         return self.input_s > max(self.proved.values(), default=float("-inf"))
 
-    def look_for(self, troubles: Sequence[Trouble]) -> None:
-        """Set the troubles for which later events are checked as evidence."""
-        self.troubles = troubles
+    def look_for(self, faults: Sequence[Fault]) -> None:
+        """Set the faults for which later events are checked as evidence."""
+        self.faults = faults
 
     def note_input(self, time_s: float) -> None:
         self.input_s = max(self.input_s, time_s)
 
     def feed(self, event: Event) -> None:
         self.survivors.feed(event)
-        for trouble in self.troubles:
-            for proof in trouble.evidence:
-                if (trouble, proof) not in self.proved and trouble.is_shown_by(proof, event):
-                    self.proved[trouble, proof] = time_of(event)
+        for fault in self.faults:
+            for proof in fault.evidence:
+                if (fault, proof) not in self.proved and fault.is_shown_by(proof, event):
+                    self.proved[fault, proof] = time_of(event)
         match event:
             case Fetched() if event.where[0] in self.topics:
                 self.note_input(event.time_s)

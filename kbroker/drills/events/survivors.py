@@ -8,13 +8,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from kbroker.drills.troubles.events import ProcessChange, ProcessChanged, SecondInstanceJoined
+from kbroker.drills.faults.events import ProcessChange, ProcessChanged, SecondInstanceJoined
 from kbroker.harness.check.events import Polled, Served, ShareAcquired, SharePolled
 
 if TYPE_CHECKING:
     from collections.abc import Collection
 
-    from kbroker.drills.troubles.events import Event
+    from kbroker.drills.faults.events import Event
 
 LATE_FETCHES_MAX: Final = 2  # fetches that may have been in flight when the signal came
 # After these changes the old process must fetch no more. SIGTERM is not among them, since a process

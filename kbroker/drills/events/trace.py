@@ -6,7 +6,7 @@ from dataclasses import dataclass, field, replace
 from itertools import islice
 from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias, TypeVar
 
-from kbroker.drills.troubles.events import (
+from kbroker.drills.faults.events import (
     Aborted,
     Acknowledged,
     Answered,
@@ -28,7 +28,7 @@ from kbroker.drills.troubles.events import (
     UnusualInputWritten,
     Wrote,
 )
-from kbroker.drills.troubles.moments import Site
+from kbroker.drills.faults.moments import Site
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterable, Iterator, Sequence
@@ -78,7 +78,7 @@ class UpstreamRepeat(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Trace:
-    """The steps that concern one input record, together with the troubles of its round."""
+    """The steps that concern one input record, together with the faults of its round."""
 
     subject: Subject = field(default_factory=Subject)
     steps: Sequence[Step] = ()
@@ -159,7 +159,7 @@ class Trace:
     def has_reason_to_rewind(self, after_s: float, before_s: float) -> bool:
         """Return True if a step between two times, such as a restart, justifies refetching.
 
-        Troubles that the client library should hide from the application do not count.
+        Faults that the client library should hide from the application do not count.
         """
         steps = self.of(Step, after_s, before_s)
         hidden = (Remarked, UnusualInputWritten, Held)
@@ -209,8 +209,8 @@ class Trace:
         return any(each.where in partitions for each in self.of(UnusualInputWritten))
 
     @property
-    def has_met_trouble(self) -> bool:
-        calls = (each for each in self.own_calls() if each.trouble or each.has_failed)
+    def has_met_fault(self) -> bool:
+        calls = (each for each in self.own_calls() if each.fault or each.has_failed)
         held = (each for each in self.of(Held) if self.is_own(each))
         return any((*calls, *held)) or any(each.failure for each in self.of(Wrote))
 
@@ -243,7 +243,7 @@ def steps_of(
             case Committed():
                 is_wanted = _crosses_input(step, offsets_at(step), passed)
             case Truncated():
-                is_wanted = False  # a remark tells of its trouble
+                is_wanted = False  # a remark tells of its fault
             case Fed() | Acknowledged():
                 is_wanted = step.record == subject.record
             case Wrote() | Answered():

@@ -83,7 +83,7 @@ def uncompared_in(observed: Observations, awkward: Sequence[Page]) -> list[str]:
     ]
 
 
-def garbled_without_trouble(calm: Page) -> list[DrillFinding]:
+def garbled_without_fault(calm: Page) -> list[DrillFinding]:
     """Return a warning if results of the calm run have U+FFFD, and its input has none."""
 
     def has_replacement(*contents: bytes | None) -> bool:

@@ -13,8 +13,8 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
 
     from kbroker.drills.events.observations import Observations
+    from kbroker.drills.faults.profile import Profile
     from kbroker.drills.seed.ids import Ids
-    from kbroker.drills.troubles.profile import Profile
 
     from .compare.expected_results import ExpectedResults
     from .compare.ledger import Page
@@ -68,7 +68,7 @@ class CalmRun:
 class Reference:
     """The expected results and the service's behaviour, as learned from the calm run.
 
-    Every round with troubles is judged against this reference.
+    Every round with faults is judged against this reference.
     """
 
     expected_results: ExpectedResults

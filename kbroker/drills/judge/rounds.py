@@ -1,4 +1,4 @@
-"""Judges each round with troubles in four steps: compare, attribute, grade and explain."""
+"""Judges each round with faults in four steps: compare, attribute, grade and explain."""
 
 from __future__ import annotations
 

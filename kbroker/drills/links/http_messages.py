@@ -12,7 +12,7 @@ from http import HTTPStatus
 from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:
-    from kbroker.drills.troubles.events import LinkEffect
+    from kbroker.drills.faults.events import LinkEffect
 
 RETRY_AFTER_S: Final = 1
 CONTINUE: Final = b"HTTP/1.1 100 Continue\r\n\r\n"

@@ -16,8 +16,8 @@ from typing import TYPE_CHECKING, Final, TypeAlias
 import trio
 
 from kbroker.drills.clock import unix_time_s
-from kbroker.drills.troubles.events import LinkEffect
-from kbroker.drills.troubles.trouble import OUTAGE_S
+from kbroker.drills.faults.events import LinkEffect
+from kbroker.drills.faults.fault import OUTAGE_S
 from kbroker.harness.control.link import plain_nursery
 from kbroker.local.cluster.layout import HOST
 from kbroker.system.sockets import error_text

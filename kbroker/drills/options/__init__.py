@@ -147,7 +147,7 @@ class Options:
     budget_s: float | None = option(
         "--budget SECONDS",
         Seconds(may_be_zero=True),
-        "search for this long, such as 90s or 10m, after the essential troubles, which always "
+        "search for this long, such as 90s or 10m, after the essential faults, which always "
         f"run; 0 runs only those (default: {BUDGET_S:g}, or no limit with --only)",
         is_repeated=False,
     )
@@ -160,7 +160,7 @@ class Options:
     shard: Shard | None = option(
         "--shard K/N",
         "text",
-        "try only part K of N of the troubles, such as 2/8 in one job of a CI matrix",
+        "try only part K of N of the faults, such as 2/8 in one job of a CI matrix",
         read=parse_shard,
         is_repeated=False,
     )
@@ -206,7 +206,7 @@ class Options:
         "also the wait for a missing result (default: 15)",
     )
     encode_seed: Callable[[Seed], Seed] | None = None  # a service's seed is encoded for each copy
-    # Failures that run with the essential troubles. Each is a scenario's name, or several with
+    # Failures that run with the essential faults. Each is a scenario's name, or several with
     # commas between them, which are run in that order on one start of the service.
     kept: Sequence[str] = ()
     accepted: Sequence[Accepted] = ()

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.common.inputs import UserError, parse_address
-from kbroker.drills.troubles.moments import RESERVED_NAMES
+from kbroker.drills.faults.moments import RESERVED_NAMES
 from kbroker.harness.control.errors import InvalidArgument
 
 from .templates import FileTemplate, read_template

@@ -10,8 +10,8 @@ import math
 from collections import Counter
 from typing import TYPE_CHECKING, Final
 
-from kbroker.drills.troubles.scenarios import Scenario, why_illegal
-from kbroker.drills.troubles.trouble import Target
+from kbroker.drills.faults.fault import Target
+from kbroker.drills.faults.scenarios import Scenario, why_illegal
 
 from .hashing import hash_of
 from .ranking import is_long_wait
@@ -19,16 +19,16 @@ from .ranking import is_long_wait
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 
-    from kbroker.drills.troubles.trouble import Trouble
+    from kbroker.drills.faults.fault import Fault
 
-VALUES_MIN: Final = 8  # of each size in one search, even if its trouble has only one moment
+VALUES_MIN: Final = 8  # of each size in one search, even if its fault has only one moment
 # One in this many pairs gets a size or a load, and one in this many loads a size too.
 PAIRS_A_DRAW: Final = 3
 
 
 def drawn_scenarios(
     scenarios: Collection[Scenario],
-    loads: Sequence[Trouble],
+    loads: Sequence[Fault],
     number: int,
     fits: Callable[[Scenario], bool],
 ) -> list[Scenario]:
@@ -46,11 +46,11 @@ def drawn_scenarios(
         return not scenario.parts or not hash_of(f"{number} {purpose} {scenario}") % PAIRS_A_DRAW
 
     usual = [each for each in scenarios if not each.is_drawn]
-    moments = Counter(each.troubles for each in usual)
+    moments = Counter(each.faults for each in usual)
     found: list[Scenario] = []
     for scenario in usual:
         groups = list(_resized(scenario)) if is_chosen(scenario, "size") else []
-        count = 1 if scenario.parts else math.ceil(VALUES_MIN / moments[scenario.troubles])
+        count = 1 if scenario.parts else math.ceil(VALUES_MIN / moments[scenario.faults])
         sized = [each for group in groups for each in some(group, count)]
         found += sized
         if is_chosen(scenario, "load") and not scenario.of(Target.LOAD):
@@ -62,17 +62,17 @@ def drawn_scenarios(
     return list(dict.fromkeys(found))
 
 
-def _with(scenario: Scenario, load: Trouble) -> Scenario:
-    return Scenario(scenario.moment, (*scenario.troubles, load), scenario.service)
+def _with(scenario: Scenario, load: Fault) -> Scenario:
+    return Scenario(scenario.moment, (*scenario.faults, load), scenario.service)
 
 
 def _resized(scenario: Scenario, target: Target | None = None) -> Iterator[list[Scenario]]:
-    """Yield one list per size of a scenario's troubles, with a variant for each other value.
+    """Yield one list per size of a scenario's faults, with a variant for each other value.
 
-    With `target`, only the trouble with that target is varied.
+    With `target`, only the fault with that target is varied.
     """
-    for trouble in scenario.troubles:
+    for fault in scenario.faults:
         # A kill ends the fault of a call, however long that would last.
-        if target in (None, trouble.target) and not (scenario.kills and trouble.call_fault):
-            for size in trouble.sizes:
-                yield [scenario.resized(trouble, size, e) for e in size.steps if e != size.default]
+        if target in (None, fault.target) and not (scenario.kills and fault.call_fault):
+            for size in fault.sizes:
+                yield [scenario.resized(fault, size, e) for e in size.steps if e != size.default]

@@ -1,4 +1,4 @@
-"""Plans the part of a run that no budget limits: essential troubles and kept failures.
+"""Plans the part of a run that no budget limits: essential faults and kept failures.
 
 This part depends on which calls the calm run has made, and not on how long they took.
 """
@@ -8,8 +8,8 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING, NamedTuple
 
-from kbroker.drills.troubles.essentials import EACH_LINK, ESSENTIALS
-from kbroker.drills.troubles.moments import Party
+from kbroker.drills.faults.essentials import EACH_LINK, ESSENTIALS
+from kbroker.drills.faults.moments import Party
 from kbroker.harness.control.errors import InvalidArgument
 
 from .planning import link_moments, scenario_named, why_impossible
@@ -18,13 +18,13 @@ from .targets import at_each_aim, services_of, variants
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
 
-    from kbroker.drills.troubles.essentials import Essential
-    from kbroker.drills.troubles.profile import Profile
-    from kbroker.drills.troubles.scenarios import Scenario
+    from kbroker.drills.faults.essentials import Essential
+    from kbroker.drills.faults.profile import Profile
+    from kbroker.drills.faults.scenarios import Scenario
 
 
 class Fixed(NamedTuple):
-    """An essential trouble or a kept failure. If it cannot happen, it has a reason and no
+    """An essential fault or a kept failure. If it cannot happen, it has a reason and no
     scenarios.
     """
 
@@ -49,7 +49,7 @@ def kept_scenarios(
 def fixed_part(
     profile: Profile, kept: Sequence[str], links: Collection[str], *, has_cluster: bool
 ) -> list[Fixed]:
-    """Return the essential troubles, and then the kept failures. Raises InvalidArgument."""
+    """Return the essential faults, and then the kept failures. Raises InvalidArgument."""
     found = [
         _derived(each, service, profile, has_cluster)
         for each in ESSENTIALS

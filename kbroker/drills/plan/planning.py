@@ -7,21 +7,21 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from kbroker.drills.catalogue import (
     CALM,
     NAMED,
-    common_troubles,
+    common_faults,
     drill_named,
     drill_of,
-    own_troubles,
+    own_faults,
 )
-from kbroker.drills.troubles.definitions import TROUBLES
-from kbroker.drills.troubles.moments import LOOKUPS, OF_ADMINS, CallMoment, Link, Phase, Site
-from kbroker.drills.troubles.names import (
+from kbroker.drills.faults.definitions import FAULTS
+from kbroker.drills.faults.fault import Does, Nodes, Pairing, Spread, Target
+from kbroker.drills.faults.moments import LOOKUPS, OF_ADMINS, CallMoment, Link, Phase, Site
+from kbroker.drills.faults.names import (
     parse_scenario,
     split_service,
     why_misspelled,
     why_unknown_service,
 )
-from kbroker.drills.troubles.scenarios import Scenario, why_illegal
-from kbroker.drills.troubles.trouble import Does, Nodes, Pairing, Spread, Target
+from kbroker.drills.faults.scenarios import Scenario, why_illegal
 from kbroker.drills.wording import CALM_IS_NEEDED
 from kbroker.harness.control.errors import InvalidArgument, unknown
 from kbroker.harness.control.triggers.steps import CLUSTER_NODES_MIN
@@ -32,8 +32,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 
     from kbroker.drills.catalogue import NamedDrill
-    from kbroker.drills.troubles.moments import Callee
-    from kbroker.drills.troubles.profile import Profile
+    from kbroker.drills.faults.moments import Callee
+    from kbroker.drills.faults.profile import Profile
 
 MOMENTS_MAX: Final = 4  # of one link in one phase
 WORK_PERCENT: Final = 30  # of the timed moment that is planned besides those of named drills
@@ -54,7 +54,7 @@ class Planned(NamedTuple):
 
 
 class Skipped:
-    """The scenarios that --skip names: by themselves, by their service, or by a drill's trouble."""
+    """The scenarios that --skip names: by themselves, by their service, or by a drill's fault."""
 
     def __init__(
         self, skip: Sequence[str], links: Collection[str], services: Collection[str]
@@ -66,7 +66,7 @@ class Skipped:
         scenarios = (scenario_named(name, links, services) for name in skip if name not in spared)
         self._services, self._scenarios = set(spared.values()), set(filter(None, scenarios))
         drills = filter(None, map(drill_named, skip))
-        self._troubles = {(e.service, trouble) for e in drills for trouble in own_troubles(e)}
+        self._faults = {(e.service, fault) for e in drills for fault in own_faults(e)}
 
     def __contains__(self, scenario: Scenario) -> bool:
         return self.has(scenario, None)
@@ -74,14 +74,14 @@ class Skipped:
     def has(self, scenario: Scenario, drill: NamedDrill | None) -> bool:
         """Return True if a scenario is skipped as a part of a named drill, or on its own.
 
-        A named drill keeps its own trouble, as `early-eviction` does if `eviction` is skipped.
+        A named drill keeps its own fault, as `early-eviction` does if `eviction` is skipped.
         """
         if scenario.service in self._services or any(
             e.stands_for(scenario) for e in self._scenarios
         ):
             return True
-        troubles = {*scenario.plain.troubles} - (common_troubles(drill) if drill else set())
-        return any((name, e) in self._troubles for e in troubles for name in ("", scenario.service))
+        faults = {*scenario.plain.faults} - (common_faults(drill) if drill else set())
+        return any((name, e) in self._faults for e in faults for name in ("", scenario.service))
 
 
 def chosen_drills(
@@ -114,7 +114,7 @@ def plan(
 ) -> list[Planned]:
     """Return the selected drills, and without `only` a drill for each other possible scenario.
 
-    The scenarios in `more` are added to those other scenarios, even if no trouble's definition
+    The scenarios in `more` are added to those other scenarios, even if no fault's definition
     plans them.
     """
     every = (profile, *profile.services.values())
@@ -173,7 +173,7 @@ def why_impossible(scenario: Scenario, profile: Profile, has_cluster: bool) -> s
     """Return why a scenario cannot happen, or None. In a system, the profile is that of the
     whole.
     """
-    if not has_cluster and any(each.nodes is Nodes.CLUSTER_NEEDED for each in scenario.troubles):
+    if not has_cluster and any(each.nodes is Nodes.CLUSTER_NEEDED for each in scenario.faults):
         return f"it needs a cluster: add --nodes {CLUSTER_NODES_MIN}"
     own = profile.of(scenario.service)
     if scenario.service and not own.reads and scenario.does(Does.START_SECOND):
@@ -187,10 +187,10 @@ def why_impossible(scenario: Scenario, profile: Profile, has_cluster: bool) -> s
 
 
 def _unmet_needs(scenario: Scenario, profile: Profile) -> Iterator[str]:
-    for trouble in scenario.troubles:
-        # A load comes with the system's input, whichever service meets the other troubles.
-        own = profile if trouble.target is Target.LOAD else profile.of(scenario.service)
-        for need in trouble.needs:
+    for fault in scenario.faults:
+        # A load comes with the system's input, whichever service meets the other faults.
+        own = profile if fault.target is Target.LOAD else profile.of(scenario.service)
+        for need in fault.needs:
             others = profile.services.values() if need.is_of_all else ()
             if not all(need.is_met(scenario, each) for each in (own, *others)):
                 yield need.missing
@@ -327,7 +327,7 @@ def _fitted(drill: NamedDrill, profile: Profile) -> NamedDrill:
 
 
 def _scenarios(profile: Profile) -> Iterator[Scenario]:
-    """Yield the legal scenarios that the troubles' definitions plan at the calm run's calls.
+    """Yield the legal scenarios that the faults' definitions plan at the calm run's calls.
 
     The caller must still check which of the scenarios are possible for this service.
     """
@@ -342,17 +342,17 @@ def _scenarios(profile: Profile) -> Iterator[Scenario]:
         *_moments(profile, Phase.START),
         *_moments(profile, Phase.STOP),
     ]
-    troubles = TROUBLES.values()
-    others = [each for each in troubles if each.target is Target.CALL or each.prepare]
-    paired = [each for each in troubles if each.pairing != Pairing()]
+    faults = FAULTS.values()
+    others = [each for each in faults if each.target is Target.CALL or each.prepare]
+    paired = [each for each in faults if each.pairing != Pairing()]
     for moment in moments:
-        singles = [(each,) for each in troubles if each.planned(moment)]
+        singles = [(each,) for each in faults if each.planned(moment)]
         pairs = [(a, b) for a in others for b in paired if b.pairing.planned(moment, a)]
         in_order = (tuple(sorted(each, key=lambda e: e.target.value)) for each in pairs)
         scenarios = (Scenario(moment, each) for each in (*singles, *in_order))
         yield from (each for each in scenarios if why_illegal(each) is None)
-    # A trouble before any input costs a new start, so plan only those that cannot happen later.
-    early = (each for each in troubles if Phase.WORKING not in each.phases)
+    # A fault before any input costs a new start, so plan only those that cannot happen later.
+    early = (each for each in faults if Phase.WORKING not in each.phases)
     scenarios = (Scenario(CallMoment(Site.IDLE, phase=Phase.FIRST), (each,)) for each in early)
     yield from (each for each in scenarios if why_illegal(each) is None)
 
@@ -392,7 +392,7 @@ def link_moments(profile: Profile) -> list[CallMoment]:
 
 
 def link_numbers(count: int, profile: Profile, phase: Phase) -> list[int]:
-    """Return the numbers of the calls on a link at which to cause troubles, the last first.
+    """Return the numbers of the calls on a link at which to cause faults, the last first.
 
     Storing one record may take several calls, such as BEGIN, INSERT and COMMIT. If each record has
     its own calls, the calls of the second record are chosen, so that some work is done and some is

@@ -1,8 +1,8 @@
 """Puts the scenarios of a search in a weighted random order, since a budget seldom covers all.
 
-The order ignores whether a trouble led to a new sequence of calls, since that did not find known
-bugs sooner. Preferring the other moments, sizes and pairs of such a trouble took 1.2 times as long
-to reach the bug, and only postponing those of the other troubles 1.1 times, although the first rule
+The order ignores whether a fault led to a new sequence of calls, since that did not find known
+bugs sooner. Preferring the other moments, sizes and pairs of such a fault took 1.2 times as long
+to reach the bug, and only postponing those of the other faults 1.1 times, although the first rule
 did help with a bug that needs a pair. These are geometric means over three faulty Python services
 on which neither rule was tuned, from a replay of 40 orders with the times of `cost_s`, in which 366
 scenarios had recorded outcomes and calls, and the others took those of similar scenarios.
@@ -17,9 +17,9 @@ from itertools import accumulate
 from typing import TYPE_CHECKING, Final
 
 from kbroker.drills.catalogue import NAMED
-from kbroker.drills.troubles.moments import Link, Phase, Site
-from kbroker.drills.troubles.profile import HEARTBEAT_S, TIMER_S, Pace
-from kbroker.drills.troubles.trouble import OUTAGE_S, Does, Target
+from kbroker.drills.faults.fault import OUTAGE_S, Does, Target
+from kbroker.drills.faults.moments import Link, Phase, Site
+from kbroker.drills.faults.profile import HEARTBEAT_S, TIMER_S, Pace
 
 from .hashing import HASHES, hash_of
 from .planning import link_numbers
@@ -27,12 +27,12 @@ from .planning import link_numbers
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Mapping, Sequence
 
-    from kbroker.drills.troubles.moments import Callee
-    from kbroker.drills.troubles.profile import Profile
-    from kbroker.drills.troubles.scenarios import Scenario
+    from kbroker.drills.faults.moments import Callee
+    from kbroker.drills.faults.profile import Profile
+    from kbroker.drills.faults.scenarios import Scenario
 
-ROUND_S: Final = 0.5  # what a round costs besides the service's work and the trouble
-NOVELTY: Final = 0.6  # what is left of a yield for each earlier scenario with the same troubles
+ROUND_S: Final = 0.5  # what a round costs besides the service's work and the fault
+NOVELTY: Final = 0.6  # what is left of a yield for each earlier scenario with the same faults
 LARGER_SHARE: Final = 0.5  # of the time after the plain kinds, for sizes that have not come yet
 LONG_WAIT_S: Final = 55.0  # from just below the timeouts of a minute
 CLUSTER_SCENARIOS: Final = 4  # on one start
@@ -41,7 +41,7 @@ RECORD_S: Final = 0.0002  # for kbroker to make and to judge a record of a backl
 
 _ALIKE_MAX: Final = 100  # so that the power of NOVELTY stays above 0
 _DRAWN: Final = 0.3  # what is left of a yield with a smaller size, with a load, or for a sized pair
-_PAIR_DIVISOR: Final = 8.0  # of the product of two promises: that of a common trouble
+_PAIR_DIVISOR: Final = 8.0  # of the product of two promises: that of a common fault
 _PLAIN_PAIR: Final = 0.25  # what is left of the yield of a pair that mostly repeats its parts
 # The weights assume this pace. The measured one differs in each run, and so would the order.
 _USUAL_PACE: Final = Pace(start_s=3.0, work_s=0.2, busy_s=0.02, commit_s=1.0)
@@ -61,7 +61,7 @@ def in_order(
 def _shuffled(
     scenarios: Collection[Scenario], profile: Profile, number: int, tried: Collection[Scenario]
 ) -> list[Scenario]:
-    """Order the scenarios so that each kind of trouble is tried early.
+    """Order the scenarios so that each kind of fault is tried early.
 
     First comes one scenario of each kind that is not among `tried`, by yield (the estimated chance
     to find a bug) per second. Then come the larger sizes, mixed with all other scenarios, whose
@@ -84,27 +84,27 @@ def _shuffled(
     rest = {each: turns[each] * max(costs[each], cost_s(each.plain, usual)) for each in others}
     # Each list is laid out on the time that it may take, and then they are merged.
     due: dict[Scenario, float] = {}
-    parts = (_by_turn(larger, _sizes), _by_turn(rest, _troubles))
+    parts = (_by_turn(larger, _sizes), _by_turn(rest, _faults))
     for ordered, share in zip(parts, (LARGER_SHARE, 1 - LARGER_SHARE), strict=True):
         due.update(zip(ordered, accumulate(costs[each] / share for each in ordered), strict=True))
     return [
         *with_clusters_together(sorted(plain, key=plain.__getitem__)),
         *with_clusters_together(sorted(due, key=due.__getitem__)),
-        *_by_turn(long, _troubles),
+        *_by_turn(long, _faults),
     ]
 
 
 def _firsts(scenarios: Sequence[Scenario], tried: Collection[Scenario]) -> list[Scenario]:
-    """Return the first scenario of each untried kind, and of each trouble not covered by those."""
+    """Return the first scenario of each untried kind, and of each fault not covered by those."""
     by_kind: dict[object, Scenario | None] = dict.fromkeys([None, *map(_kind, tried)])
     for each in scenarios:
         by_kind.setdefault(_kind(each), each)
     firsts = [each for each in by_kind.values() if each is not None]
-    met = {trouble.plain for each in (*tried, *firsts) for trouble in each.troubles}
+    met = {fault.plain for each in (*tried, *firsts) for fault in each.faults}
     for each in scenarios:
-        if not (each.is_drawn or met.issuperset(each.troubles)):
+        if not (each.is_drawn or met.issuperset(each.faults)):
             firsts.append(each)
-            met.update(each.troubles)
+            met.update(each.faults)
     return firsts
 
 
@@ -113,41 +113,41 @@ def is_long_wait(scenario: Scenario) -> bool:
 
 
 def _kind(scenario: Scenario) -> tuple[object, ...] | None:
-    """Return a key for the scenario's kind of trouble, or None for most pairs and smaller sizes.
+    """Return a key for the scenario's kind of fault, or None for most pairs and smaller sizes.
 
-    A kind is a single trouble, with the sizes that exceed their defaults. Faults on different links
+    A kind is a single fault, with the sizes that exceed their defaults. Faults on different links
     are different kinds, since different code of the service handles them. A pair is a kind only if
-    it joins unusual input with a trouble whose `leads_with` names that input.
+    it joins unusual input with a fault whose `leads_with` names that input.
     """
     if (
         scenario.unusual_input
         and scenario.leads
         and scenario == scenario.plain
-        and not scenario.troubles[2:]
+        and not scenario.faults[2:]
     ):
-        return scenario.troubles
-    trouble, *others = scenario.troubles
-    is_smaller = any(value < size.default for size, value in trouble.chosen.items())
+        return scenario.faults
+    fault, *others = scenario.faults
+    is_smaller = any(value < size.default for size, value in fault.chosen.items())
     link = (
         scenario.moment.callee
-        if isinstance(scenario.moment.callee, Link) and trouble.call_fault
+        if isinstance(scenario.moment.callee, Link) and fault.call_fault
         else None
     )
-    return None if others or is_smaller else (trouble.plain, link, *trouble.chosen)
+    return None if others or is_smaller else (fault.plain, link, *fault.chosen)
 
 
-def _troubles(scenario: Scenario) -> object:
+def _faults(scenario: Scenario) -> object:
     usual = scenario.parts[0] if scenario.parts and scenario.of(Target.LOAD) else scenario
-    return usual.plain.troubles, scenario.moment.callee is Site.BUSY
+    return usual.plain.faults, scenario.moment.callee is Site.BUSY
 
 
 def _sizes(scenario: Scenario) -> object:
     """Return the names of a scenario's changed sizes, as the key by which scenarios count as
     similar.
 
-    So all lengthened troubles are similar. Otherwise they would use up the time of one job.
+    So all lengthened faults are similar. Otherwise they would use up the time of one job.
     """
-    return tuple(size.name for each in scenario.troubles for size in each.chosen)
+    return tuple(size.name for each in scenario.faults for size in each.chosen)
 
 
 def _by_turn(
@@ -185,7 +185,7 @@ def cost_s(scenario: Scenario, profile: Profile) -> float:
         ROUND_S
         + pace.work_s
         + min(scenario.backlog_copies * (pace.busy_s + RECORD_S * profile.seed_records), BACKLOG_S)
-        + _trouble_s(scenario)
+        + _fault_s(scenario)
         + scenario.load.wait_s
         + pace.start_s * (bool(starts) + bool(rebalances) + scenario.is_last)
         + HEARTBEAT_S * (rebalances + (callee is Site.HEARTBEAT))
@@ -194,7 +194,7 @@ def cost_s(scenario: Scenario, profile: Profile) -> float:
     )
 
 
-def _trouble_s(scenario: Scenario) -> float:
+def _fault_s(scenario: Scenario) -> float:
     is_cut_short = (
         scenario.kills and scenario.call_fault is not None and scenario.lasts_s <= OUTAGE_S
     )
@@ -229,9 +229,9 @@ def _yield(scenario: Scenario, profile: Profile, is_named: bool) -> float:
         weight = _LINK_WEIGHT / (1 + abs(numbers[0] - moment.number))
     if moment.phase in (Phase.START, Phase.STOP):
         weight /= 2 * _LINK_WEIGHT
-    for each in scenario.troubles:
+    for each in scenario.faults:
         weight *= each.promise
-    # A named pair, such as a kill that only drops its call, is one trouble.
+    # A named pair, such as a kill that only drops its call, is one fault.
     if scenario.parts and not is_named and not scenario.leads:
         weight *= _PLAIN_PAIR
-    return weight / (_PAIR_DIVISOR if len(scenario.troubles) > 1 else 1)
+    return weight / (_PAIR_DIVISOR if len(scenario.faults) > 1 else 1)

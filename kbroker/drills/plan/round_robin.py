@@ -13,8 +13,8 @@ from .ranking import in_order, is_long_wait, with_clusters_together
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator, Sequence
 
-    from kbroker.drills.troubles.profile import Profile
-    from kbroker.drills.troubles.scenarios import Scenario
+    from kbroker.drills.faults.profile import Profile
+    from kbroker.drills.faults.scenarios import Scenario
 
 
 def in_fair_order(
@@ -43,7 +43,7 @@ def _dealt(ranked: Sequence[list[Scenario]], number: int) -> Iterator[Scenario]:
     """Yield the scenarios of all lists interleaved, and remove each from its list.
 
     Each list has scenarios that differ only in service or aim. The nth scenario of a list comes n
-    times as late as its first scenario. So new kinds of trouble get most of the time, and the most
+    times as late as its first scenario. So new kinds of fault get most of the time, and the most
     promising kinds still reach every service early. Each turn goes to the service, and then the
     aim, that has had the fewest.
     """

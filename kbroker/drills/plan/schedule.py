@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from kbroker.drills.catalogue import drill_of
-from kbroker.drills.troubles.trouble import Does, Target
+from kbroker.drills.faults.fault import Does, Target
 
 from .drawing import drawn_scenarios
 from .fixed import fixed_part
@@ -18,10 +18,10 @@ from .round_robin import in_fair_order
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
 
+    from kbroker.drills.faults.profile import Profile
+    from kbroker.drills.faults.scenarios import Scenario
     from kbroker.drills.options import Options
     from kbroker.drills.options.values import Shard
-    from kbroker.drills.troubles.profile import Profile
-    from kbroker.drills.troubles.scenarios import Scenario
 
     from .fixed import Fixed
 
@@ -97,7 +97,7 @@ def _varied(
     number: int,
 ) -> list[Scenario]:
     """Return variants of this shard's scenarios with other sizes and loads, except skipped ones."""
-    alone = (each.troubles[0] for each in chosen if not each.is_drawn)
+    alone = (each.faults[0] for each in chosen if not each.is_drawn)
     loads = [each for each in alone if each.target is Target.LOAD]
     skipped = Skipped(options.skip, options.link_names, profile.services)
 

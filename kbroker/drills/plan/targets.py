@@ -5,15 +5,15 @@ from __future__ import annotations
 from itertools import product
 from typing import TYPE_CHECKING
 
-from kbroker.drills.troubles.moments import Party, Site
+from kbroker.drills.faults.moments import Party, Site
 from kbroker.drills.wording import names_text
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from kbroker.drills.troubles.moments import CallMoment
-    from kbroker.drills.troubles.profile import Profile
-    from kbroker.drills.troubles.scenarios import Scenario
+    from kbroker.drills.faults.moments import CallMoment
+    from kbroker.drills.faults.profile import Profile
+    from kbroker.drills.faults.scenarios import Scenario
 
 
 def services_of(profile: Profile) -> list[str]:

@@ -11,12 +11,12 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from kbroker.drills.troubles.profile import TIMER_S
+from kbroker.drills.faults.profile import TIMER_S
 
 if TYPE_CHECKING:
     from kbroker.drills.events.observations import End
-    from kbroker.drills.troubles.profile import Pace
-    from kbroker.drills.troubles.scenarios import Scenario
+    from kbroker.drills.faults.profile import Pace
+    from kbroker.drills.faults.scenarios import Scenario
 
 EXITS_MAX: Final = 4  # in a row without progress
 GAPS: Final = 4  # a silence counts once it is so many times what the calm run took
@@ -99,7 +99,7 @@ def calm_end(state: State, pace: Pace, stuck_s: float, silence_s: float) -> End 
 
 
 def round_end(state: State, pace: Pace, limits: Limits, *, needs_commit: bool) -> End | None:
-    """Return how a round with troubles has ended, or None if the drill should keep waiting.
+    """Return how a round with faults has ended, or None if the drill should keep waiting.
 
     A round can finish while results are missing, since they may still come in a later round.
     """

@@ -46,7 +46,7 @@ def with_bugs(report: DrillReport, options: Options, verdicts: FinalVerdicts) ->
 
         def rank(each: Occurrence) -> tuple[bool, bool, int]:
             verdict = occurrences[each]
-            count = len(verdict.observed.scenario.troubles) if verdict and verdict.failures else 0
+            count = len(verdict.observed.scenario.faults) if verdict and verdict.failures else 0
             return each.key != group[0].key, not count, count
 
         return sorted(group, key=rank)

@@ -1,4 +1,4 @@
-"""Describes what a run has covered: essential troubles, scenarios, groups, producers and
+"""Describes what a run has covered: essential faults, scenarios, groups, producers and
 services.
 """
 
@@ -7,6 +7,9 @@ from __future__ import annotations
 from collections import Counter
 from typing import TYPE_CHECKING, get_args
 
+from kbroker.drills.faults.fault import Does, Target
+from kbroker.drills.faults.moments import Party
+from kbroker.drills.faults.profile import Profile
 from kbroker.drills.judge.compare.differences import Exemption
 from kbroker.drills.options.services import UNNAMED
 from kbroker.drills.report_types import (
@@ -18,24 +21,21 @@ from kbroker.drills.report_types import (
     ServiceResult,
 )
 from kbroker.drills.round_verdicts import BROKEN, HELD
-from kbroker.drills.troubles.moments import Party
-from kbroker.drills.troubles.profile import Profile
-from kbroker.drills.troubles.trouble import Does, Target
 from kbroker.drills.wording import names_text
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
 
+    from kbroker.drills.faults.scenarios import Scenario
     from kbroker.drills.options import Options
     from kbroker.drills.options.services import ServiceOptions
     from kbroker.drills.plan.fixed import Fixed
     from kbroker.drills.plan.schedule import Schedule
     from kbroker.drills.round_verdicts import Account, FinalVerdicts, Verdict
-    from kbroker.drills.troubles.scenarios import Scenario
 
 
 def never_hit(profile: Profile, happened: Collection[Scenario]) -> list[str]:
-    """List the groups and transactional producers that no trouble has hit.
+    """List the groups and transactional producers that no fault has hit.
 
     Each item is a phrase such as "the group audit of payments". If the drill has one service with
     only one group or producer, that one is left out, since the drills' own results show whether it
@@ -68,7 +68,7 @@ def essential_results(
     missed_histories: Mapping[tuple[Scenario, ...], str] | None = None,
     reached: Collection[Scenario] = (),
 ) -> list[EssentialResult]:
-    """Return for each essential trouble and kept failure whether it happened, or why not.
+    """Return for each essential fault and kept failure whether it happened, or why not.
 
     `reached` are the scenarios that happened in at least one round, even if their final verdict is
     on another round.
@@ -101,16 +101,14 @@ def essential_results(
 
 
 def part_results(scenarios: Sequence[Scenario], tried: Collection[Scenario]) -> list[PartResult]:
-    """Count the planned and the tried scenarios and troubles, in two groups.
+    """Count the planned and the tried scenarios and faults, in two groups.
 
-    The groups are the troubles that the application must handle, and the troubles that its client
+    The groups are the faults that the application must handle, and the faults that its client
     library should handle alone.
     """
 
-    def troubles_in(some: Sequence[Scenario], is_absorbed: bool) -> int:
-        return len(
-            {t.plain for each in some for t in each.troubles if t.is_absorbed == is_absorbed}
-        )
+    def faults_in(some: Sequence[Scenario], is_absorbed: bool) -> int:
+        return len({t.plain for each in some for t in each.faults if t.is_absorbed == is_absorbed})
 
     found = []
     for is_absorbed in (False, True):
@@ -118,8 +116,8 @@ def part_results(scenarios: Sequence[Scenario], tried: Collection[Scenario]) -> 
         done = [each for each in planned if each in tried]
         result = PartResult(
             name="library" if is_absorbed else "application",
-            troubles=troubles_in(planned, is_absorbed),
-            troubles_tried=troubles_in(done, is_absorbed),
+            troubles=faults_in(planned, is_absorbed),
+            troubles_tried=faults_in(done, is_absorbed),
             cells=len(planned),
             cells_tried=len(done),
         )
@@ -133,7 +131,7 @@ def _state(
     verdicts: Mapping[Scenario, Verdict],
     missed: Collection[Scenario],
 ) -> tuple[EssentialState, str]:
-    """Return the state of an essential trouble and the reason, from its scenarios in this shard."""
+    """Return the state of an essential fault and the reason, from its scenarios in this shard."""
     if fixed in schedule.elsewhere:
         return "other shard", "another shard runs it"
     if not fixed.scenarios:

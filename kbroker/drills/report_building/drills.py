@@ -10,6 +10,7 @@ from kbroker.common.text import count_text
 from kbroker.drills.catalogue import CALM, NamedDrill
 from kbroker.drills.commands import history_command, repeat_command
 from kbroker.drills.events.proof import why_not_happened, why_not_recovered
+from kbroker.drills.faults.fault import Target
 from kbroker.drills.judge.calm.unchecked import masked_fields, masked_text
 from kbroker.drills.judge.compare.outputs import LINES, is_of_lines
 from kbroker.drills.judge.compare.varying import field_text
@@ -17,18 +18,17 @@ from kbroker.drills.judge.explain.story import after_rounds
 from kbroker.drills.judge.grade.levels import failing_warnings, new_warnings
 from kbroker.drills.own_findings import clause_of, worst_first
 from kbroker.drills.report_types import DrillResult, ScenarioResult
-from kbroker.drills.troubles.trouble import Target
-from kbroker.drills.wording import TROUBLES_MAX, mistake_of, names_text
+from kbroker.drills.wording import FAULTS_MAX, mistake_of, names_text
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
 
+    from kbroker.drills.faults.scenarios import Scenario
     from kbroker.drills.judge.inputs import Reference
     from kbroker.drills.options import Options
     from kbroker.drills.plan.planning import Planned
     from kbroker.drills.report_types import DrillFinding, ScenarioOutcome
     from kbroker.drills.round_verdicts import Verdict
-    from kbroker.drills.troubles.scenarios import Scenario
 
 UNTRIED: Final = "the budget left no time for it"
 BACKLOG_RESULTS: Final = (
@@ -87,7 +87,7 @@ def drill_result(
         for each in drill.scenarios
     ]
     result = replace(
-        result, scenarios=scenarios, is_essential=any(each.is_essential for each in scenarios)
+        result, cells=scenarios, is_essential=any(each.is_essential for each in scenarios)
     )
     if not found:
         return replace(result, reason=planned.reason or interrupted or UNTRIED)
@@ -112,7 +112,7 @@ def round_result(
 ) -> DrillResult:
     """Return the result that a drill would have if `verdict` were on its only round."""
     alone = NamedDrill(
-        drill.name, drill.trouble, tuple(drill.questions), (verdict.observed.scenario,)
+        drill.name, drill.fault, tuple(drill.questions), (verdict.observed.scenario,)
     )
     return _result(options, alone, [verdict], known)
 
@@ -127,7 +127,7 @@ def _result(
         name=drill.name,
         result="not reached",
         reason="",
-        trouble=drill.trouble,
+        trouble=drill.fault,
         questions=list(drill.questions),
         findings=[],
         troubles=[],
@@ -149,14 +149,14 @@ def _result(
     by_mistake = {mistake_of(f): f for each in ranked[::-1] for f in each.findings[::-1]}
     findings = [f for each in ranked for f in each.findings if by_mistake[mistake_of(f)] is f]
     is_proved = any(each.is_reached for each in verdicts)
-    # Confirming a pair of troubles has reduced it to this scenario.
+    # Confirming a pair of faults has reduced it to this scenario.
     is_reduced_to = worst.same_as == str(observed.scenario)
     result = replace(
         result,
         result="failed" if outcome == "failed" else "ok" if is_proved else "not reached",
         reason=_reason(worst, ranked, known),
         findings=sorted(findings, key=worst_first),
-        troubles=list(dict.fromkeys(observed.transcript.troubles))[:TROUBLES_MAX],
+        troubles=list(dict.fromkeys(observed.transcript.faults))[:FAULTS_MAX],
         records_per_second=observed.transcript.records_per_second if outcome != "failed" else None,
         output=worst.output,
         timeline=list(observed.transcript.timeline),
@@ -181,7 +181,7 @@ def _result(
             + _in_production(observed.scenario),
         )
     if outcome in ("failed", "warning") and drill.scenarios:
-        # A failure may have been reduced to fewer troubles than the drill has.
+        # A failure may have been reduced to fewer faults than the drill has.
         result = replace(result, repeat=repeat_command(options, str(observed.scenario)))
         return replace(
             result, trouble=observed.scenario.sentence + _in_production(observed.scenario)
@@ -210,7 +210,7 @@ def _need_of_history(verdict: Verdict) -> str:
 
 def _in_production(scenario: Scenario) -> str:
     """Return " In production, this happens when ..." for a scenario, or "" if no cause is known."""
-    causes = ", and when ".join(e.in_production for e in scenario.troubles if e.in_production)
+    causes = ", and when ".join(e.in_production for e in scenario.faults if e.in_production)
     return f" In production, this happens when {causes}." if causes else ""
 
 
@@ -234,7 +234,7 @@ def _reason(worst: Verdict, verdicts: Sequence[Verdict], known: Sequence[DrillFi
         has_begun = observed.hit.summary.proved and unreached == why_not_happened(observed)
         if has_begun or unreached == why_not_recovered(observed):
             return f"{unreached}; {clause}"
-        return f"the drill's trouble did not happen, but {clause}"
+        return f"the drill's fault did not happen, but {clause}"
     if worst.observed.unreached is not None:
         return worst.observed.unreached
     findings = [finding for each in verdicts for finding in each.findings]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.drills.troubles.trouble import Does, Exemption
+from kbroker.drills.faults.fault import Does, Exemption
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence

@@ -37,7 +37,7 @@ def is_unplanned(drill: DrillResult) -> bool:
 
 
 def services_without_own(report: DrillReport) -> list[str]:
-    """Return the services of a system that have met no trouble of their own."""
+    """Return the services of a system that have met no fault of their own."""
     scenarios = (scenario for each in report.drills for scenario in each.scenarios)
     hit = {each.service for each in scenarios if each.result in (*_PASSED, "failed")}
     return [each.name for each in report.services if each.name not in hit and report.services[1:]]
@@ -55,16 +55,16 @@ def coverage(report: DrillReport) -> str:
     searched = {each.name for each in scenarios if each.result in _PASSED}
     searched -= {scenario for each in happened for scenario in each.scenarios}
     share = "the" if count == total else f"{count} of the"
-    troubles = f"{count_text(total, 'essential trouble')} that this {subject_of(report)} can meet"
+    faults = f"{count_text(total, 'essential fault')} that this {subject_of(report)} can meet"
     parts = [
-        f"{share} {troubles}",
+        f"{share} {faults}",
         count_text(kept, "kept failure") if kept else "",
         count_text(len(searched), "other scenario") if searched else "no other scenario",
     ]
     covered = names_text([each for each in parts if each])
     if is_without_essentials := total > 0 and not happened:
         others = f"{count_text(len(searched), 'scenario')}, but " if searched else ""
-        covered = f"{others}none of the {troubles}"
+        covered = f"{others}none of the {faults}"
     sentence = f"This result covers {covered}"
     if failing := sum(each.state == "still fails" for each in report.accepted):
         sentence += f", apart from {count_text(failing, 'accepted failure')}"
@@ -96,23 +96,23 @@ def unchecked_promises(report: DrillReport) -> list[str]:
 
 
 def _services_text(report: DrillReport) -> str:
-    """Say which services have met a trouble of their own, after a space."""
+    """Say which services have met a fault of their own, after a space."""
     if not report.services[1:]:
         return ""
     missed = services_without_own(report)
     covered = names_text([e.name for e in report.services if e.name not in missed], SERVICES_MAX)
     others = names_text(missed, SERVICES_MAX)
     if not covered:
-        return " No service had a trouble of its own."
+        return " No service had a fault of its own."
     rest = f", but not {one_line(others)}" if others else ""
     return f" It covers {one_line(covered)}{rest}."
 
 
-def essential_text(trouble: EssentialResult) -> str:
-    """Return the scenarios of an essential trouble, or why it has not happened."""
-    text = one_line(trouble.reason or ", ".join(trouble.scenarios))
-    if trouble.to_skip and not trouble.is_kept:
-        return f"{text.removesuffix('.')}. To pass without it, add --skip {trouble.to_skip}"
+def essential_text(fault: EssentialResult) -> str:
+    """Return the scenarios of an essential fault, or why it has not happened."""
+    text = one_line(fault.reason or ", ".join(fault.scenarios))
+    if fault.to_skip and not fault.is_kept:
+        return f"{text.removesuffix('.')}. To pass without it, add --skip {fault.to_skip}"
     return text
 
 

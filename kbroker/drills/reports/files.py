@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 SUITE: Final = "kbroker drill"
 OUTPUT_LINES_MAX: Final = 200
-LIST_MAX: Final = 50  # groups that no trouble has hit, and things not checked
+LIST_MAX: Final = 50  # groups that no fault has hit, and things not checked
 
 
 def json_text(report: DrillReport) -> str:

@@ -1,8 +1,8 @@
 """Draws a service's scenarios as tables, in which a row and a column together give a scenario's
 name.
 
-One table of all moments and all troubles would be mostly empty and too wide for a phone. So each
-kind of trouble has its own, and pairs have another. Scenarios with drawn sizes or loads are a list.
+One table of all moments and all faults would be mostly empty and too wide for a phone. So each
+kind of fault has its own, and pairs have another. Scenarios with drawn sizes or loads are a list.
 Each service of a system has its own tables, which are folded unless they show harm.
 """
 
@@ -13,10 +13,10 @@ from collections import Counter
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.common.markup import element
-from kbroker.drills.troubles.definitions import TROUBLES
-from kbroker.drills.troubles.moments import Phase, Site
-from kbroker.drills.troubles.names import split_service
-from kbroker.drills.troubles.trouble import Target
+from kbroker.drills.faults.definitions import FAULTS
+from kbroker.drills.faults.fault import Target
+from kbroker.drills.faults.moments import Phase, Site
+from kbroker.drills.faults.names import split_service
 from kbroker.drills.wording import one_line
 
 if TYPE_CHECKING:
@@ -35,14 +35,14 @@ SIGNS: Final[dict[ScenarioOutcome, str]] = {
     "not reached": "\N{EN DASH}",
     "untried": "",
 }
-CALLS: Final = "Trouble with a call"
-INCIDENTS: Final = "Trouble with the process or cluster"
+CALLS: Final = "Fault with a call"
+INCIDENTS: Final = "Fault with the process or cluster"
 PAIRS: Final = "Both at once"
 INPUTS: Final = "Unusual input or start"
 DRAWN: Final = "Other sizes and loads"
 WHOLE: Final = "The whole system"
 COLUMNS_MAX: Final = 16  # of one table; further ones continue in another
-_TROUBLES: Final = tuple(TROUBLES)
+_FAULTS: Final = tuple(FAULTS)
 _PHASES: Final = (Phase.WORKING, Phase.FIRST, Phase.START, Phase.STOP)
 _MOMENT: Final = re.compile(r"(?:(first|start|stop)\.)?(.*?)(?:\.([0-9]{1,4}))?", re.DOTALL)
 
@@ -66,7 +66,7 @@ class _Square(NamedTuple):
 
     @property
     def caption(self) -> str:
-        target = TROUBLES[self.column].target if self.column in TROUBLES else Target.SYSTEM
+        target = FAULTS[self.column].target if self.column in FAULTS else Target.SYSTEM
         if ":" in self.row + self.column or (target is Target.LOAD and "+" in self.row):
             return DRAWN
         if target in (Target.INPUT, Target.LOAD):
@@ -85,7 +85,7 @@ def grid(report: DrillReport, targets: Mapping[str, str]) -> Element | None:
     if not squares:
         return None
     hint = (
-        "A scenario is one or more troubles at one moment. Its row and its column give the name "
+        "A scenario is one or more faults at one moment. Its row and its column give the name "
         "that --only takes. A gap is a scenario that was not planned for this service."
     )
     if any(each.service for each in squares):
@@ -167,14 +167,14 @@ def _drawn(squares: Sequence[_Square]) -> list[Element]:
 
 def _parts(squares: Sequence[_Square]) -> list[list[_Square]]:
     """Divide the squares of a table by their columns. Neighbours mostly have the same rows."""
-    columns = sorted({each.column for each in squares}, key=_trouble_rank)
+    columns = sorted({each.column for each in squares}, key=_fault_rank)
     groups = (columns[at : at + COLUMNS_MAX] for at in range(0, len(columns), COLUMNS_MAX))
     return [[each for each in squares if each.column in group] for group in groups]
 
 
 def _table(caption: str, squares: Sequence[_Square]) -> Element:
     places = {(each.row, each.column): each for each in squares}
-    columns = sorted({each.column for each in squares}, key=_trouble_rank)
+    columns = sorted({each.column for each in squares}, key=_fault_rank)
     heads = [element("th", element("span", one_line(each)), scope="col") for each in columns]
     rows = [
         element(
@@ -208,14 +208,14 @@ def _style(outcome: ScenarioOutcome) -> str:
 
 def _row_rank(row: str) -> tuple[object, ...]:
     """Order rows by phase, with links before Kafka's requests, and calls by their numbers."""
-    moment, *troubles = row.split("+")
+    moment, *faults = row.split("+")
     found = _MOMENT.fullmatch(moment.partition("@")[0])
     assert found is not None, "the pattern matches any text"
     phase, callee, number = found.groups("")
     site = list(Site).index(Site(callee)) if callee in list(Site) else -1
-    ranks = list(map(_trouble_rank, troubles))
+    ranks = list(map(_fault_rank, faults))
     return _PHASES.index(Phase(phase)), site, callee, int(number or 1), moment, ranks, row
 
 
-def _trouble_rank(trouble: str) -> tuple[int, str]:
-    return _TROUBLES.index(trouble) if trouble in _TROUBLES else len(_TROUBLES), trouble
+def _fault_rank(fault: str) -> tuple[int, str]:
+    return _FAULTS.index(fault) if fault in _FAULTS else len(_FAULTS), fault

@@ -43,7 +43,7 @@ if TYPE_CHECKING:
     )
 
 MASKED_MAX: Final = 1000
-LIST_MAX: Final = 50  # findings, troubles and the like in one list
+LIST_MAX: Final = 50  # findings, faults and the like in one list
 RESULTS_MAX: Final = 5  # more would push the likely mistake off the screen; the JSON has them
 OUTPUT_LINES_MAX: Final = 200
 ESSENTIALS_MAX: Final = 20  # of a longer list, only the missing ones stay in view
@@ -144,13 +144,13 @@ def _index(bugs: Sequence[DrillBug], titles: Sequence[str]) -> Element | None:
 def _bug(bug: DrillBug, title: str, number: int, services: Sequence[ServiceResult]) -> Element:
     drill = bug.example
     errors = sorted(wording.errors_in(drill), key=lambda each: not (each.story or each.headline))
-    trouble = element("small", f"{one_line(drill.name)}: {one_line(drill.trouble)}")
+    fault = element("small", f"{one_line(drill.name)}: {one_line(drill.fault)}")
     output = "\n".join(wording.output_lines(drill, OUTPUT_LINES_MAX))
     folded = element("details", element("summary", "The end of its output"), element("pre", output))
     if wording.needs_output(drill):
         folded.set("open", "")
     circumstances = _facts(
-        ("Put through", _list(first_of(drill.troubles, LIST_MAX))),
+        ("Put through", _list(first_of(drill.faults, LIST_MAX))),
         ("Confirmed", wording.confirmation_of(drill)),
         ("Seen in", _list(first_of(wording.places_of(bug), LIST_MAX), "names")),
         ("Rerun it", element("code", printable(bug.repeat), class_="repeat")),
@@ -163,7 +163,7 @@ def _bug(bug: DrillBug, title: str, number: int, services: Sequence[ServiceResul
     involved = [*services_hit(bug), wording.service_to_blame(bug)]
     return element(
         "article",
-        element("h2", title, trouble),
+        element("h2", title, fault),
         figure if is_beside else None,
         None if errors else element("h3", one_line(drill.reason)),
         *map(_finding, errors[:LIST_MAX]),
@@ -220,7 +220,7 @@ def _essential(report: DrillReport) -> Iterator[Element]:
     summary = element("summary", f"{len(rows) - shown} that happened or were not due")
     folded = element("details", summary, element("ul", *rows[shown:], class_="drills"))
     listed = element("ul", *rows[:shown], class_="drills")
-    yield element("h2", "Essential troubles")
+    yield element("h2", "Essential faults")
     yield element("section", listed, folded if rows[shown:] else None, class_="card list")
 
 
@@ -254,8 +254,8 @@ def _story(story: Sequence[StoryLine]) -> Element | None:
 
 def _story_line(line: StoryLine) -> Element:
     time = element("span", None if line.time is None else f"{line.time:.2f} s", class_="time")
-    flag = element("span", "← the trouble", class_="badge") if line.is_trouble else None
-    style = "bad" if line.is_trouble else "remark" if line.time is None else "step"
+    flag = element("span", "← the fault", class_="badge") if line.is_fault else None
+    style = "bad" if line.is_fault else "remark" if line.time is None else "step"
     return element("li", time, element("span", one_line(line.text), " ", flag), class_=style)
 
 
@@ -297,12 +297,12 @@ def _rows(drills: Sequence[DrillResult], targets: Mapping[str, str]) -> Element:
 
 def _row(drill: DrillResult, targets: Mapping[str, str]) -> Element:
     name, reason = one_line(drill.name), one_line(wording.reason_of(drill))
-    trouble = element("span", one_line(drill.trouble), class_="muted")
+    fault = element("span", one_line(drill.fault), class_="muted")
     return element(
         "li",
         element("b", _link(name, targets.get(drill.name))),
         element("span", _badge(drill.outcome)),
-        element("span", trouble, element("span", reason) if reason else None, class_="what"),
+        element("span", fault, element("span", reason) if reason else None, class_="what"),
         element("span", f"{drill.seconds:.1f} s", class_="time"),
     )
 

@@ -12,14 +12,14 @@ from kbroker.drills.wording import CALM, OWN_RULES, errors_in, names_text
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from kbroker.drills.faults.fault import Question
     from kbroker.drills.report_types import DrillFinding, DrillReport, DrillResult
-    from kbroker.drills.troubles.trouble import Question
 
 Status: TypeAlias = Literal["failed", "unclear", "warning", "ok", "measured", "not tested"]
 
 # The question in words, the answer if all is well, and the answer after an error.
 QUESTIONS: Final[dict[Question, tuple[str, str, str]]] = {
-    "availability": ("Does it work through trouble?", "No stall seen", "Stops working"),
+    "availability": ("Does it work through fault?", "No stall seen", "Stops working"),
     "duplicates": ("Does it duplicate records?", "No duplicates seen", "Duplicates records"),
     "loss": ("Does it lose records?", "No loss seen", "Loses records"),
     "order": ("Does it keep each key's order?", "No reordering seen", "Reorders records"),
@@ -144,7 +144,7 @@ def shows_harm(drill: DrillResult, question: Question) -> bool:
 
 
 def _has_loss(drill: DrillResult) -> bool:
-    """Return True if a drill warns of a loss, which is unconfirmed or which its trouble excuses."""
+    """Return True if a drill warns of a loss, which is unconfirmed or which its fault excuses."""
     return any((each.rule, each.level) == ("lost", "warning") for each in drill.findings)
 
 

@@ -10,12 +10,14 @@ from dataclasses import dataclass
 from itertools import accumulate, pairwise
 from typing import TYPE_CHECKING, Final
 
+from kbroker.drills.old_words import FAULT
+
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from kbroker.drills.report_types import Moment
 
-TROUBLES_MAX: Final = 4  # among the key moments
+FAULTS_MAX: Final = 4  # among the key moments
 PAUSES_MAX: Final = 5
 PAUSE_S_MIN: Final = 0.25
 PAUSE_FACTOR: Final = 5
@@ -33,7 +35,7 @@ class Scale:
     places: list[float]  # from 0 to 1
     keys: list[int]  # the moments that tell the story
     pauses: list[int]  # the moments after which a pause is shortened
-    turn: int | None  # the first crash or failed request, or else the first trouble
+    turn: int | None  # the first crash or failed request, or else the first fault
 
 
 def scale_of(
@@ -62,10 +64,10 @@ def scale_of(
 
 
 def is_blow(moment: Moment) -> bool:
-    """Return True for a trouble, a signal to the service, or a failed exit."""
+    """Return True for a fault, a signal to the service, or a failed exit."""
     if moment.kind == "process":
         return moment.failure is not None or moment.text.startswith("SIG")
-    return moment.kind == "trouble"
+    return moment.kind == FAULT
 
 
 def _turn(moments: Sequence[Moment]) -> int | None:
@@ -79,13 +81,13 @@ def _turn(moments: Sequence[Moment]) -> int | None:
 def _keys(
     moments: Sequence[Moment], turn: int, service_of: Callable[[Moment], str | None]
 ) -> list[int]:
-    """Return the first troubles, the last work before the turn, and the first work after it."""
-    troubles = [at for at, each in enumerate(moments) if is_blow(each) or each.failure is not None]
+    """Return the first faults, the last work before the turn, and the first work after it."""
+    faults = [at for at, each in enumerate(moments) if is_blow(each) or each.failure is not None]
     lanes = [(service_of(each), each.kind) for each in moments]
     told = [at for at, (service, _) in enumerate(lanes) if service is not None]
     before = {lanes[at]: at for at in told if at < turn}
     after = {lanes[at]: at for at in told[::-1] if at > turn}
-    keys = {turn, *troubles[:TROUBLES_MAX]}
+    keys = {turn, *faults[:FAULTS_MAX]}
     keys |= {
         at
         for (_, kind), at in before.items()

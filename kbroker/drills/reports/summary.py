@@ -61,7 +61,7 @@ def _verdict(report: DrillReport) -> str:
 
 
 def _basics_text(report: DrillReport) -> str:
-    """Say that the essential troubles have all happened, or return an empty string."""
+    """Say that the essential faults have all happened, or return an empty string."""
     states = {each.state for each in report.essential if not each.is_kept} - {"not applicable"}
     if states != {"happened"} or not scenarios_tried(report):
         return ""

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final, Literal, NamedTuple, TypeAlias
 from kbroker.common.markup import element
 from kbroker.common.text import count_text, printable
 from kbroker.drills import wording
-from kbroker.drills.troubles.names import split_service
+from kbroker.drills.faults.names import split_service
 from kbroker.drills.wording import INVARIANT, names_text, one_line
 
 from .layout import layout_of
@@ -97,7 +97,7 @@ def drawing(services: Sequence[ServiceResult], bug: DrillBug | None = None) -> E
 
     told = [each.sentence for each in marks[:LIST_MAX]]
     if bug and bug.scenarios and not services_hit(bug):
-        told.append("The trouble hit the whole system.")
+        told.append("The fault hit the whole system.")
     label = " ".join([f"{len(services)} services and their topics, which follow as text.", *told])
     picture = _picture(drawn, edges[:ARROWS_MAX], starts, one_line(label))
     key = "The services and topics (rounded), as the calm run saw them."
@@ -119,16 +119,16 @@ def drawing(services: Sequence[ServiceResult], bug: DrillBug | None = None) -> E
 
 
 def services_hit(bug: DrillBug) -> list[str]:
-    """Return the services that the troubles of a bug's story have hit, each on its own."""
+    """Return the services that the faults of a bug's story have hit, each on its own."""
     scenarios = (scenario.strip() for each in bug.scenarios[:1] for scenario in each.split(","))
     return [*dict.fromkeys(filter(None, (split_service(each)[0] for each in scenarios)))]
 
 
 def _marks(bug: DrillBug) -> Iterator[_Mark]:
-    """Yield the marks in the order of the story: the trouble, its way, and the harm."""
+    """Yield the marks in the order of the story: the fault, its way, and the harm."""
     for name in services_hit(bug):
-        line = _Line("! hit by the trouble", "hit")
-        yield _Mark(_Node("service", name), line, f"The trouble hit {name}.")
+        line = _Line("! hit by the fault", "hit")
+        yield _Mark(_Node("service", name), line, f"The fault hit {name}.")
     findings = wording.errors_in(bug.example)
     harmed = {source for each in findings for source in each.sources}
     for name in (e for each in findings for e in each.repeated_in if e not in harmed):

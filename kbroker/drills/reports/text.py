@@ -23,16 +23,16 @@ if TYPE_CHECKING:
 NAME_WIDTH: Final = 19
 SCENARIO_WIDTH: Final = 34  # for a service, whose scenarios have longer names
 REASON_CHARACTERS_MAX: Final = 160
-FULL_FAILURES_MAX: Final = 4  # further ones lack the troubles and the output
+FULL_FAILURES_MAX: Final = 4  # further ones lack the faults and the output
 FINDINGS_MAX: Final = 5  # errors of one drill
 REMARKS_MAX: Final = 8
 RESULTS_MAX: Final = 5
-TROUBLES_MAX: Final = 5
+FAULTS_MAX: Final = 5
 OUTPUT_LINES_MAX: Final = 15
 BRIEF_LINES_MAX: Final = 5  # of the output, beside a story
 BRIEF_WARNINGS_MAX: Final = 3
 TO_PASTE: Final = "Append to the options file, to {}:"
-TROUBLE_MARK: Final = "  <- the trouble"
+FAULT_MARK: Final = "  <- the fault"
 
 
 class PrintableReport(DrillReport):
@@ -203,7 +203,7 @@ def _failure_lines(
     lines += filter(None, [*circumstances, evidence])
     # The command is never cut, since it would then be another one.
     lines.append(f"Rerun it: {printable(drill.repeat)}")
-    return [f"{one_line(drill.name)} FAILED. {one_line(drill.trouble)}", *_indented(lines)]
+    return [f"{one_line(drill.name)} FAILED. {one_line(drill.fault)}", *_indented(lines)]
 
 
 def _finding_lines(finding: DrillFinding, is_brief: bool = False) -> list[str]:
@@ -222,7 +222,7 @@ def _story_lines(story: Sequence[StoryLine]) -> list[str]:
     times = ["" if each.time is None else f"{each.time:.2f} s" for each in story]
     width = max(map(len, times))
     return [
-        f"{time:>{width}}  {one_line(each.text)}{TROUBLE_MARK * each.is_trouble}"
+        f"{time:>{width}}  {one_line(each.text)}{FAULT_MARK * each.is_fault}"
         for time, each in zip(times, story, strict=True)
     ]
 
@@ -247,8 +247,8 @@ def _with_id(sentence: str, finding: DrillFinding) -> str:
 
 def _circumstances(drill: DrillResult, is_brief: bool = False) -> list[str]:
     has_story = any(each.story for each in wording.errors_in(drill))
-    troubles = [] if has_story else first_of(drill.troubles, TROUBLES_MAX)
-    lines = _listed("The application was put through this:", troubles)
+    faults = [] if has_story else first_of(drill.faults, FAULTS_MAX)
+    lines = _listed("The application was put through this:", faults)
     if wording.needs_output(drill):
         shown_max = BRIEF_LINES_MAX if is_brief and has_story else OUTPUT_LINES_MAX
         lines += _listed("The end of its output:", wording.output_lines(drill, shown_max))

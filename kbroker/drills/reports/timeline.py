@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.common.markup import element
 from kbroker.common.text import count_text
+from kbroker.drills.old_words import FAULT, printed
 from kbroker.drills.wording import one_line
 
 from .scale import Scale, is_blow, scale_of
@@ -28,7 +29,7 @@ LANES: Final = {
     "transaction": "transactions",
     "group": "group",
     "process": "process",
-    "trouble": "trouble",
+    FAULT: "fault",
 }
 # These are drawn even if they are empty, since a missing commit is a fact too.
 FIXED_LANES: Final = ("fetch", "write", "commit")
@@ -200,7 +201,7 @@ def _words(moment: Moment) -> list[Element]:
     actor = element("span", f" · {one_line(moment.actor)}", class_="muted")
     return [
         element("span", f"{moment.time:.3f} s", class_="time"),
-        element("span", moment.kind, class_="kind"),
+        element("span", printed(moment.kind), class_="kind"),
         element("span", one_line(moment.text), failure, actor),
     ]
 

@@ -85,7 +85,7 @@ def _not_hit(report: DrillReport, names_max: int) -> Iterator[str]:
 
 
 def _not_reached(report: DrillReport, missed: Sequence[DrillResult]) -> Iterator[str]:
-    """Yield the drills that were due, but whose trouble did not happen."""
+    """Yield the drills that were due, but whose fault did not happen."""
     if not report.is_service:
         partial = (e for e in report.drills if e.result == "ok" and e.reason.startswith("WARNING"))
         yield from _by_reason([*missed, *partial])
@@ -139,7 +139,7 @@ def _by_reason(drills: Iterable[DrillResult]) -> Iterator[str]:
 
 def _scenarios(drills: Sequence[DrillResult]) -> str:
     """Quote what the first drill does, since its name needs the manual, and count the others."""
-    sentence = one_line(drills[0].trouble).partition(". ")[0].removesuffix(".")
+    sentence = one_line(drills[0].fault).partition(". ")[0].removesuffix(".")
     first = "The calm run" if drills[0].name == wording.CALM else f'"{sentence}"'
     return f"{first} and {count_text(len(drills) - 1, 'other scenario')}" if drills[1:] else first
 

@@ -19,8 +19,8 @@ from kbroker.drills.plan.ranking import is_long_wait
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator, Sequence
 
+    from kbroker.drills.faults.scenarios import Scenario
     from kbroker.drills.run.services.description import System
-    from kbroker.drills.troubles.scenarios import Scenario
 
     from .budget import Budget
 

@@ -23,7 +23,7 @@ import trio
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from kbroker.drills.troubles.scenarios import Scenario
+    from kbroker.drills.faults.scenarios import Scenario
 
 
 class Allowance:

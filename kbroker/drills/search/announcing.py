@@ -11,8 +11,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from kbroker.drills.bug_keys import BugKey
+    from kbroker.drills.faults.scenarios import Scenario
     from kbroker.drills.round_verdicts import Verdict
-    from kbroker.drills.troubles.scenarios import Scenario
 
 
 class Announcer:

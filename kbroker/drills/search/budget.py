@@ -13,9 +13,9 @@ from kbroker.drills.plan.ranking import BACKLOG_S, ROUND_S, cost_s, is_long_wait
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection
 
+    from kbroker.drills.faults.profile import Profile
+    from kbroker.drills.faults.scenarios import Scenario
     from kbroker.drills.plan.schedule import Schedule
-    from kbroker.drills.troubles.profile import Profile
-    from kbroker.drills.troubles.scenarios import Scenario
 
 # The correction starts as if this much time had been estimated exactly, so that one slow round does
 # not stretch all estimates.

@@ -1,4 +1,4 @@
-"""Makes the calm run, which shows how a service behaves without any trouble.
+"""Makes the calm run, which shows how a service behaves without any fault.
 
 The first round writes all seed records at once, and the second writes them in portions. Together
 they give the expected results and the service's profile. If the seed has ids, both rounds are
@@ -13,6 +13,8 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 import trio
 
+from kbroker.drills.faults.moments import Link, Phase
+from kbroker.drills.faults.profile import TIMER_S, Pace, Profile
 from kbroker.drills.judge.calm.failures import JOINS_LATE, OTHER_OUTCOMES
 from kbroker.drills.judge.calm.run import failed_round, judge_calm
 from kbroker.drills.judge.inputs import CalmRound, CalmRun
@@ -26,8 +28,6 @@ from kbroker.drills.run.system.live_system import START_MARGIN
 from kbroker.drills.run.system.progress import ResultCount
 from kbroker.drills.run.system.system_start import start_system
 from kbroker.drills.seed.inputs import portions_of
-from kbroker.drills.troubles.moments import Link, Phase
-from kbroker.drills.troubles.profile import TIMER_S, Pace, Profile
 from kbroker.drills.turns import Turns
 from kbroker.system.usage import this_machine
 
@@ -67,7 +67,7 @@ class _OneStart(NamedTuple):
 
 
 async def calm_run(options: Options, template: Template) -> Calm:
-    """Run the service without troubles, and return the verdict and what was learned about it.
+    """Run the service without faults, and return the verdict and what was learned about it.
 
     This also chooses the number of jobs, unless the user has. Raises UserError.
     """
@@ -233,9 +233,9 @@ async def _at_once(live: LiveSystem, wanted: int | None = None) -> CalmRound:
 
 
 async def _in_portions(live: LiveSystem, first: CalmRound) -> CalmRound:
-    """Run a calm round that writes its input in portions, as rounds with a trouble do.
+    """Run a calm round that writes its input in portions, as rounds with a fault do.
 
-    The requests that each service makes for the middle portion go into its profile, since troubles
+    The requests that each service makes for the middle portion go into its profile, since faults
     will be aimed at them.
     """
     page, profile = _begin(live, len(first.outputs) or None), live.system.profile
@@ -264,7 +264,7 @@ async def _in_portions(live: LiveSystem, first: CalmRound) -> CalmRound:
 def _has_finished_portion(state: State) -> bool:
     """Return True if the input is committed, or is fetched and the service has gone silent.
 
-    Rounds with a trouble go on sooner, but here all calls for the portion must be counted.
+    Rounds with a fault go on sooner, but here all calls for the portion must be counted.
     """
     return state.is_committed or (state.is_fetched and state.quiet_s >= TIMER_S)
 
@@ -300,7 +300,7 @@ async def _finish(live: LiveSystem, page: Page, start_s: float, silence_s: float
                 each.give_up_on_unread()
         pace = replace(progress.measure(), start_s=start_s)
         end = calm_end(state, pace, progress.stuck_s, silence_s)
-        # A further group may commit by a timer, and troubles are aimed only at those that commit.
+        # A further group may commit by a timer, and faults are aimed only at those that commit.
         may_commit = any(each.groups[1:] and each.behind() for each in readings)
         is_early = state.stalled_s < AUTO_COMMIT_S  # such a group may never be quiet for so long
         return None if end == "finished" and may_commit and is_early else end

@@ -18,10 +18,10 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from kbroker.drills.bug_keys import bug_of
+from kbroker.drills.faults.scenarios import why_illegal
 from kbroker.drills.plan.planning import why_impossible
 from kbroker.drills.plan.ranking import is_long_wait
 from kbroker.drills.plan.waiting import PATIENCE_S
-from kbroker.drills.troubles.scenarios import why_illegal
 
 from .allowance import Allowance
 from .announcing import Announcer
@@ -41,10 +41,10 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Mapping, Sequence
 
     from kbroker.drills.bug_keys import BugKey
+    from kbroker.drills.faults.scenarios import Scenario
     from kbroker.drills.report_types import DrillFinding
     from kbroker.drills.round_verdicts import Verdict
     from kbroker.drills.run.services.description import System
-    from kbroker.drills.troubles.scenarios import Scenario
 
     from .budget import Budget
     from .reproducing import Rerun, Rerunner
@@ -180,7 +180,7 @@ class Confirmer:
     async def _confirm_smallest(
         self, suspect: Verdict, rerun: Rerunner, allowance: Allowance
     ) -> Rerun:
-        """Rerun a failure with the mildest trouble that showed it, such as the shortest outage.
+        """Rerun a failure with the mildest fault that showed it, such as the shortest outage.
 
         If that passes its reruns, the original scenario is rerun instead.
         """

@@ -32,17 +32,17 @@ from kbroker.system.usage import slowdown_meter
 from kbroker.testing import launcher
 
 from .calm_run import calm_run
-from .harm_without_faults import try_without_trouble
+from .harm_without_faults import try_without_fault
 from .search import Search
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from kbroker.drills.faults.scenarios import Scenario
     from kbroker.drills.interruption import Interruption
     from kbroker.drills.options import Options
     from kbroker.drills.plan.schedule import Schedule
     from kbroker.drills.report_types import DrillResult
-    from kbroker.drills.troubles.scenarios import Scenario
 
     # Is called with the unit of progress (such as "scenarios"), the number done, and the total.
     OnProgress: TypeAlias = Callable[[str, int, int], None]
@@ -126,13 +126,13 @@ async def drill_service(
     listed = [each for each in drills if each.drill.name in NAMED or options.only]
     detailed = {scenario for each in listed for scenario in each.drill.scenarios}
     search = Search(system, schedule, detailed, on_verdict)
-    untroubled = None
+    faultless = None
     with interruption.scope():
         async with plain_nursery() as nursery:
             nursery.start_soon(_follow, search, schedule, on_progress)
             await search.run()
             nursery.cancel_scope.cancel()
-        untroubled = await try_without_trouble(system, search.verdicts)
+        faultless = await try_without_fault(system, search.verdicts)
     essential = essential_results(
         schedule,
         search.verdicts,
@@ -140,11 +140,11 @@ async def drill_service(
         search.missed_histories,
         search.verdicts.reached,
     )
-    if untroubled is None:
+    if faultless is None:
         calm = with_advice(calm_result(system.options, reference, verdict))
     else:
-        untroubled.clear(search.verdicts)
-        on_result(calm := with_advice(untroubled.in_place_of(system, verdict)))
+        faultless.clear(search.verdicts)
+        on_result(calm := with_advice(faultless.in_place_of(system, verdict)))
     tried = (
         each for each in drills if each in listed or each.drill.scenarios[0] in search.verdicts
     )

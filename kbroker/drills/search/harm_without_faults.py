@@ -1,8 +1,8 @@
-"""Finds out whether a service repeats or loses records without any trouble.
+"""Finds out whether a service repeats or loses records without any fault.
 
 The calm run takes only seconds, so it misses harm that a slower timer of the service does. The
-trouble that happens to be run at that time then gets the blame. So if the search has seen harm
-that its trouble does not explain, a fresh service gets calm rounds for as long as that harm took to
+fault that happens to be run at that time then gets the blame. So if the search has seen harm
+that its fault does not explain, a fresh service gets calm rounds for as long as that harm took to
 appear.
 """
 
@@ -14,6 +14,8 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from kbroker.drills.commands import history_command
+from kbroker.drills.faults.fault import Exemption
+from kbroker.drills.faults.scenarios import Scenario
 from kbroker.drills.judge.explain.findings import with_cause
 from kbroker.drills.judge.grade.facts import Fact
 from kbroker.drills.judge.grade.levels import regraded
@@ -21,8 +23,6 @@ from kbroker.drills.plan.waiting import limits_of
 from kbroker.drills.report_building.drills import calm_result
 from kbroker.drills.round_verdicts import Verdict
 from kbroker.drills.run.system.system_start import start_system
-from kbroker.drills.troubles.scenarios import Scenario
-from kbroker.drills.troubles.trouble import Exemption
 
 from .scenario_runner import Rounds
 
@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from kbroker.drills.run.services.description import System
     from kbroker.drills.run.system.live_system import LiveSystem
 
-UNTROUBLED_S_MAX: Final = 90.0  # enough for a timer of a minute
+FAULTLESS_S_MAX: Final = 90.0  # enough for a timer of a minute
 MARGIN: Final = 1.25
 MARGIN_S: Final = 3.0  # for results that came while the service was being stopped
 ROUND_S_MIN: Final = 0.25  # between the beginnings of two rounds, which bounds their number
@@ -42,8 +42,8 @@ _VERBS: Final = {"lost": "loses", "repeated": "duplicates"}  # by rule, the wors
 
 
 @dataclass(frozen=True, slots=True)
-class Untroubled:
-    """A loss or a repeat of records that has happened in rounds without any trouble."""
+class Faultless:
+    """A loss or a repeat of records that has happened in rounds without any fault."""
 
     verdict: Verdict  # on its first round with that harm, which is its only error
     repeat: str  # the shell command with which the user can see this failure again
@@ -62,10 +62,10 @@ class Untroubled:
         return replace(result, repeat=self.repeat, confirmed_in=None)
 
     def clear(self, verdicts: FinalVerdicts) -> None:
-        """Remove this kind of harm from the verdicts on troubles, since they did not cause it.
+        """Remove this kind of harm from the verdicts on faults, since they did not cause it.
 
         A scenario keeps its error if it failed in every rerun, and sooner after the service's start
-        than the harm came without a trouble.
+        than the harm came without a fault.
         """
         rule, calm = self.verdict.errors[0].rule, self.verdict.observed
         sure = {
@@ -86,14 +86,14 @@ class Untroubled:
             verdict = replace(verdict, findings=kept, suspected=suspected)
             if verdict.errors:
                 return verdict
-            reason = f"the service {_VERBS[rule]} records even without any trouble"
+            reason = f"the service {_VERBS[rule]} records even without any fault"
             return Verdict(replace(observed, unreached=reason), kept, suspected=suspected)
 
         verdicts.revise(cleared)
 
 
-async def try_without_trouble(system: System, verdicts: FinalVerdicts) -> Untroubled | None:
-    """Run calm rounds if any verdict has harm that its trouble does not explain.
+async def try_without_fault(system: System, verdicts: FinalVerdicts) -> Faultless | None:
+    """Run calm rounds if any verdict has harm that its fault does not explain.
 
     Returns the harm that these rounds show, or None if they pass or are not needed. Raises
     UserError.
@@ -104,20 +104,20 @@ async def try_without_trouble(system: System, verdicts: FinalVerdicts) -> Untrou
     if not suspects:
         return None
     first = min(suspects, key=lambda each: each.observed.age_s)
-    if first.observed.age_s > UNTROUBLED_S_MAX and len(suspects) == 1:
+    if first.observed.age_s > FAULTLESS_S_MAX and len(suspects) == 1:
         return None  # a timer that fires within that limit would have done harm more often
-    seconds = min(MARGIN * first.observed.age_s + MARGIN_S, UNTROUBLED_S_MAX)
+    seconds = min(MARGIN * first.observed.age_s + MARGIN_S, FAULTLESS_S_MAX)
     options = system.options
     options.on_long_work(
         f"Playing calm rounds for {seconds:.0f} s, to see whether the harm in "
-        f"{first.observed.scenario} needs any trouble."
+        f"{first.observed.scenario} needs any fault."
     )
     found = await _first_harm(system, seconds)
-    return None if found is None else Untroubled(found, _repeat_command(options, first))
+    return None if found is None else Faultless(found, _repeat_command(options, first))
 
 
 def _is_unexplained(verdict: Verdict) -> bool:
-    """Return True if a round has lost or repeated records, perhaps not because of its trouble."""
+    """Return True if a round has lost or repeated records, perhaps not because of its fault."""
     observed = verdict.observed
     if _rereads(observed):
         return False
@@ -194,11 +194,11 @@ def _needless_repeats(live: LiveSystem, verdicts: list[Verdict]) -> DrillFinding
 
 
 def _failed(observed: Observations, finding: DrillFinding) -> Verdict:
-    """Return a verdict whose only error is `finding`, reworded to say that it needs no trouble."""
-    opening = f"The service {_VERBS[finding.rule]} records without any trouble"
+    """Return a verdict whose only error is `finding`, reworded to say that it needs no fault."""
+    opening = f"The service {_VERBS[finding.rule]} records without any fault"
     message = f"{opening}, once it has run for a while. {finding.message}"
     error = with_cause(
-        replace(regraded(finding, Fact.NEEDS_NO_TROUBLE), message=message),
+        replace(regraded(finding, Fact.NEEDS_NO_FAULT), message=message),
         "A timer or a counter of the service does this, since kbroker did nothing to it.",
         "look at what it does periodically, such as a seek, a new consumer or a flush. If it "
         "is meant to write results again, declare their topic as compacted in the seed",

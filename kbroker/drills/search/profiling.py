@@ -9,25 +9,25 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.client.admin.groups import CONSUMER_TYPE, STREAMS_TYPE
 from kbroker.drills.events.log import mark_of
+from kbroker.drills.faults import aims
+from kbroker.drills.faults.events import Called, Wrote
+from kbroker.drills.faults.moments import Phase, Site
+from kbroker.drills.faults.profile import TIMER_S
 from kbroker.drills.judge.topology import Connections, Topology, Write
 from kbroker.drills.options.services import UNNAMED
 from kbroker.drills.run.results.topic_watch import is_internal
 from kbroker.drills.run.rounds.readiness import partitions_to_await
-from kbroker.drills.troubles import aims
-from kbroker.drills.troubles.events import Called, Wrote
-from kbroker.drills.troubles.moments import Phase, Site
-from kbroker.drills.troubles.profile import TIMER_S
 from kbroker.harness.check.libraries import framework_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Mapping
 
     from kbroker.drills.events.summary import RoundSummary
+    from kbroker.drills.faults.moments import Callee
+    from kbroker.drills.faults.profile import Profile
     from kbroker.drills.judge.compare.ledger import Page
     from kbroker.drills.run.services.live_service import LiveService
     from kbroker.drills.run.system.live_system import LiveSystem
-    from kbroker.drills.troubles.moments import Callee
-    from kbroker.drills.troubles.profile import Profile
 
 CHANGELOG: Final = "-changelog"
 
@@ -39,10 +39,10 @@ def learn(live: LiveSystem, change: Callable[[LiveService, Profile], Profile]) -
 
 
 def _of_system(profiles: Mapping[str, Profile]) -> Profile:
-    """Combine the profiles of several services into one for troubles that hit them all.
+    """Combine the profiles of several services into one for faults that hit them all.
 
     It is based on the service that takes the input, but includes each property of the others that
-    makes a trouble unfair or a wait longer, such as keeping state or starting slowly.
+    makes a fault unfair or a wait longer, such as keeping state or starting slowly.
     """
     every = list(profiles.values())
     entries = [each for each in every if not each.is_downstream] or every
@@ -158,7 +158,7 @@ def after_second_round(
         pace, profile = replace(pace, commit_s=None), replace(profile, has_slow_timer=True)
     is_missed = pace.commit_s is None and not first.commits
     if is_missed and calls.pop((Phase.WORKING, Site.COMMIT), 0):
-        # The timer fired only in the second round, so a trouble could wait for a commit in vain.
+        # The timer fired only in the second round, so a fault could wait for a commit in vain.
         profile = replace(profile, has_slow_timer=True)
     # The first round has waited that much longer for a result, since the service was starting.
     late_s = (pace.work_s - pace.busy_s) - (again.work_s - again.busy_s)
@@ -191,10 +191,10 @@ def _with_topics(live: LiveSystem, service: LiveService, profile: Profile) -> Pr
 def _with_aims(
     live: LiveSystem, service: LiveService, first: RoundSummary, profile: Profile
 ) -> Profile:
-    """Add the groups, producers and topics at which a trouble can be aimed to a profile.
+    """Add the groups, producers and topics at which a fault can be aimed to a profile.
 
     Only those that were active in both calm rounds count, since the run fails if an essential
-    trouble finds nothing to hit.
+    fault finds nothing to hit.
     """
     second = live.round.of(service.name).summary
     members = {each.group_id for each in service.reading.groups if each.members}

@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from kbroker.drills.troubles.sizes import Unit
-from kbroker.drills.troubles.trouble import Target
+from kbroker.drills.faults.fault import Target
+from kbroker.drills.faults.sizes import Unit
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
-    from kbroker.drills.troubles.scenarios import Scenario
-    from kbroker.drills.troubles.sizes import Size
-    from kbroker.drills.troubles.trouble import Trouble
+    from kbroker.drills.faults.fault import Fault
+    from kbroker.drills.faults.scenarios import Scenario
+    from kbroker.drills.faults.sizes import Size
 
 
 def smaller_backlogs(scenario: Scenario) -> list[Scenario]:
@@ -23,49 +23,49 @@ def smaller_backlogs(scenario: Scenario) -> list[Scenario]:
     scenario.
     """
     return [
-        scenario.resized(trouble, size, value)
-        for trouble in scenario.troubles
-        for size in trouble.sizes
+        scenario.resized(fault, size, value)
+        for fault in scenario.faults
+        for size in fault.sizes
         for value in size.steps
-        if size.unit is Unit.COPIES and value < min(trouble.size(size), size.default)
+        if size.unit is Unit.COPIES and value < min(fault.size(size), size.default)
     ]
 
 
 async def smallest(scenario: Scenario, fails: Callable[[Scenario], Awaitable[bool]]) -> Scenario:
     """Return the simplest form of a failed scenario for which `fails` is still True.
 
-    If the scenario combines troubles with a load, each part is first tried alone. Then each size is
+    If the scenario combines faults with a load, each part is first tried alone. Then each size is
     reduced in turn. The scenario is returned unchanged if nothing simpler fails.
     """
     for part in scenario.parts if scenario.of(Target.LOAD) else ():
         if await fails(part):
             scenario = part
             break
-    for trouble in scenario.troubles:
-        for size in trouble.chosen:
-            scenario = await _smallest_value(scenario, trouble, size, fails)
+    for fault in scenario.faults:
+        for size in fault.chosen:
+            scenario = await _smallest_value(scenario, fault, size, fails)
     return scenario
 
 
 async def _smallest_value(
-    scenario: Scenario, trouble: Trouble, size: Size, fails: Callable[[Scenario], Awaitable[bool]]
+    scenario: Scenario, fault: Fault, size: Size, fails: Callable[[Scenario], Awaitable[bool]]
 ) -> Scenario:
     """Return the scenario with one size set to the smallest value that fails, found by bisection.
 
     If the default value fails, it is taken even if a smaller one would, since every search has the
     scenario with the default. A backlog below the default is left to `smaller_backlogs`.
     """
-    value = trouble.size(size)
+    value = fault.size(size)
     if size.unit is Unit.COPIES and value < size.default:
         return scenario
-    if await fails(usual := scenario.resized(trouble, size, size.default)):
+    if await fails(usual := scenario.resized(fault, size, size.default)):
         return usual
     # Values on the other side of the default would fail for another reason.
     left = [e for e in size.steps if e < value and (e > size.default or value < size.default)]
     while left:
         at = (len(left) - 1) // 2
-        if await fails(scenario.resized(trouble, size, left[at])):
+        if await fails(scenario.resized(fault, size, left[at])):
             value, left = left[at], left[:at]
         else:
             left = left[at + 1 :]
-    return scenario.resized(trouble, size, value)
+    return scenario.resized(fault, size, value)

@@ -1,6 +1,6 @@
 """Reruns a failed scenario on fresh services, and counts how often it fails again.
 
-It also finds the fewest troubles, and the fewest earlier rounds, that the failure needs. These
+It also finds the fewest faults, and the fewest earlier rounds, that the failure needs. These
 functions know nothing of the budget, other jobs or known bugs; `confirmer.py` adds those.
 
 A rerun begins only if the `Allowance` has time for it, except for those without which a failure
@@ -23,13 +23,13 @@ from kbroker.drills.plan.ranking import is_long_wait
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Sequence
 
+    from kbroker.drills.faults.scenarios import Scenario
     from kbroker.drills.round_verdicts import Verdict
-    from kbroker.drills.troubles.scenarios import Scenario
 
     from .allowance import Allowance
 
 RERUNS: Final = 3
-MISSES_MAX: Final = 3  # further reruns, in place of those whose trouble did not happen
+MISSES_MAX: Final = 3  # further reruns, in place of those whose fault did not happen
 REDUCTIONS_MAX: Final = 12  # attempts to leave out some rounds of a history
 _OUT_OF_TIME: Final = "the time to confirm it ran out"
 _STALLS: Final = ("stuck", "uncommitted")
@@ -66,7 +66,7 @@ async def reproduce(
 ) -> Rerun:
     """Rerun a failed scenario, and return a verdict that says how often it has failed again.
 
-    `parts` are scenarios with only one of its troubles. They are tried first, and one that fails by
+    `parts` are scenarios with only one of its faults. They are tried first, and one that fails by
     itself is reported instead.
 
     A service that is only slower than the search had expected passes, but not before all reruns

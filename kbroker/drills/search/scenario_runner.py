@@ -25,11 +25,11 @@ if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Collection, Iterable, Sequence
 
     from kbroker.drills.events.observations import Observations
+    from kbroker.drills.faults.scenarios import Scenario
     from kbroker.drills.judge.compare.differences import Differences
     from kbroker.drills.judge.compare.ledger import Page
     from kbroker.drills.run.services.description import System
     from kbroker.drills.run.system.live_system import LiveSystem
-    from kbroker.drills.troubles.scenarios import Scenario
 
 EXTRA_CALM_ROUNDS_MAX: Final = 3  # that show whether a wrong field only varies with time
 SLOW_MARGIN: Final = 1.5  # times the longest silence from which the service has recovered

@@ -30,10 +30,10 @@ from .worklog import Worklog
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Sequence
 
+    from kbroker.drills.faults.scenarios import Scenario
     from kbroker.drills.plan.schedule import Schedule
     from kbroker.drills.round_verdicts import Verdict
     from kbroker.drills.run.services.description import System
-    from kbroker.drills.troubles.scenarios import Scenario
 
     from .scenario_runner import Rounds
 
@@ -283,7 +283,7 @@ class Search:
         return ESSENTIAL_RETRIES if scenario in self._essential else 1
 
     def _is_last_chance(self, scenario: Scenario) -> bool:
-        """Return True if this is the last try to make an essential scenario's trouble happen.
+        """Return True if this is the last try to make an essential scenario's fault happen.
 
         Another miss would fail the run, so this try waits as long as the user allows.
         """
@@ -292,14 +292,14 @@ class Search:
     async def _settle_all(self, verdicts: Sequence[Verdict]) -> None:
         """Give the rounds of a start their final verdicts, after rerunning those with an error.
 
-        A scenario whose trouble did not happen may go back to the agenda.
+        A scenario whose fault did not happen may go back to the agenda.
         """
         for each in verdicts:
             self._note(each)
         # Jobs often meet the same bug at once. Only one of them confirms, and the others search on.
         is_left_to_another = bool(self._suspected)
-        # Of the scenarios with one bug, that with the fewest troubles is confirmed.
-        for each in sorted(verdicts, key=lambda each: len(each.observed.scenario.troubles)):
+        # Of the scenarios with one bug, that with the fewest faults is confirmed.
+        for each in sorted(verdicts, key=lambda each: len(each.observed.scenario.faults)):
             observed, scenario = each.observed, each.observed.scenario
             if each.errors:
                 self._confirmer.announce(each)

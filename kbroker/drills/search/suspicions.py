@@ -23,15 +23,13 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Mapping
 
     from kbroker.drills.bug_keys import BugKey
+    from kbroker.drills.faults.scenarios import Scenario
     from kbroker.drills.report_types import DrillFinding
     from kbroker.drills.round_verdicts import Verdict
-    from kbroker.drills.troubles.scenarios import Scenario
 
 CONFIRMATIONS_MAX: Final = 8  # in the search; further suspicions stay warnings
 REDUCTION_S: Final = 60.0  # to find the first failure's smallest sizes, even beyond the budget
-OCCURRENCES_MAX: Final = (
-    2  # once troubles have shown known bugs so often, their scenarios come last
-)
+OCCURRENCES_MAX: Final = 2  # once faults have shown known bugs so often, their scenarios come last
 
 
 class Ruling(NamedTuple):
@@ -77,7 +75,7 @@ class Suspicions:
             return self._is_blocked_by_bad_record
         if any(each != scenario and scenario.includes(each) for each in self._suspects):
             return True
-        if self._occurrences[_troubles_of(scenario)] >= OCCURRENCES_MAX:
+        if self._occurrences[_faults_of(scenario)] >= OCCURRENCES_MAX:
             return True
         return any(each.is_accepted for each in self._verdicts_on_parts(scenario))
 
@@ -90,7 +88,7 @@ class Suspicions:
         it.
 
         That scenario has shown the same bug, or has done the same harm with only some of this
-        round's troubles.
+        round's faults.
         """
         parts = self._verdicts_on_parts(suspect.observed.scenario) if suspect.errors else []
         of_parts = {
@@ -106,7 +104,7 @@ class Suspicions:
 
     def note_known(self, scenario: Scenario) -> None:
         """Count a round whose errors all belong to bugs that are already confirmed."""
-        self._occurrences[_troubles_of(scenario)] += 1
+        self._occurrences[_faults_of(scenario)] += 1
 
     def time_to_confirm_s(self, suspect: Verdict, needed_s: float, left_s: float) -> float:
         """Return the seconds that the budget leaves to the reruns of a failed round, or 0.
@@ -188,15 +186,15 @@ class Suspicions:
             self._harms.add(each.rule)
 
     def _verdicts_on_parts(self, scenario: Scenario) -> list[Verdict]:
-        """Return the verdicts on scenarios with only some of a scenario's troubles, or smaller
+        """Return the verdicts on scenarios with only some of a scenario's faults, or smaller
         sizes.
         """
         return [self._verdicts[e] for e in self._verdicts if e != scenario and scenario.includes(e)]
 
 
-def _troubles_of(scenario: Scenario) -> object:
+def _faults_of(scenario: Scenario) -> object:
     """Return a key that is equal for scenarios that are likely to show the same bug.
 
-    It consists of the troubles without their sizes and, for a fault, the call that it hits.
+    It consists of the faults without their sizes and, for a fault, the call that it hits.
     """
-    return scenario.plain.troubles, scenario.moment.callee if scenario.call_fault else None
+    return scenario.plain.faults, scenario.moment.callee if scenario.call_fault else None

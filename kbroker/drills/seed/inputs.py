@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from kbroker.harness.control.entries import Entry
     from kbroker.harness.control.seed import Seed
 
-# The shares of a copy. The rest is the work within which the trouble begins.
+# The shares of a copy. The rest is the work within which the fault begins.
 BEFORE: Final = 0.2
 MEANWHILE: Final = 0.2
 AFTER: Final = 0.15
@@ -67,7 +67,7 @@ class Copy(NamedTuple):
 class Portions(NamedTuple):
     before: list[Input]
     during: list[Input]
-    meanwhile: list[Input]  # comes while the trouble lasts
+    meanwhile: list[Input]  # comes while the fault lasts
     after: list[Input]  # shows whether the service works again
 
 
@@ -160,7 +160,7 @@ class Template:
 
 
 def portions_of(inputs: Sequence[Input]) -> Portions:
-    """Split a copy into the portions that are written before, during and after a trouble.
+    """Split a copy into the portions that are written before, during and after a fault.
 
     If there are too few records for all portions, `during` is filled first, and then `after`.
     """

@@ -15,6 +15,7 @@ import trio
 
 from kbroker.common.jobs import keep_running
 from kbroker.drills.monitor import Monitor
+from kbroker.drills.old_words import FAULT
 from kbroker.drills.timeline import Noted
 from kbroker.harness.check.events import Written
 from kbroker.harness.control.reports import incident_text
@@ -33,7 +34,7 @@ if TYPE_CHECKING:
     from .plans import SuiteDrill
 
 SAVE_S: Final = 0.25
-TEXTS_MAX: Final = 200  # of the troubles
+TEXTS_MAX: Final = 200  # of the faults
 
 log = logging.getLogger("kbroker.control")
 
@@ -49,7 +50,7 @@ class DrillAccount(TypedDict):
     seen: dict[str, int]
     has_refusable_writes: NotRequired[bool]  # the tests may start a broker of an older version
     findings: list[Fields]
-    troubles: list[str]
+    faults: list[str]
     unchecked: list[str]
     moments: list[Noted]
     moment_count: int
@@ -61,7 +62,7 @@ def named_drilling(hub: Hub, name: str) -> Drilling:
 
 
 class Drilling(Monitor):
-    """One drill on one hub. It outlasts resets, after which the trouble begins anew."""
+    """One drill on one hub. It outlasts resets, after which the fault begins anew."""
 
     def __init__(self, hub: Hub, drill: SuiteDrill) -> None:
         super().__init__(hub)
@@ -69,7 +70,7 @@ class Drilling(Monitor):
         self.firing = Firing(hub, drill.triggers, self._note_hit)
         self._has_refusable_writes = False
         self._kinds: set[str] = set()
-        self._troubles: dict[str, None] = {}  # from before the last reset
+        self._faults: dict[str, None] = {}  # from before the last reset
         self._path: str | None = None
         self._saved = (0, 0)
         self.intercept(self.firing.decide)
@@ -81,7 +82,7 @@ class Drilling(Monitor):
             await self.save_in(self._hub.modes.drill_dir)
 
     async def before_reset(self) -> None:
-        self._troubles = self._troubles_with(await self._outcome(is_final=False))
+        self._faults = self._faults_with(await self._outcome(is_final=False))
 
     async def after_reset(self) -> None:
         await self.firing.begin(self.drill.opening)
@@ -92,7 +93,7 @@ class Drilling(Monitor):
     def _note_hit(self, request: Facts, began_s: float) -> None:
         where = ", ".join(request.groups or request.topics) or request.transactional_id
         text = f"{self.drill.name} at {request.api}" + (f" for {where}" if where else "")
-        self.timeline.add(Noted(began_s, "trouble", request.client_id, text))
+        self.timeline.add(Noted(began_s, FAULT, request.client_id, text))
 
     def _note_write(self, event: Event) -> None:
         if isinstance(event, Written) and not self._has_refusable_writes:
@@ -106,16 +107,16 @@ class Drilling(Monitor):
         assert self._hub.checking is not None, "a drill implies the checker"
         return await self._hub.checking.outcome(is_final=is_final)
 
-    def _troubles_with(self, outcome: CheckOutcome) -> dict[str, None]:
+    def _faults_with(self, outcome: CheckOutcome) -> dict[str, None]:
         self._kinds.update(each.kind for each in outcome.incidents)
         if self._hub.strict_refusals:
             self._kinds.add("strict")
-        texts = [*self._troubles, *(incident_text(asdict(each)) for each in outcome.incidents)]
+        texts = [*self._faults, *(incident_text(asdict(each)) for each in outcome.incidents)]
         texts += [f"strict mode refused {each}" for each in self._hub.strict_refusals]
         return dict.fromkeys(texts[:TEXTS_MAX])
 
     def _account(self, outcome: CheckOutcome, is_final: bool) -> DrillAccount:
-        drill, troubles = self.drill, self._troubles_with(outcome)
+        drill, faults = self.drill, self._faults_with(outcome)
         is_reached = self.firing.hits > 0
         if drill.evidence:
             has_evidence = not self._kinds.isdisjoint(drill.evidence)
@@ -130,7 +131,7 @@ class Drilling(Monitor):
             "seen": asdict(outcome.seen),
             "has_refusable_writes": self._has_refusable_writes,
             "findings": [asdict(each) for each in outcome.findings],
-            "troubles": list(troubles),
+            "faults": list(faults),
             "unchecked": [*outcome.unchecked, *mishaps],
             "moments": self.timeline.moments(),
             "moment_count": self.timeline.count,

@@ -11,7 +11,7 @@ from kbroker.drills.commands import repeat_command
 from kbroker.drills.own_findings import clause_of
 from kbroker.drills.report_types import DrillFinding, DrillResult, Moment
 from kbroker.drills.timeline import MOMENTS_MAX, Noted
-from kbroker.drills.wording import TROUBLES_MAX
+from kbroker.drills.wording import FAULTS_MAX
 from kbroker.harness.check.checker import Tally
 from kbroker.harness.check.findings import LEVELS, CheckFinding
 from kbroker.harness.control.reports import has_seen_nothing
@@ -89,12 +89,12 @@ def judge(
 ) -> DrillResult:
     """Return the result of a run. `findings` are all of them, including `checker_findings`.
 
-    An error fails the run, even if the trouble has not happened.
+    An error fails the run, even if the fault has not happened.
     """
     ranked = sorted(findings, key=lambda each: LEVELS.index(each.level))
-    # The brokers that have an error come first, then those that met the trouble.
+    # The brokers that have an error come first, then those that met the fault.
     accounts = sorted(accounts, key=lambda each: (not _has_error(each), not each["is_reached"]))
-    troubles = list(dict.fromkeys(text for each in accounts for text in each["troubles"]))
+    faults = list(dict.fromkeys(text for each in accounts for text in each["faults"]))
     noted = [Noted(*fields) for each in accounts for fields in each["moments"]][:MOMENTS_MAX]
     moments = [
         Moment(time=max(time_s - began_s, 0.0), kind=kind, actor=actor, text=text, failure=failure)
@@ -104,10 +104,10 @@ def judge(
         name=drill.name,
         result="ok",
         reason="",
-        trouble=drill.trouble,
+        trouble=drill.fault,
         questions=list(drill.questions),
         findings=ranked,
-        troubles=troubles[:TROUBLES_MAX],
+        troubles=faults[:FAULTS_MAX],
         unchecked=list(dict.fromkeys(text for each in accounts for text in each["unchecked"])),
         repeat=repeat_command(options, drill.name),
         seconds=seconds,
@@ -147,9 +147,9 @@ def _why_failed(result: DrillResult, *, is_reached: bool) -> str:
     first = result.findings[0]
     clause = clause_of(first)
     if not is_reached:
-        return f"the drill's trouble did not happen, but {clause}"
-    if first.rule == "command-failed" and result.troubles:
-        return f"{clause}; {result.troubles[0]}"
+        return f"the drill's fault did not happen, but {clause}"
+    if first.rule == "command-failed" and result.faults:
+        return f"{clause}; {result.faults[0]}"
     return clause
 
 

@@ -1,6 +1,6 @@
-"""The named drills that test suites have, and the requests at which their troubles happen.
+"""The named drills that test suites have, and the requests at which their faults happen.
 
-What happens at such a request follows from the definitions of the drill's troubles.
+What happens at such a request follows from the definitions of the drill's faults.
 
 They avoid the same faults as --chaos, with two exceptions: `early-eviction` can make a consumer
 skip records, and `short-outage` also refuses the writes of idempotent producers.
@@ -12,8 +12,8 @@ from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Final, Literal, TypeAlias
 
 from kbroker.drills import catalogue
-from kbroker.drills.troubles.moments import SITE_OF_API
-from kbroker.drills.troubles.trouble import Timing
+from kbroker.drills.faults.fault import Timing
+from kbroker.drills.faults.moments import SITE_OF_API
 from kbroker.harness.control.chaos.facts import Facts
 from kbroker.harness.control.chaos.repertoire import REPERTOIRES, Kind, Provocation
 from kbroker.harness.control.errors import unknown
@@ -23,9 +23,9 @@ from kbroker.harness.control.triggers.steps import Trigger
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from kbroker.drills.troubles.moments import CallMoment
-    from kbroker.drills.troubles.scenarios import Scenario
-    from kbroker.drills.troubles.trouble import Question, Trouble
+    from kbroker.drills.faults.fault import Fault, Question
+    from kbroker.drills.faults.moments import CallMoment
+    from kbroker.drills.faults.scenarios import Scenario
     from kbroker.harness.control.triggers.steps import Do
 
 # The calm run shows whether these are met.
@@ -33,7 +33,7 @@ SuiteNeed: TypeAlias = Literal[
     "cluster", "writes", "refusable-writes", "fetches", "commits", "transactions"
 ]
 
-# The most hits in one series, for troubles that cost the application little time, and seconds.
+# The most hits in one series, for faults that cost the application little time, and seconds.
 OFTEN: Final = 100
 SELDOM: Final = 20
 LONG_GAP: Final = 20
@@ -50,10 +50,10 @@ class SuiteDrill:
     """A named drill as the brokers of a test suite carry it out."""
 
     name: str
-    trouble: str  # a sentence
+    fault: str  # a sentence
     questions: tuple[Question, ...]
     needs: tuple[SuiteNeed, ...] = ()
-    unreached: str  # a clause: why the trouble has not happened, although the needs were met
+    unreached: str  # a clause: why the fault has not happened, although the needs were met
     settings: Mapping[str, str] = field(default_factory=dict)  # of the brokers
     opening: tuple[Do, ...] = ()  # at the broker's start, and after each reset
     triggers: tuple[Trigger, ...] = ()
@@ -74,22 +74,22 @@ def _drill(
     needs: tuple[SuiteNeed, ...],
     unreached: str,
     triggers: tuple[Trigger, ...] = (),
-    trouble: str = "",
+    fault: str = "",
     questions: tuple[Question, ...] = (),
     lasts_s: float = 0.0,
 ) -> SuiteDrill:
-    """Give `triggers` the troubles of a named drill. The last three replace those of a service."""
+    """Give `triggers` the faults of a named drill. The last three replace those of a service."""
     named = catalogue.NAMED[name]
     ways = [
         (scenario, t.in_suites)
         for scenario in named.scenarios
-        for t in scenario.troubles
+        for t in scenario.faults
         if t.in_suites
     ]
     evidence = (way.evidence.get(scenario.moment.callee) for scenario, way in ways)
     return SuiteDrill(
         name=name,
-        trouble=trouble or named.trouble,
+        fault=fault or named.fault,
         questions=questions or named.questions,
         needs=needs,
         unreached=unreached,
@@ -105,31 +105,27 @@ def _drill(
 
 
 def _armed(trigger: Trigger, scenarios: Sequence[Scenario], lasts_s: float) -> list[Trigger]:
-    """Give a trigger the troubles of the scenarios at its request, or else those of the first
+    """Give a trigger the faults of the scenarios at its request, or else those of the first
     scenario.
     """
     site, found = SITE_OF_API.get(trigger.apis[0]), [trigger]
     for scenario in [each for each in scenarios if each.moment.callee is site] or scenarios[:1]:
-        for trouble in scenario.troubles:
-            found = [
-                new for each in found for new in _with(each, trouble, scenario.moment, lasts_s)
-            ]
+        for fault in scenario.faults:
+            found = [new for each in found for new in _with(each, fault, scenario.moment, lasts_s)]
     return found
 
 
-def _with(
-    trigger: Trigger, trouble: Trouble, moment: CallMoment, lasts_s: float
-) -> Sequence[Trigger]:
-    """Add a trouble's fault to a trigger, and then what its `in_suites` has beyond that."""
-    way, call_fault, api = trouble.in_suites, trouble.call_fault, trigger.apis[0]
-    assert way is not None, f"{trouble} is only for services"
-    lasts_s = lasts_s or trouble.lasts_s
+def _with(trigger: Trigger, fault: Fault, moment: CallMoment, lasts_s: float) -> Sequence[Trigger]:
+    """Add a fault's fault to a trigger, and then what its `in_suites` has beyond that."""
+    way, call_fault, api = fault.in_suites, fault.call_fault, trigger.apis[0]
+    assert way is not None, f"{fault} is only for services"
+    lasts_s = lasts_s or fault.lasts_s
     effect = Effect() if call_fault is None else call_fault.effect(Facts(api, "", [], []))
     if call_fault is not None and call_fault.timing is Timing.HANG:
         effect = Effect(delay=lasts_s)
     elif call_fault is not None and call_fault.timing is Timing.OUTAGE:
         trigger = replace(trigger, lasts_s=lasts_s)
-    own = [Provocation(trouble.held.caution or Kind.HARSH, effect)]
+    own = [Provocation(fault.held.caution or Kind.HARSH, effect)]
     added = own if way.provocations is None else way.provocations(api, moment)
     return way.arm(replace(trigger, provocations=(*trigger.provocations, *added)))
 
@@ -151,7 +147,7 @@ def _is_first_commit(facts: Facts) -> bool:
 
 
 CALM: Final = SuiteDrill(
-    name=catalogue.CALM.name, trouble=catalogue.CALM.trouble, questions=(), unreached=""
+    name=catalogue.CALM.name, fault=catalogue.CALM.fault, questions=(), unreached=""
 )
 _DRILLS: Final = (
     _drill("lost-response", ("writes",), _UNACKNOWLEDGED, (_often("Produce"),)),

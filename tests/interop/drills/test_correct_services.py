@@ -30,10 +30,10 @@ UNREACHABLE = {
 # The scenarios that a client fails with any settings: see docs/found.md.
 FAILED = {services.kafkajs: ["idle+first-node-silent"]}
 
-# The troubles at which a client loses records in any scenario, in this version: see docs/found.md.
+# The faults at which a client loses records in any scenario, in this version: see docs/found.md.
 LOSING = {services.confluent_kafka: {"format-1"}}
 
-# The troubles after which a service is rightly warned, in any scenario.
+# The faults after which a service is rightly warned, in any scenario.
 WARNED = {
     services.spring_kafka: {
         "damaged-batch",  # it never seeks past it: see docs/found.md
@@ -73,9 +73,7 @@ def pytest_generate_tests(metafunc):
 
 
 @pytest.mark.parametrize("service", UNREACHABLE, ids=lambda each: each.__name__)
-def test_a_correct_service_passes_the_essential_troubles_and_a_default_search(
-    service, round_number
-):
+def test_a_correct_service_passes_the_essential_faults_and_a_default_search(service, round_number):
     skip = FAILED.get(service, [])
     report = drill(services.with_orders(service), order=round_number, skip=skip).report
 
@@ -96,7 +94,7 @@ def test_a_correct_service_passes_the_essential_troubles_and_a_default_search(
     assert {each.name for each in warned if not has_repeated_a_slow_call(each)} <= known
 
 
-def test_the_kafka_python_service_passes_the_essential_troubles(round_number):
+def test_the_kafka_python_service_passes_the_essential_faults(round_number):
     # A search would reach `empty-markers`, at which kafka-python always fails: see docs/found.md.
     report = drill(services.with_orders(services.kafka_python), order=round_number, budget=0).report
 

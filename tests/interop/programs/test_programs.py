@@ -21,7 +21,7 @@ def test_a_known_bug_comes_again_and_is_blamed_on_its_library_only_if_it_has_a_s
     result = drill_scenario(bug.program, bug.scenarios[0])
 
     found = next(e for e in result.findings if e.rule == bug.harms[0] and e.level != "note")
-    assert result.result == "failed" or bug.test == "bug"  # some of their troubles only warn
+    assert result.result == "failed" or bug.test == "bug"  # some of their faults only warn
     if bug.sign is None:
         assert not found.library_bug
     else:

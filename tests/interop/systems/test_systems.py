@@ -15,7 +15,7 @@ def test_each_service_has_one_planted_bug():
 
 
 @pytest.mark.parametrize("name", SYSTEMS)
-def test_a_correct_system_passes_the_essential_troubles(name):
+def test_a_correct_system_passes_the_essential_faults(name):
     report = drill(program(name), budget=0).report
 
     assert not report.has_failed

@@ -19,7 +19,7 @@ def test_long_texts_do_not_make_the_page_wider_than_the_window(page, width):
 
 @pytest.mark.parametrize("width", [390, 1280])
 def test_a_label_of_the_grid_does_not_break_within_a_word(page, width):
-    names = [f"start.fetch+trouble-{each}" for each in range(14)]
+    names = [f"start.fetch+fault-{each}" for each in range(14)]
     page.set_viewport_size({"width": width, "height": 720})
     page.set_content(html_text(report(is_service=True, untried=[*names, "write+reset"])))
     lines = """label => {

@@ -46,7 +46,7 @@ def options_of(monkeypatch):
     return parse
 
 
-def test_the_list_has_the_chosen_drills_with_their_troubles(capsys):
+def test_the_list_has_the_chosen_drills_with_their_faults(capsys):
     assert (
         main(
             [
@@ -63,8 +63,8 @@ def test_the_list_has_the_chosen_drills_with_their_troubles(capsys):
         == 0
     )
     assert capsys.readouterr().out.splitlines() == [
-        f"eviction  {DRILLS['eviction'].trouble}",
-        f"fenced    {DRILLS['fenced'].trouble}",
+        f"eviction  {DRILLS['eviction'].fault}",
+        f"fenced    {DRILLS['fenced'].fault}",
     ]
 
 
@@ -394,7 +394,7 @@ def test_a_drill_that_cannot_apply_to_a_service_has_a_line_only_if_it_was_chosen
     main(["drill", "--service", *only, "--", "true"])
     lines = capsys.readouterr().out.splitlines()
     assert sum(each.startswith("zombie") for each in lines) == count
-    assert '  - "Trouble of zombie": no transaction was made. Choose other scenarios.' in lines
+    assert '  - "Fault of zombie": no transaction was made. Choose other scenarios.' in lines
 
 
 @pytest.mark.parametrize("is_terminal", [False, True])

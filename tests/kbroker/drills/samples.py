@@ -10,6 +10,12 @@ from kbroker.client.record_json.forms import GivenRecord
 from kbroker.drills.events.log import Steps
 from kbroker.drills.events.observations import Observations, ServiceRound, Transcript
 from kbroker.drills.events.summary import RoundSummary
+from kbroker.drills.faults.definitions import FAULTS, calls
+from kbroker.drills.faults.fault import Target
+from kbroker.drills.faults.moments import CallMoment, Link, Phase, Site
+from kbroker.drills.faults.names import parse_scenario
+from kbroker.drills.faults.profile import Pace, Profile
+from kbroker.drills.faults.scenarios import Scenario, why_illegal
 from kbroker.drills.judge.attribute.blame import Blame
 from kbroker.drills.judge.compare.counting import ExpectedCounts
 from kbroker.drills.judge.compare.differences import Differences
@@ -24,12 +30,6 @@ from kbroker.drills.options.services import UNNAMED, ServiceOptions
 from kbroker.drills.own_findings import own_finding
 from kbroker.drills.seed.ids import Ids
 from kbroker.drills.seed.inputs import Copy, Input
-from kbroker.drills.troubles.definitions import TROUBLES, calls
-from kbroker.drills.troubles.moments import CallMoment, Link, Phase, Site
-from kbroker.drills.troubles.names import parse_scenario
-from kbroker.drills.troubles.profile import Pace, Profile
-from kbroker.drills.troubles.scenarios import Scenario, why_illegal
-from kbroker.drills.troubles.trouble import Target
 from kbroker.harness.control.seed import Seed
 
 POST = (
@@ -85,9 +85,9 @@ def scenario(name):
 
 
 def observed(name="work.30+sigkill", **fields):
-    """Return a round whose troubles have happened, and whose service took input afterwards."""
+    """Return a round whose faults have happened, and whose service took input afterwards."""
     found = scenario(name)
-    proved = {(trouble, proof): 1.0 for trouble in found.troubles for proof in trouble.evidence}
+    proved = {(fault, proof): 1.0 for fault in found.faults for proof in fault.evidence}
     summary = replace(fields.pop("summary", RoundSummary(())), proved=proved, input_s=2.0)
     return round_with(scenario=found, summary=summary, **fields)
 
@@ -123,12 +123,12 @@ def verdict_on(asked, round_, differences=None, its_profile=None, books=None, st
 def legal_scenarios():
     """Return every scenario that can be named, up to its sizes, its number and its link's name.
 
-    A load is combined only with single troubles.
+    A load is combined only with single faults.
     """
     scenarios = []
     for callee, phase in product([*Site, DB], Phase):
         moment = CallMoment(callee, 30 if callee is Site.WORK else 1, phase)
-        there = [e for e in TROUBLES.values() if moment.is_among(e.at) and phase in e.phases]
+        there = [e for e in FAULTS.values() if moment.is_among(e.at) and phase in e.phases]
         *others, loads = ([e for e in there if e.target is each] for each in Target)
         lists = [tuple(filter(None, each)) for each in product(*([None, *e] for e in others))]
         lists += [(*each, load) for each in lists if len(each) < 2 for load in loads]
@@ -195,8 +195,8 @@ class Books:
 
 
 def has_opposite_needs(tried):
-    """Return True if fencing needs a transaction at a call that another trouble spares in one."""
-    needs = [need for each in tried.troubles for need in each.needs]
+    """Return True if fencing needs a transaction at a call that another fault spares in one."""
+    needs = [need for each in tried.faults for need in each.needs]
     is_spared = calls._OUTSIDE_TRANSACTIONS in needs and not tried.kills
     is_optional = tried.moment.callee in (Site.WRITE, Site.COMMIT)
-    return is_spared and is_optional and TROUBLES["fencing"] in tried.troubles
+    return is_spared and is_optional and FAULTS["fencing"] in tried.faults

@@ -58,7 +58,7 @@ def test_tests_that_fail_beside_an_error_of_the_checker_are_no_further_bug():
 )
 def test_a_failed_calm_run_comes_first(rule, title):
     outcome = report(drill("a", finding("lost")), drill("calm", finding(rule)), is_service=True)
-    assert bug_title(outcome, 1) == f"Bug 1 of 2{title}, without any trouble"
+    assert bug_title(outcome, 1) == f"Bug 1 of 2{title}, without any fault"
 
 
 def test_each_bug_of_a_round_has_its_own_scenarios_command_and_lines():
@@ -78,7 +78,7 @@ def test_each_bug_of_a_round_has_its_own_scenarios_command_and_lines():
     assert tomllib.loads(lost.to_keep) == {"keep": [{"scenarios": ["commit+eviction"]}]}
 
 
-def test_a_failure_of_a_pair_that_was_reduced_to_one_trouble_is_listed_with_that_bug():
+def test_a_failure_of_a_pair_that_was_reduced_to_one_fault_is_listed_with_that_bug():
     pair = failure("db.2+reset+sigkill", LOST, same_as="db.2+reset")
     bugs = report_on([pair, failure("db.2+reset", LOST)]).bugs
     assert listed(bugs) == [("lost", ["lost"], ["db.2+reset", "db.2+reset+sigkill"])]

@@ -3,10 +3,10 @@
 from functools import partial
 
 from kbroker.drills.events.trace import EVER, Location, Subject, Trace, is_shared, steps_of
-from kbroker.drills.troubles import events
-from kbroker.drills.troubles.definitions.calls import DELAYED
-from kbroker.drills.troubles.events import LinkEffect, ProcessChange
-from kbroker.drills.troubles.moments import Site
+from kbroker.drills.faults import events
+from kbroker.drills.faults.definitions.calls import DELAYED
+from kbroker.drills.faults.events import LinkEffect, ProcessChange
+from kbroker.drills.faults.moments import Site
 from kbroker.harness.check.events import LOST
 
 from .samples import DB
@@ -34,9 +34,9 @@ STEPS = {
     "audit-commit": lambda t: events.Committed(t, IN, 18, group="audit"),
     "end": lambda t: commit(t, IN, 18, is_transactional=True),
     "held-commit": lambda t: events.Held(t, Site.COMMIT, offered={IN: 18}),
-    "held-call": lambda t: events.Held(t, DB, OWN, trouble=DELAYED),
-    "late-call": lambda t: events.Called(t, DB, OWN, trouble=DELAYED),
-    "held-write": lambda t: events.Held(t, Site.WRITE, trouble=DELAYED),
+    "held-call": lambda t: events.Held(t, DB, OWN, fault=DELAYED),
+    "late-call": lambda t: events.Called(t, DB, OWN, fault=DELAYED),
+    "held-write": lambda t: events.Held(t, Site.WRITE, fault=DELAYED),
     "late-write": lambda t: events.Wrote(t, 1.5, OUT, dict.fromkeys(OWN, 1), offset=5),
     "acquire": lambda t: events.Fetched(t, IN, range(15, 20), delivery_count=1),
     "accept": settle,

@@ -58,7 +58,7 @@ class Blame:
         )
 
     def parts(self, observed: Observations, whole: Differences) -> list[Part]:
-        """Split a round's differences into one `Part` per service, the trouble's target first."""
+        """Split a round's differences into one `Part` per service, the fault's target first."""
         missing = {observed.target: list(whole.missing)}
         if observed.is_system:
             lacking = [*whole.missing, *self._missing_beside_dead_letters(observed, whole)]

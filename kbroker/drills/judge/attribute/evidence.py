@@ -6,13 +6,13 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from kbroker.drills.events.trace import Trace
-from kbroker.drills.troubles.events import Acknowledged, Committed, ProcessChange, Skipped, Wrote
+from kbroker.drills.faults.events import Acknowledged, Committed, ProcessChange, Skipped, Wrote
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from kbroker.drills.events.observations import Observations, ServiceRound
-    from kbroker.drills.troubles.profile import Profile
+    from kbroker.drills.faults.profile import Profile
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

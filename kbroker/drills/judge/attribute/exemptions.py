@@ -1,4 +1,4 @@
-"""Finds out which harm even a correct service may show after a round's troubles.
+"""Finds out which harm even a correct service may show after a round's faults.
 
 Results without ids may depend on other records or on offsets. A wrong one is then excused after a
 bad record, `gaps`, `transactions`, `aborted-input` or `compaction`. Totals may also differ if an
@@ -9,9 +9,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from kbroker.drills.faults.events import Called, Joined, ProcessChanged, Skipped
+from kbroker.drills.faults.fault import Concerns, Exemption
 from kbroker.drills.judge.grade.facts import Fact
-from kbroker.drills.troubles.events import Called, Joined, ProcessChanged, Skipped
-from kbroker.drills.troubles.trouble import Concerns, Exemption
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -36,11 +36,11 @@ _FACTS: Final = {
 
 
 def exemptions_in(part: Part) -> Fact:
-    """Return the `MAY_*` facts: the kinds of harm that the round's troubles excuse."""
+    """Return the `MAY_*` facts: the kinds of harm that the round's faults excuse."""
     scenario, profile = part.observed.scenario, part.profile
     found = Fact.of({fact: scenario.exempts(exemption) for exemption, fact in _FACTS.items()})
     # A backlog can cause evictions without any bad record, and they are no orderly stop at one.
-    stoppers = (each for each in scenario.troubles if Exemption.STOPS in each.exemptions)
+    stoppers = (each for each in scenario.faults if Exemption.STOPS in each.exemptions)
     if part.observed.is_evicted_in_backlog(part.service) and all(e.bad_record for e in stoppers):
         found &= ~Fact.MAY_STOP
     # The text may be a code, and a service may stop at an unknown one as at any bad record.
@@ -55,14 +55,14 @@ def exemptions_in(part: Part) -> Fact:
     )
 
 
-def hit_by_trouble(part: Part, exemption: Exemption, outputs: Sequence[Output]) -> set[Output]:
-    """Return the `outputs` whose input records a trouble may itself have lost or doubled.
+def hit_by_fault(part: Part, exemption: Exemption, outputs: Sequence[Output]) -> set[Output]:
+    """Return the `outputs` whose input records a fault may itself have lost or doubled.
 
     `exemption` says which of the two is asked for: `Exemption.LOSS` or `Exemption.REPLAYS`.
     """
     tests = [
         _test_of(part, exemption, each.concerns, outputs)
-        for each in part.observed.scenario.troubles
+        for each in part.observed.scenario.faults
         if outputs and exemption in each.exemptions
     ]
     return {each for each in outputs if any(is_hit(each) for is_hit in tests)}
@@ -71,7 +71,7 @@ def hit_by_trouble(part: Part, exemption: Exemption, outputs: Sequence[Output]) 
 def _test_of(
     part: Part, exemption: Exemption, concerns: Concerns, outputs: Sequence[Output]
 ) -> Callable[[Output], bool]:
-    """Return a predicate that is true for a result whose input the trouble may have hit."""
+    """Return a predicate that is true for a result whose input the fault may have hit."""
     observed, traces = part.observed, part.traces
     if concerns is Concerns.UNREAD and exemption is Exemption.LOSS:
         dropped = {each for each in outputs[:TRACED_MAX] if _was_dropped(part, each)}
@@ -109,12 +109,12 @@ def _was_dropped(part: Part, output: Output) -> bool:
 
 
 def _of_hit_calls(part: Part, outputs: Sequence[Output]) -> set[Output]:
-    """Return the results whose input record's id appeared in a call that a trouble hit."""
+    """Return the results whose input record's id appeared in a call that a fault hit."""
     if outputs[TRACED_MAX:]:  # the call may be that of a large batch
         return set()
     traces = ((each, part.evidence([each]).trace) for each in outputs)
     return {
         output
         for output, trace in traces
-        if any(each.trouble and trace.is_own(each) for each in trace.of(Called))
+        if any(each.fault and trace.is_own(each) for each in trace.of(Called))
     }

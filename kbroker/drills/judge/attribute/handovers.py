@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.drills.events.log import mark_of
 from kbroker.drills.events.trace import EVER, LOCATIONS_MAX, Location, UpstreamRepeat
+from kbroker.drills.faults.events import Answered, Called, Held, Wrote
 from kbroker.drills.judge.compare.outputs import is_of_lines
 from kbroker.drills.judge.topology import Write
-from kbroker.drills.troubles.events import Answered, Called, Held, Wrote
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

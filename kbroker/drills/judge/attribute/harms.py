@@ -5,12 +5,12 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from kbroker.drills.faults.fault import Exemption
 from kbroker.drills.judge.compare.outputs import ARCHIVED, REJECTED
 from kbroker.drills.judge.grade.cases import Case, Kind
 from kbroker.drills.judge.grade.facts import Fact
-from kbroker.drills.troubles.trouble import Exemption
 
-from .exemptions import TRACED_MAX, exemptions_in, hit_by_trouble
+from .exemptions import TRACED_MAX, exemptions_in, hit_by_fault
 from .missing import unfinished_work
 
 if TYPE_CHECKING:
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 
 def cases_in(part: Part) -> list[Case]:
-    """Return a case for each harm that one service has done in a round with troubles."""
+    """Return a case for each harm that one service has done in a round with faults."""
     observed, summary, unfinished = part.observed, part.service.summary, unfinished_work(part)
     of_round = {
         Fact.FINISHED: observed.end == "finished",
@@ -99,7 +99,7 @@ def _repeats(part: Part) -> Iterator[Case]:
     of_aborted = Fact.of({Fact.OF_ABORTED_INPUT: part.observed.scenario.aborts_input})
     for outputs, facts in ((repeated, Fact.NONE), (additional, Fact.ADDITIONAL | of_aborted)):
         if outputs:
-            hit = hit_by_trouble(part, Exemption.REPLAYS, outputs)
+            hit = hit_by_fault(part, Exemption.REPLAYS, outputs)
             yield Case(Kind.REPEATED, outputs, facts | unavoidable, hit)
 
 

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from kbroker.drills.faults.fault import Exemption
 from kbroker.drills.judge.compare.counting import replaced_by, without
 from kbroker.drills.judge.grade.cases import Case, Kind
 from kbroker.drills.judge.grade.facts import Fact
-from kbroker.drills.troubles.trouble import Exemption
 
-from .exemptions import TRACED_MAX, exemptions_in, hit_by_trouble
+from .exemptions import TRACED_MAX, exemptions_in, hit_by_fault
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -49,7 +49,7 @@ def unfinished_work(part: Part) -> list[Case]:
 
 def _lost(part: Part, missing: Sequence[Output]) -> list[Case]:
     """Return a case for the service's own losses, and one for those on the way to it."""
-    hit = hit_by_trouble(part, Exemption.LOSS, missing)
+    hit = hit_by_fault(part, Exemption.LOSS, missing)
     own = [each for each in missing if each not in part.unseen]
     unseen = [each for each in missing if each in part.unseen]
     return [Case(Kind.LOST, each, hit=hit.intersection(each)) for each in (own, unseen) if each]

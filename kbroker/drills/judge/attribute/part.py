@@ -6,10 +6,10 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from kbroker.drills.events.trace import EVER, Trace
+from kbroker.drills.faults.profile import Profile
 from kbroker.drills.judge.compare.differences import Differences
 from kbroker.drills.judge.compare.outputs import is_of_lines
 from kbroker.drills.judge.topology import Promise
-from kbroker.drills.troubles.profile import Profile
 
 from .evidence import Evidence
 

@@ -6,7 +6,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from kbroker.drills.events.trace import Location, Trace, steps_of
-from kbroker.drills.troubles.events import ProcessChanged, Remarked, Skipped
+from kbroker.drills.faults.events import ProcessChanged, Remarked, Skipped
 
 from .handovers import Record
 from .tracing import Traces
@@ -86,7 +86,7 @@ class SystemTraces(Traces):
     def _hops(
         self, observed: Observations, subject: Subject, record: Record, until_s: float
     ) -> Sequence[Trace]:
-        """Return a record's traces in this service, those upstream, and the trouble's target."""
+        """Return a record's traces in this service, those upstream, and the fault's target."""
         handovers = self._handovers
         marks = frozenset({*subject.marks, *handovers.marks_of(record)})
         on_way = [self._service, *handovers.topology.upstream_of(self._service)]
@@ -94,11 +94,11 @@ class SystemTraces(Traces):
         for name in dict.fromkeys([*on_way, observed.target]):
             places = [each.location for each in handovers.arrivals(name, record)]
             wide = subject._replace(location=None, arrivals=tuple(places), marks=marks)
-            if name not in on_way:  # only its troubles belong to the story
+            if name not in on_way:  # only its faults belong to the story
                 wide = subject._replace(location=None, marks=frozenset(), record=None)
             known = [each for each in self._start.steps[name].steps if each.time_s <= until_s]
             steps, locations = steps_of(wide, known, observed.began_s, observed.ended_s)
-            # A trouble of the brokers is in one service's log, but it has hit all of them.
+            # A fault of the brokers is in one service's log, but it has hit all of them.
             remarks = [each for each in steps if isinstance(each, Remarked)]
             if remarks and not observed.scenario.service:
                 hops.append(Trace(steps=remarks))

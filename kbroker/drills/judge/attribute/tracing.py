@@ -18,20 +18,20 @@ from kbroker.drills.events.trace import (
     steps_of,
     truncations_in,
 )
+from kbroker.drills.faults.events import Called, Committed, Fetched
+from kbroker.drills.faults.fault import Exemption
 from kbroker.drills.judge.compare.outputs import is_of_lines, lines_of, readable
-from kbroker.drills.troubles.events import Called, Committed, Fetched
-from kbroker.drills.troubles.trouble import Exemption
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
     from kbroker.client.cluster import TopicPartition
     from kbroker.drills.events.observations import Observations
+    from kbroker.drills.faults.events import Truncated
     from kbroker.drills.judge.compare.expected_results import ExpectedResults
     from kbroker.drills.judge.compare.ledger import Page
     from kbroker.drills.judge.compare.outputs import Identifier, Output
     from kbroker.drills.judge.inputs import Start
-    from kbroker.drills.troubles.events import Truncated
 
 CANDIDATES_MAX: Final = 30  # inputs among which the one with the clearest story is chosen
 NAME_MAX: Final = 60
@@ -57,7 +57,7 @@ class Traces:
         """Return the trace of one input record from which these results were made.
 
         A result such as a total comes from all records with its key. Among several candidates, a
-        record that met the trouble is preferred, and then a record that was delivered twice. Steps
+        record that met the fault is preferred, and then a record that was delivered twice. Steps
         after `until_s` are left out.
         """
         found = (each for output in outputs[:CANDIDATES_MAX] for each in self._subjects(output))
@@ -68,7 +68,7 @@ class Traces:
         return max(traces, key=self._preference)
 
     def _preference(self, trace: Trace) -> tuple[bool, ...]:
-        return trace.is_beside_bad_record, trace.has_met_trouble, len(trace.deliveries) > 1
+        return trace.is_beside_bad_record, trace.has_met_fault, len(trace.deliveries) > 1
 
     def first_waiting(
         self, observed: Observations, behind: Sequence[tuple[str, TopicPartition, int]]

@@ -1,4 +1,4 @@
-"""Finds out, before any trouble is run, which harm the drills would not notice.
+"""Finds out, before any fault is run, which harm the drills would not notice.
 
 It plants a loss, a changed value, a repeat and a swap in a copy of the calm run's results in each
 place, and judges each copy with the user's options.
@@ -68,7 +68,7 @@ def unnoticed_harm(options: Options, run: CalmRun, reference: Reference) -> Unno
 
 
 def _fails(options: Options, run: CalmRun, reference: Reference, page: Page) -> bool:
-    """Return True if a round without any trouble would have an error with this page's results."""
+    """Return True if a round without any fault would have an error with this page's results."""
     first = run.rounds[0].observed
     services = {name: ServiceRound(name=name) for name in first.services}
     observed = Observations(services=services, target=first.target)

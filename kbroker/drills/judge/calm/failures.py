@@ -63,7 +63,7 @@ def calm_failure(options: Options, calm: CalmRound, topic: str) -> DrillFinding 
             return setup_error(message, "correct that command")
         return replace(
             violation_finding(observed.violation),
-            cause="It does not hold even without any trouble.",
+            cause="It does not hold even without any fault.",
             fix="make its command exit with status 0 if all is well",
         )
     is_own = found is not None and not (found.service or observed.is_consumed)
@@ -105,7 +105,7 @@ def _own_failure(options: Options, calm: CalmRound, topic: str) -> DrillFinding 
         finding = stuck(Part(observed=observed, service=observed.hit), [])
         return replace(
             finding,
-            cause="The service cannot work through the seed, even without any trouble.",
+            cause="The service cannot work through the seed, even without any fault.",
             fix="see its output, check that the seed has the format that it reads, or raise "
             "--patience",
         )
@@ -135,8 +135,7 @@ def _stopped_fetching(calm: CalmRound) -> DrillFinding | None:
         "stuck",
         f"The service has stopped fetching: {sign}. It made no progress for "
         f"{observed.limit_s:.0f} s.",
-        cause="Its consumer's loop has ended or hangs without any trouble, and the process lives "
-        "on.",
+        cause="Its consumer's loop has ended or hangs without any fault, and the process lives on.",
         fix="see its output, keep polling, and exit the process if the loop ends; if it is only "
         "slow, raise --patience",
     )
@@ -203,7 +202,7 @@ def calm_difference(expected_results: ExpectedResults, second: CalmRound) -> Dri
             f"Two calm runs had different results: {len(ones)} with the seed written at once, and "
             f"{len(others)} with it written in portions.",
             "The results depend on timing or on the run before, or the service loses or duplicates "
-            "records without any trouble.",
+            "records without any fault.",
             f"{_SETUP_FIX}. If only the last record of each key counts, give its topic "
             "cleanup.policy=compact in the seed",
         )
@@ -219,7 +218,7 @@ def _has_other_outcomes(expected_results: ExpectedResults, second: CalmRound) ->
 
 def _has_harm(expected_results: ExpectedResults, page: Page) -> bool:
     differences = expected_results.differences_in(page, page.outputs)
-    # Without any trouble, equal results of a record with another outcome belong to that outcome.
+    # Without any fault, equal results of a record with another outcome belong to that outcome.
     unusual = {expected_results.owner_in(page, each) for each in differences.other_extra}
     repeated = [
         e for e in differences.repeated if expected_results.owner_in(page, e) not in unusual

@@ -96,10 +96,10 @@ def _copies(expected_results: ExpectedResults, run: CalmRun) -> Iterator[Output]
 def _findings(
     options: Options, reference: Reference, calm: CalmRound, harm: Differences, why: tuple[str, str]
 ) -> Iterator[DrillFinding]:
-    """Blame, grade and explain a harm as in any round. No trouble can excuse it or be its cause."""
+    """Blame, grade and explain a harm as in any round. No fault can excuse it or be its cause."""
     for part in Blame(options, reference, calm.as_start()).parts(calm.observed, harm):
         own, is_once = part.differences, part.promise.is_exactly_once
-        facts = Fact.of({Fact.EXACTLY_ONCE: is_once, Fact.NEEDS_NO_TROUBLE: harm.missing})
+        facts = Fact.of({Fact.EXACTLY_ONCE: is_once, Fact.NEEDS_NO_FAULT: harm.missing})
         cases = Case(Kind.LOST, own.missing, facts), Case(Kind.REPEATED, own.repeated, facts)
         for case, level in graded(options, (each for each in cases if each.outputs)):
             yield with_cause(explain(part, case, level), *why)

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from kbroker.drills.judge.attribute.harms import checker_cases, disorder
 from kbroker.drills.judge.attribute.part import Part
-from kbroker.drills.judge.awkward import garbled_without_trouble
+from kbroker.drills.judge.awkward import garbled_without_fault
 from kbroker.drills.judge.compare.differences import Differences
 from kbroker.drills.judge.compare.expected_results import ExpectedResults
 from kbroker.drills.judge.compare.outputs import is_of_lines
@@ -27,11 +27,11 @@ from .unchecked import promise_without_results, unchecked_by
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
+    from kbroker.drills.faults.profile import Profile
     from kbroker.drills.judge.inputs import CalmRound, CalmRun
     from kbroker.drills.judge.topology import Promise
     from kbroker.drills.options import Options
     from kbroker.drills.report_types import DrillFinding
-    from kbroker.drills.troubles.profile import Profile
 
 
 def judge_calm(options: Options, run: CalmRun) -> tuple[Verdict, Reference | None]:
@@ -41,7 +41,7 @@ def judge_calm(options: Options, run: CalmRun) -> tuple[Verdict, Reference | Non
     first, second = run.rounds
     expected_results = _expected_results_of(options, run)
     found = (f for e in run.rounds for f in (*_of_checker(options, run, e), *exits_in(e.observed)))
-    findings = [*garbled_without_trouble(first.page), *_each_once([*found])]
+    findings = [*garbled_without_fault(first.page), *_each_once([*found])]
     if difference := calm_difference(expected_results, second):
         verdict = losses(options, run, _reference_of(options, run, expected_results, Differences()))
         verdict = verdict or Verdict(second.observed, [difference])

@@ -69,6 +69,6 @@ def exits_in(observed: Observations) -> Iterator[DrillFinding]:
     """Yield a finding for each service of a system that has worked only after a restart."""
     for name, each in observed.services.items():
         if observed.is_system and each.exit is not None:
-            message = f"{name} was started again without any trouble. It {each.exit}"
+            message = f"{name} was started again without any fault. It {each.exit}"
             found = command_error(message, cause="", fix="see its output", service=name)
             yield regraded(found, Fact.WORKED_AFTER_RESTART)

@@ -6,10 +6,10 @@ from collections import Counter
 from typing import TYPE_CHECKING, Final
 
 from kbroker.common.text import count_text, printable, suggestion
+from kbroker.drills.faults.moments import Link, Phase, Site
 from kbroker.drills.judge.compare.outputs import fields_of, lines_of, short_name
 from kbroker.drills.judge.compare.varying import field_text
 from kbroker.drills.own_findings import setup_error
-from kbroker.drills.troubles.moments import Link, Phase, Site
 from kbroker.drills.wording import NAMES_MAX, names_text
 
 if TYPE_CHECKING:

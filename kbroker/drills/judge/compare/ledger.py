@@ -54,7 +54,7 @@ class Page:
     def take_in_order(self, inputs: Sequence[Input]) -> Iterator[Input]:
         """Yield `inputs` in the seed's order: first any records left out so far, none twice.
 
-        A trouble may ask for its portion of the input while the previous portion is still being
+        A fault may ask for its portion of the input while the previous portion is still being
         written. The order must hold all the same, since results such as running totals depend on
         it.
         """

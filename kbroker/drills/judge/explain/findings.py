@@ -40,9 +40,7 @@ RESULTS_MAX: Final = 100  # how many results a finding lists
 _ALLOWED_REPEAT: Final = Mistake(
     "allowed-repeat", "At-least-once delivery allows duplicates in these scenarios.", ""
 )
-_SET_ASIDE: Final = Mistake(
-    "gives-up", "The service gives up on a record during such troubles.", ""
-)
+_SET_ASIDE: Final = Mistake("gives-up", "The service gives up on a record during such faults.", "")
 
 
 def explain(part: Part, case: Case, level: Level) -> DrillFinding:
@@ -67,7 +65,7 @@ def explain(part: Part, case: Case, level: Level) -> DrillFinding:
 
 
 def with_cause(finding: DrillFinding, cause: str, fix: str) -> DrillFinding:
-    """Replace the diagnosis of a harm that needs no trouble, since diagnoses assume one."""
+    """Replace the diagnosis of a harm that needs no fault, since diagnoses assume one."""
     return replace(finding, cause=cause, fix=fix, id="", causes=[cause], diagnoses=[])
 
 
@@ -192,9 +190,7 @@ def _standstill_text(part: Part) -> str:
 
 
 def _unrecovered(part: Part, letters: Sequence[Output]) -> DrillFinding:
-    message = (
-        f"The service still sets records aside {part.observed.limit_s:.0f} s after the trouble"
-    )
+    message = f"The service still sets records aside {part.observed.limit_s:.0f} s after the fault"
     evidence = part.evidence(letters[-1:])
     story = story_fields(evidence, "was set aside", ["so were the records that came later"])
     return finding_of("stuck", message, why_stuck(evidence), letters, **story)
@@ -203,7 +199,7 @@ def _unrecovered(part: Part, letters: Sequence[Output]) -> DrillFinding:
 def _uncommitted(part: Part, _: Sequence[Output]) -> DrillFinding:
     evidence = part.evidence_on_waiting()
     lag, place = _lag_of(evidence)
-    message = f"Commits have not caught up {part.observed.limit_s:.0f} s after the trouble.{lag}"
+    message = f"Commits have not caught up {part.observed.limit_s:.0f} s after the fault.{lag}"
     story = story_fields(evidence, "never had its offset committed", [])
     return finding_of("uncommitted", message, why_uncommitted(evidence), [], **place, **story)
 
@@ -211,7 +207,7 @@ def _uncommitted(part: Part, _: Sequence[Output]) -> DrillFinding:
 def _held_back(observed: Observations, case: Case, waited: Waited, level: Level) -> DrillFinding:
     """Return the finding for work that waited because another input topic had no new records.
 
-    It blames the service that the trouble has hit only if the same work later ran without waiting.
+    It blames the service that the fault has hit only if the same work later ran without waiting.
     """
     what = count_text(len(waited.results), "result") if waited.results else "the commit"
     message = (

@@ -7,8 +7,7 @@ from itertools import groupby
 from typing import TYPE_CHECKING, Final
 
 from kbroker.common.text import count_text
-from kbroker.drills.report_types import StoryLine
-from kbroker.drills.troubles.events import (
+from kbroker.drills.faults.events import (
     Aborted,
     Acknowledged,
     Answered,
@@ -29,7 +28,8 @@ from kbroker.drills.troubles.events import (
     UnusualInputWritten,
     Wrote,
 )
-from kbroker.drills.troubles.moments import CallMoment, Link, Site
+from kbroker.drills.faults.moments import CallMoment, Link, Site
+from kbroker.drills.report_types import StoryLine
 from kbroker.drills.wording import first_of, names_text
 from kbroker.harness.check.events import LOST
 
@@ -38,8 +38,8 @@ if TYPE_CHECKING:
 
     from kbroker.client.cluster import TopicPartition
     from kbroker.drills.events.trace import Location, Trace
-    from kbroker.drills.troubles.events import Step
-    from kbroker.drills.troubles.scenarios import Scenario
+    from kbroker.drills.faults.events import Step
+    from kbroker.drills.faults.scenarios import Scenario
 
 FIRST_LINES: Final = 10  # of a long story
 LAST_LINES: Final = 5
@@ -70,10 +70,10 @@ def story_of(
     began_s = min([began_s, *(each.time_s for hop in hops for each in hop.steps[:1])])
     told = sorted((each for hop in hops for each in _of_hop(trace, hop)), key=lambda each: each[0])
     lines = []
-    for (text, is_trouble), alike in groupby(told, lambda each: each[1]):
+    for (text, is_fault), alike in groupby(told, lambda each: each[1]):
         first_s, *others = (time_s for time_s, _ in alike)
         times = f", {len(others) + 1} times" if others and not text.endswith("rebalanced") else ""
-        lines.append(StoryLine(time=first_s - began_s, text=text + times, is_trouble=is_trouble))
+        lines.append(StoryLine(time=first_s - began_s, text=text + times, is_trouble=is_fault))
     first, last = (each * (2 if hops[1:] else 1) for each in (FIRST_LINES, LAST_LINES))
     if (count := len(lines) - first - last) > 1:
         lines[first:-last] = [StoryLine(time=None, text=f"({count} more steps)")]
@@ -92,16 +92,16 @@ def story_of(
 
 
 def _of_hop(trace: Trace, hop: Trace) -> Iterator[tuple[float, tuple[str, bool]]]:
-    """Yield the time, the text and the trouble flag of each step in one service, `hop`.
+    """Yield the time, the text and the fault flag of each step in one service, `hop`.
 
-    For a service that is neither blamed nor hit by a trouble, only writes and calls are told.
+    For a service that is neither blamed nor hit by a fault, only writes and calls are told.
     """
     clauses = list(_clauses(hop))
-    if hop.service != trace.service and not any(is_trouble for _, (_, is_trouble) in clauses):
+    if hop.service != trace.service and not any(is_fault for _, (_, is_fault) in clauses):
         passing = {each.time_s for each in hop.steps if isinstance(each, Wrote | Called)}
         clauses = [each for each in clauses if each[0] in passing]
-    for time_s, (text, is_trouble) in clauses:
-        yield time_s, (f"{hop.service}: {text}" if hop.service else text, is_trouble)
+    for time_s, (text, is_fault) in clauses:
+        yield time_s, (f"{hop.service}: {text}" if hop.service else text, is_fault)
 
 
 def upstream_repeat_text(trace: Trace) -> str:
@@ -168,9 +168,9 @@ class _Past:
 
 
 def _clauses(trace: Trace) -> Iterator[tuple[float, tuple[str, bool]]]:
-    past, has_met_trouble = _Past(), trace.has_met_trouble
+    past, has_met_fault = _Past(), trace.has_met_fault
     for step in trace.steps:
-        if isinstance(step, RequestFailed) and step.callee is Site.WRITE and has_met_trouble:
+        if isinstance(step, RequestFailed) and step.callee is Site.WRITE and has_met_fault:
             continue  # the input's own write already reports the failure
         if found := _told(trace, step, past):
             yield step.time_s, found
@@ -187,7 +187,7 @@ def _locations_in(trace: Trace, fetch: Fetched) -> list[Location]:
 
 
 def _told(trace: Trace, step: Step, past: _Past) -> tuple[str, bool] | None:
-    """Return the text for a step and whether it is a trouble, or None to leave the step out."""
+    """Return the text for a step and whether it is a fault, or None to leave the step out."""
     has_begun = past.has_begun
     match step:
         case Fetched():
@@ -226,16 +226,16 @@ def _told(trace: Trace, step: Step, past: _Past) -> tuple[str, bool] | None:
         case Restored():
             return f"{step.link} was back", False
         case Held() if isinstance(step.callee, Link):
-            return _call_text(trace, step, step.callee, "was held"), step.is_trouble
+            return _call_text(trace, step, step.callee, "was held"), step.is_fault
         case Held() if step.offered and trace.is_in_share_group:
-            return "an acknowledgement was sent, and held", step.is_trouble
+            return "an acknowledgement was sent, and held", step.is_fault
         case Held() if offsets := [
             step.offered[e.where] for e in trace.locations if e.where in step.offered
         ]:
-            return f"the commit of offset {offsets[-1]} was sent, and held", step.is_trouble
+            return f"the commit of offset {offsets[-1]} was sent, and held", step.is_fault
         case Held():
             call = "its write" if trace.is_own(step) else CallMoment(step.callee).call_text
-            return f"{call} was held", step.is_trouble
+            return f"{call} was held", step.is_fault
         case RequestFailed():
             return f"{CallMoment(step.callee).call_text} {step.text}", True
         case ProcessChanged() if step.change is ProcessChange.START:
@@ -244,15 +244,15 @@ def _told(trace: Trace, step: Step, past: _Past) -> tuple[str, bool] | None:
         case ProcessChanged() if step.change is ProcessChange.EXIT:
             return f"instance {step.instance} {step.text}", False
         case ProcessChanged():
-            is_trouble = step.change is not ProcessChange.SIGCONT
-            return f"instance {step.instance} got {step.change}", is_trouble
+            is_fault = step.change is not ProcessChange.SIGCONT
+            return f"instance {step.instance} got {step.change}", is_fault
         case Joined() if has_begun and not past.follows_start:
             return f"group {step.group} rebalanced", False
         case Remarked():
             return step.text, True
         case UnusualInputWritten():
             where = "" if step.where is None else f" of {_place(step.where)}"
-            return step.trouble.story_clause + where, True
+            return step.fault.story_clause + where, True
     return None
 
 
@@ -283,7 +283,7 @@ def _outcome_text(call: Called) -> str:
     if effect.loses_response:
         fate = "cut short" if effect.cuts_response else "lost"
         return f"was carried out, but its response was {fate}"
-    return "was made" if call.trouble is None else "went through"
+    return "was made" if call.fault is None else "went through"
 
 
 def _call_text(trace: Trace, step: Called | Held, link: Link, what: str) -> str:

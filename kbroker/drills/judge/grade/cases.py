@@ -41,7 +41,7 @@ class Case:
     subject: Kind | Waited | DrillFinding
     outputs: Sequence[Output] = ()  # the results concerned
     facts: Fact = Fact.NONE
-    hit: Collection[Output] = ()  # those of `outputs` that also have the fact HIT_BY_TROUBLE
+    hit: Collection[Output] = ()  # those of `outputs` that also have the fact HIT_BY_FAULT
 
     @property
     def rule(self) -> str:
@@ -55,12 +55,12 @@ class Case:
 def graded(options: Options, cases: Iterable[Case]) -> Iterator[tuple[Case, Level]]:
     """Yield each case with its level, and leave out the cases that are not to be reported.
 
-    A case is split in two if the results that a trouble has directly hit get another level than the
+    A case is split in two if the results that a fault has directly hit get another level than the
     remaining results.
     """
     for case in cases:
         level = level_of(case.rule, case.facts, options)
-        level_if_hit = level_of(case.rule, case.facts | Fact.HIT_BY_TROUBLE, options)
+        level_if_hit = level_of(case.rule, case.facts | Fact.HIT_BY_FAULT, options)
         parts = [(case, level)]
         if case.hit and level_if_hit != level:
             rest = [each for each in case.outputs if each not in case.hit]

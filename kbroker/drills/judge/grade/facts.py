@@ -20,23 +20,23 @@ class Fact(Flag):
     # service has caused the repeat by breaking its own promise.
     NO_PROMISE_THERE = auto()
 
-    # What even a correct service may do after the round's troubles. Their definitions say so.
+    # What even a correct service may do after the round's faults. Their definitions say so.
     MAY_REPEAT = auto()  # as after a crash, a rebalance or a failed request
     MAY_REORDER = auto()
-    MAY_CHANGE_RESULTS = auto()  # the trouble changes what the right results are
-    MAY_DROP = auto()  # the trouble may cost some records
+    MAY_CHANGE_RESULTS = auto()  # the fault changes what the right results are
+    MAY_DROP = auto()  # the fault may cost some records
     MAY_STOP = auto()  # it may stall, keep exiting or commit no more, until an operator steps in
     MAY_STALL = auto()  # a stock client waits for longer than a drill does
-    MAY_KEEP_EXITING = auto()  # the trouble stays, so each new start fails too
-    MAY_RESTART = auto()  # exiting until the trouble is over is a correct way to wait
+    MAY_KEEP_EXITING = auto()  # the fault stays, so each new start fails too
+    MAY_RESTART = auto()  # exiting until the fault is over is a correct way to wait
     MAY_ABANDON_WRITES = auto()  # the service has no chance to retry failed writes
     MAY_COMMIT_BACKWARDS = auto()
-    # The trouble has added records or offsets, and the service's results depend on those.
+    # The fault has added records or offsets, and the service's results depend on those.
     MAY_SHIFT = auto()
     # The service may stop, and it makes no commits that would show how far it has got.
     MAY_STOP_UNSEEN = auto()
-    # These are the very records that the trouble has destroyed, or has delivered a second time.
-    HIT_BY_TROUBLE = auto()
+    # These are the very records that the fault has destroyed, or has delivered a second time.
+    HIT_BY_FAULT = auto()
 
     # What happened in the round.
     FINISHED = auto()
@@ -45,7 +45,7 @@ class Fact(Flag):
     NOTHING_MISSING = auto()  # no result of the service is missing
     REQUEST_FAILED = auto()  # a request has failed, or a member was dropped from its group
     FETCHED_AGAIN = auto()  # the service has fetched some input a second time
-    BAD_RECORD = auto()  # the trouble has put a record amid the input that may be unreadable
+    BAD_RECORD = auto()  # the fault has put a record amid the input that may be unreadable
 
     # What the calm run has shown of the service.
     COMMITS_ALL = auto()  # it has committed its input to the very end
@@ -54,7 +54,7 @@ class Fact(Flag):
     # Facts about a repeat.
     ADDITIONAL = auto()  # unlike any result of the calm run, such as a total that is counted on
     OF_ABORTED_INPUT = auto()  # additional, in a round with input in an aborted transaction
-    # The repeat follows from a trouble with MAY_REPEAT, even one of an earlier round, or from a
+    # The repeat follows from a fault with MAY_REPEAT, even one of an earlier round, or from a
     # failed request, an exit or an earlier service. This fact does not hold if the service has
     # changed its group id, has no group, or has read its input from the beginning again.
     UNAVOIDABLE = auto()
@@ -75,7 +75,7 @@ class Fact(Flag):
     # These become known after a round has been graded.
     ACCEPTED = auto()  # an entry of [[accept]] covers the error or the warning
     NOT_CONFIRMED = auto()  # the error has not come again on a fresh service
-    NEEDS_NO_TROUBLE = auto()  # the loss or the repeat also came in rounds without any trouble
+    NEEDS_NO_FAULT = auto()  # the loss or the repeat also came in rounds without any fault
 
     @classmethod
     def of(cls, conditions: Mapping[Fact, object]) -> Fact:

@@ -52,14 +52,14 @@ RISK_OF_REPEATS: Final = (
 
 TABLE: Final = (
     Row(ANY, "note", Fact.ACCEPTED),
-    Row(ANY, "error", Fact.NEEDS_NO_TROUBLE),
+    Row(ANY, "error", Fact.NEEDS_NO_FAULT),
     Row(ANY, "warning", Fact.NOT_CONFIRMED),
     #
     Row((COMMAND_FAILED,), "warning", Fact.WORKED_AFTER_RESTART),
     Row(("set-aside",), "note"),
     #
     Row(LOST, "warning", Fact.GIVEN_UP),
-    Row(LOST, "excused", Fact.HIT_BY_TROUBLE),
+    Row(LOST, "excused", Fact.HIT_BY_FAULT),
     #
     Row(WRONG, "excused", Fact.MAY_CHANGE_RESULTS),
     Row(WRONG, "excused", Fact.MAY_SHIFT),
@@ -73,7 +73,7 @@ TABLE: Final = (
     Row(REPEATED, "unreported", Fact.BAD_RECORD | Fact.ADDITIONAL),
     Row(REPEATED, "unreported", Fact.BAD_RECORD | Fact.MAY_SHIFT, unless=Fact.FETCHED_AGAIN),
     Row(REPEATED, "excused", Fact.EXACTLY_ONCE | Fact.BAD_RECORD | Fact.MAY_SHIFT),
-    Row(REPEATED, "excused", Fact.EXACTLY_ONCE | Fact.HIT_BY_TROUBLE),
+    Row(REPEATED, "excused", Fact.EXACTLY_ONCE | Fact.HIT_BY_FAULT),
     Row(REPEATED, "error", Fact.EXACTLY_ONCE),
     # Nothing allows a result for an aborted record, but it can look like an allowed repeat.
     Row(REPEATED, "error", Fact.OF_ABORTED_INPUT, unless=Fact.MAY_REPEAT),

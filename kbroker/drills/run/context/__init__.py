@@ -1,1 +1,1 @@
-"""Carries out the troubles of one round: the `Context` through which their definitions act."""
+"""Carries out the faults of one round: the `Context` through which their definitions act."""

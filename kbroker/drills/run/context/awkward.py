@@ -11,13 +11,13 @@ import random
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
+from kbroker.drills.faults.context import Unreached
+from kbroker.drills.faults.profile import TIMER_S
 from kbroker.drills.judge.compare.ledger import Page
 from kbroker.drills.judge.compare.outputs import place_name
 from kbroker.drills.judge.compare.renderings import renderings_on, text_of
 from kbroker.drills.seed.inputs import NO_POSITION, Input, visible
 from kbroker.drills.seed.texts import CONTROL, Insertion, texts_of, with_insertion
-from kbroker.drills.troubles.context import Unreached
-from kbroker.drills.troubles.profile import TIMER_S
 from kbroker.harness.control.batches import Batch, encode
 from kbroker.harness.control.errors import InvalidArgument
 

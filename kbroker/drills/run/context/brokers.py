@@ -1,4 +1,4 @@
-"""Does to the brokers what the trouble of a round asks for, and logs each success."""
+"""Does to the brokers what the fault of a round asks for, and logs each success."""
 
 from __future__ import annotations
 
@@ -14,14 +14,14 @@ from kbroker.client.connection import CLIENT_ID
 from kbroker.client.records.reading import END, offsets_for
 from kbroker.client.transactional_producer import fence_producer
 from kbroker.drills.clock import unix_time_s
+from kbroker.drills.faults import aims
+from kbroker.drills.faults.context import Unreached
+from kbroker.drills.faults.events import ChangeMet, Performed, Truncated
+from kbroker.drills.faults.profile import TIMER_S
 from kbroker.drills.judge.compare.outputs import is_of_lines
 from kbroker.drills.plan.waiting import AUTO_COMMIT_S, GAPS, is_consumed
 from kbroker.drills.run.results.kafka_errors import is_of
 from kbroker.drills.run.services import leftovers
-from kbroker.drills.troubles import aims
-from kbroker.drills.troubles.context import Unreached
-from kbroker.drills.troubles.events import ChangeMet, Performed, Truncated
-from kbroker.drills.troubles.profile import TIMER_S
 from kbroker.harness.control.errors import InvalidArgument
 from kbroker.harness.control.link import plain_nursery
 from kbroker.harness.control.operations import perform

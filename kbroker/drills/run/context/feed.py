@@ -1,4 +1,4 @@
-"""The input of a round around its moment, and the changes that troubles make to it."""
+"""The input of a round around its moment, and the changes that faults make to it."""
 
 from __future__ import annotations
 
@@ -9,11 +9,11 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
+from kbroker.drills.faults.context import Unreached
+from kbroker.drills.faults.events import UnusualInputWritten
+from kbroker.drills.faults.scenarios import Scenario
 from kbroker.drills.seed.inputs import NO_POSITION, Input, in_batches, visible
 from kbroker.drills.seed.texts import Insertion
-from kbroker.drills.troubles.context import Unreached
-from kbroker.drills.troubles.events import UnusualInputWritten
-from kbroker.drills.troubles.scenarios import Scenario
 from kbroker.harness.control.entries import Gap, Transaction
 from kbroker.harness.control.link import plain_nursery
 from kbroker.harness.control.seed import records_of, with_records
@@ -27,12 +27,12 @@ if TYPE_CHECKING:
 
     from kbroker.client.cluster import TopicPartition
     from kbroker.client.record_json.forms import GivenRecord
+    from kbroker.drills.faults.context import Extra, Run
+    from kbroker.drills.faults.fault import Fault
     from kbroker.drills.judge.compare.ledger import Page
     from kbroker.drills.run.system.live_system import LiveSystem
     from kbroker.drills.seed.inputs import Portions
     from kbroker.drills.seed.texts import Text
-    from kbroker.drills.troubles.context import Extra, Run
-    from kbroker.drills.troubles.trouble import Trouble
     from kbroker.harness.control.entries import Entry
 
 BAD_KEY: Final = b"kbroker-drill"  # no key of the seed, whose state a tombstone would delete
@@ -42,8 +42,8 @@ TRICKLE_S: Final = 0.04  # between two records while a moment is awaited
 class RoundFeed:
     """Has the portions of the round's copy that are still to be written.
 
-    `during` begins the work in which the moment lies, `meanwhile` comes while the trouble lasts,
-    and `after` when it is over. A trouble may move inputs between them.
+    `during` begins the work in which the moment lies, `meanwhile` comes while the fault lasts,
+    and `after` when it is over. A fault may move inputs between them.
     """
 
     def __init__(
@@ -56,7 +56,7 @@ class RoundFeed:
         self.doubled: dict[int, set[int]] = {}  # by copy, the positions that a shape has twice
         self.awkward = AwkwardInput(live, page)
         self._live, self._page = live, page
-        self._unwritten: list[tuple[Trouble, Input]] = []  # the first input that each has made
+        self._unwritten: list[tuple[Fault, Input]] = []  # the first input that each has made
 
     @property
     def partitions(self) -> Sequence[TopicPartition]:
@@ -66,7 +66,7 @@ class RoundFeed:
         return [each for each in live.readings.inputs if each[0] in live.system.template.topics]
 
     def keep_back(self, count: int) -> None:
-        """Let only `count` inputs begin the work, and the others come while the trouble lasts."""
+        """Let only `count` inputs begin the work, and the others come while the fault lasts."""
         self.during, self.meanwhile = self.during[:count], self.during[count:] + self.meanwhile
 
     def keep_back_half(self) -> None:
@@ -159,13 +159,13 @@ class RoundFeed:
         )
 
     @contextmanager
-    def changed_by(self, trouble: Trouble) -> Iterator[None]:
-        """Attribute the inputs that the block adds to a trouble. Writing them is its evidence."""
+    def changed_by(self, fault: Fault) -> Iterator[None]:
+        """Attribute the inputs that the block adds to a fault. Writing them is its evidence."""
         usual = [*self.during, *self.meanwhile]
         yield
         known = set(map(id, usual))
         new = [each for each in (*self.during, *self.meanwhile) if id(each) not in known]
-        self._unwritten += [(trouble, each) for each in new[:1]]
+        self._unwritten += [(fault, each) for each in new[:1]]
 
     def keep_back_all(self) -> None:
         self.during, self.meanwhile, self.after = [], [], self.during + self.meanwhile + self.after
@@ -241,11 +241,11 @@ class RoundFeed:
         began_s = trio.current_time()
         if not await self.load.send(self._page, inputs):
             return
-        for trouble, first in self._unwritten:
+        for fault, first in self._unwritten:
             if any(each is first for each in inputs):
-                records = visible([first.entry]) if trouble.bad_record else []
+                records = visible([first.entry]) if fault.bad_record else []
                 where = (first.topic, records[0].partition or 0) if records else None
-                self._live.log.add(UnusualInputWritten(began_s, trouble, where))
+                self._live.log.add(UnusualInputWritten(began_s, fault, where))
 
 
 def _in_transactions(inputs: Sequence[Input], *, is_committed: bool) -> list[Input]:

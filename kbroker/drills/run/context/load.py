@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
+from kbroker.drills.faults.events import UnusualInputWritten
+from kbroker.drills.faults.fault import Target
 from kbroker.drills.run.system.backlog import add_backlog
-from kbroker.drills.troubles.events import UnusualInputWritten
-from kbroker.drills.troubles.trouble import Target
 from kbroker.harness.control.batches import Batch
 from kbroker.harness.control.seed import records_of, with_records
 
@@ -17,11 +17,11 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from kbroker.client.record_json.forms import GivenRecord
+    from kbroker.drills.faults.scenarios import Scenario
     from kbroker.drills.judge.compare.ledger import Page
     from kbroker.drills.run.system.backlog import Change
     from kbroker.drills.run.system.live_system import LiveSystem
     from kbroker.drills.seed.inputs import Input
-    from kbroker.drills.troubles.scenarios import Scenario
 
 PADDING_HEADER: Final = "kbroker-drill-padding"
 PADDING_BYTES_MAX: Final = 32 << 20  # in one round; further records stay as they are
@@ -58,7 +58,7 @@ class RoundLoad:
         return inputs[count:]
 
     async def write_last(self, page: Page, inputs: Sequence[Input]) -> None:
-        """Write the last portion. It has the load's padding if a trouble kept all input back."""
+        """Write the last portion. It has the load's padding if a fault kept all input back."""
         if self._is_kept_back:
             self._is_kept_back = False
             await self.flood()
@@ -110,6 +110,6 @@ class RoundLoad:
         return given._replace(entry=entry)
 
     def _note(self, began_s: float) -> None:
-        if not self._is_noted and (trouble := self._scenario.of(Target.LOAD)):
+        if not self._is_noted and (fault := self._scenario.of(Target.LOAD)):
             self._is_noted = True
-            self._live.log.add(UnusualInputWritten(began_s, trouble))
+            self._live.log.add(UnusualInputWritten(began_s, fault))

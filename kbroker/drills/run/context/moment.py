@@ -1,6 +1,6 @@
 """Brings about the moment of a scenario.
 
-The call is held while the trouble is set up, so that nothing depends on a millisecond. Only a
+The call is held while the fault is set up, so that nothing depends on a millisecond. Only a
 service that calls nothing while it works needs a timed moment.
 """
 
@@ -10,15 +10,15 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
+from kbroker.drills.faults import aims
+from kbroker.drills.faults.context import Unreached
+from kbroker.drills.faults.events import Remarked
+from kbroker.drills.faults.moments import CallMoment, Phase, Site
+from kbroker.drills.faults.profile import HEARTBEAT_S, TIMER_S
 from kbroker.drills.plan.waiting import AUTO_COMMIT_S, GAPS, SUSPECT_LOST_S
 from kbroker.drills.run.services import leftovers
 from kbroker.drills.run.services.instances import FIRST
 from kbroker.drills.seed.inputs import visible
-from kbroker.drills.troubles import aims
-from kbroker.drills.troubles.context import Unreached
-from kbroker.drills.troubles.events import Remarked
-from kbroker.drills.troubles.moments import CallMoment, Phase, Site
-from kbroker.drills.troubles.profile import HEARTBEAT_S, TIMER_S
 
 from .brokers import RoundBrokers
 from .feed import TRICKLE_S
@@ -28,9 +28,9 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from contextlib import ExitStack
 
+    from kbroker.drills.faults.scenarios import Scenario
     from kbroker.drills.run.services.interceptor import Call, Trap
     from kbroker.drills.run.system.live_system import LiveSystem
-    from kbroker.drills.troubles.scenarios import Scenario
 
     from .feed import RoundFeed
     from .processes import RoundProcesses
@@ -51,7 +51,7 @@ class MomentFinder:
         self._live, self._scenario, self._feed = live, scenario, feed
         self._processes, self._traps = processes, traps
         self._pace = live.pace
-        # It grows in a thorough start, since a missed essential trouble fails the run.
+        # It grows in a thorough start, since a missed essential fault fails the run.
         self._patience_s = max(SUSPECT_LOST_S, live.limits.lost_s - self._pace.start_s)
 
     async def reach(self, *, needs_fetch: bool) -> Call | None:

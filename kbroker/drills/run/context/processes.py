@@ -1,4 +1,4 @@
-"""Does to the service's instances what the trouble of a round asks for, and puts them back."""
+"""Does to the service's instances what the fault of a round asks for, and puts them back."""
 
 from __future__ import annotations
 
@@ -6,14 +6,14 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
+from kbroker.drills.faults.context import Unreached
+from kbroker.drills.faults.events import SecondInstanceJoined
+from kbroker.drills.faults.moments import Site
+from kbroker.drills.faults.profile import HEARTBEAT_S, TIMER_S
 from kbroker.drills.plan.waiting import AUTO_COMMIT_S, GAPS, SUSPECT_LOST_S, has_paused
 from kbroker.drills.run.services import share_groups
 from kbroker.drills.run.services.environment import INSTANCE_VARIABLE
 from kbroker.drills.run.services.instances import FIRST, SECOND
-from kbroker.drills.troubles.context import Unreached
-from kbroker.drills.troubles.events import SecondInstanceJoined
-from kbroker.drills.troubles.moments import Site
-from kbroker.drills.troubles.profile import HEARTBEAT_S, TIMER_S
 from kbroker.harness.check.rules.producers_fence_each_other import TURNS
 from kbroker.system.processes import SIGCONT, SIGKILL
 

@@ -1,4 +1,4 @@
-"""Runs the troubles of a scenario on a live service. It knows their properties, and none by
+"""Runs the faults of a scenario on a live service. It knows their properties, and none by
 name.
 """
 
@@ -10,14 +10,15 @@ from typing import TYPE_CHECKING
 
 import trio
 
+from kbroker.drills.faults.context import Unreached
+from kbroker.drills.faults.events import Held, IdleConnectionsClosed, Remarked
+from kbroker.drills.faults.fault import OUTAGE_S, Timing
+from kbroker.drills.faults.moments import Site
+from kbroker.drills.faults.profile import TIMER_S
+from kbroker.drills.old_words import FAULT
 from kbroker.drills.plan.waiting import has_paused
 from kbroker.drills.seed.inputs import portions_of
 from kbroker.drills.timeline import Noted
-from kbroker.drills.troubles.context import Unreached
-from kbroker.drills.troubles.events import Held, IdleConnectionsClosed, Remarked
-from kbroker.drills.troubles.moments import Site
-from kbroker.drills.troubles.profile import TIMER_S
-from kbroker.drills.troubles.trouble import OUTAGE_S, Timing
 from kbroker.harness.control.entries import Transaction
 
 from .brokers import RoundBrokers
@@ -28,19 +29,19 @@ from .processes import RoundProcesses
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from kbroker.drills.faults.context import Context
+    from kbroker.drills.faults.fault import Action
+    from kbroker.drills.faults.scenarios import Scenario
+    from kbroker.drills.faults.sizes import Size
     from kbroker.drills.judge.compare.ledger import Page
     from kbroker.drills.run.services.interceptor import Call, Trap
     from kbroker.drills.run.system.live_system import LiveSystem
     from kbroker.drills.seed.inputs import Input
-    from kbroker.drills.troubles.context import Context
-    from kbroker.drills.troubles.scenarios import Scenario
-    from kbroker.drills.troubles.sizes import Size
-    from kbroker.drills.troubles.trouble import Action
     from kbroker.harness.control.chaos.facts import Facts
 
 
 class RoundContext:
-    """Implements `Context`. `troubles/context.py` documents its methods, and those of its parts."""
+    """Implements `Context`. `faults/context.py` documents its methods, and those of its parts."""
 
     def __init__(self, live: LiveSystem, scenario: Scenario, feed: RoundFeed) -> None:
         self.live, self.scenario, self.feed = live, scenario, feed
@@ -60,19 +61,19 @@ class RoundContext:
         return self.scenario.size(which)
 
     async def run_round(self) -> str | None:
-        """Make the troubles, and leave the service running. Return why it gave up, if it did.
+        """Make the faults, and leave the service running. Return why it gave up, if it did.
 
         Raises ClientError or ControlError.
         """
-        reason, troubles = None, self.scenario.troubles
+        reason, faults = None, self.scenario.faults
         try:
-            for each in troubles:
+            for each in faults:
                 if each.prepare is not None:
                     with self.feed.changed_by(each):
                         await each.prepare(self)
                     self.feed.load.change_copies(partial(self._prepared, each.prepare))
             with self._traps:
-                await next((e.action for e in troubles if e.action), self._only_the_call)(self)
+                await next((e.action for e in faults if e.action), self._only_the_call)(self)
         except Unreached as error:
             reason = str(error)
             self.live.interceptor.end_fault()
@@ -88,7 +89,7 @@ class RoundContext:
         return reason
 
     async def _prepared(self, prepare: Action, page: Page) -> list[Input]:
-        """Return the input of another copy, as a trouble changes it."""
+        """Return the input of another copy, as a fault changes it."""
         portions = portions_of(page.copy.inputs)
         feed = RoundFeed(self.live, page, portions)
         await prepare(RoundContext(self.live, self.scenario, feed))
@@ -97,7 +98,7 @@ class RoundContext:
         return [_with_own_transaction(each, page) for each in inputs]
 
     async def _only_the_call(self, _: Context) -> None:
-        """Run a scenario in which no trouble has an action of its own."""
+        """Run a scenario in which no fault has an action of its own."""
         await self.reach()
         await self.feed.write()
         await self.release()
@@ -114,8 +115,8 @@ class RoundContext:
             timing is Timing.HANG or (scenario.has_action and timing is not Timing.OUTAGE)
         ):
             offered = (call.request and call.request.offered) or {}
-            trouble = scenario.faulty if timing is Timing.HANG else None
-            live.log.add(Held(trio.current_time(), call.callee, call.ids, offered, trouble))
+            fault = scenario.faulty if timing is Timing.HANG else None
+            live.log.add(Held(trio.current_time(), call.callee, call.ids, offered, fault))
         if self.moment.callee is not Site.BUSY:  # there, `streamed` begins the filters
             # Filters begin before a link's outage, to also hit the dead letters that it causes.
             self._traps.enter_context(self.filtering())
@@ -135,7 +136,7 @@ class RoundContext:
             await self._linger()
 
     async def release(self) -> None:
-        live, call, trouble, is_dead = (
+        live, call, fault, is_dead = (
             self.live,
             self.call,
             self.scenario.faulty,
@@ -144,18 +145,18 @@ class RoundContext:
         if call is None:
             return
         timing = self.scenario.call_fault and self.scenario.call_fault.timing
-        if trouble is not None and timing in (Timing.OUTAGE, Timing.HANG):
+        if fault is not None and timing in (Timing.OUTAGE, Timing.HANG):
             async with self.feed.trickling():
-                await self._wait_out(trouble.lasts_s)
-        if trouble is not None and timing is Timing.UNTIL_COMMIT:
-            live.interceptor.begin_fault(call, trouble)
-            call.release(trouble)
+                await self._wait_out(fault.lasts_s)
+        if fault is not None and timing is Timing.UNTIL_COMMIT:
+            live.interceptor.begin_fault(call, fault)
+            call.release(fault)
             await live.progress.allow(lambda state: state.is_committed, TIMER_S)
         if is_dead:
             await live.sandbox.catch_up()
         commits = live.round.summary.commits
         # A call that hangs until its process is killed has never arrived.
-        call.release(trouble, is_dropped=is_dead and timing is Timing.HANG)
+        call.release(fault, is_dropped=is_dead and timing is Timing.HANG)
         live.interceptor.end_fault()
         if is_dead and call.callee in (Site.COMMIT, Site.END) and call.is_carried_out:
             # The commit is in the broker, and must be stored before its member is removed.
@@ -166,7 +167,7 @@ class RoundContext:
     def filtering(self) -> Iterator[None]:
         """Let the scenario's filters choose an effect for each request, during the block."""
         try:
-            for each in self.scenario.troubles:
+            for each in self.scenario.faults:
                 if each.request_filter is not None:
                     self.live.interceptor.begin_filter(each)
                     self.remark(each.story_clause)
@@ -220,7 +221,7 @@ class RoundContext:
         )
 
     def _add_to_timeline(self, text: str) -> None:
-        noted = Noted(trio.current_time(), "trouble", "kbroker", text)
+        noted = Noted(trio.current_time(), FAULT, "kbroker", text)
         self.live.sandbox.monitor.timeline.add(noted)
 
 

@@ -1,4 +1,4 @@
-"""Lets a trouble choose the batches and transactions in which a part of the input is stored."""
+"""Lets a fault choose the batches and transactions in which a part of the input is stored."""
 
 from __future__ import annotations
 
@@ -6,8 +6,8 @@ from itertools import accumulate, groupby
 from typing import TYPE_CHECKING, Final
 
 from kbroker.client.record_json.forms import GivenRecord
+from kbroker.drills.faults.context import Extra, Run, Unreached
 from kbroker.drills.seed.inputs import NO_POSITION, Input, visible
-from kbroker.drills.troubles.context import Extra, Run, Unreached
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence

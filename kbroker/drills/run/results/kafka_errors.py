@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from kbroker.harness.control.messages import Fields
 
 REQUESTS_MAX: Final = 1000  # of the newest that have failed
-ASKING_S: Final = 2.0  # a node that a trouble has frozen never responds
+ASKING_S: Final = 2.0  # a node that a fault has frozen never responds
 _UNKNOWN_TOPIC: Final = "UNKNOWN_TOPIC_OR_PARTITION"
 # Each rebalance has these.
 _ROUTINE: Final = (("JoinGroup", "MEMBER_ID_REQUIRED"), ("Heartbeat", "REBALANCE_IN_PROGRESS"))

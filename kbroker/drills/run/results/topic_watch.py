@@ -15,10 +15,10 @@ from kbroker.client.errors import ClientError
 from kbroker.client.record_json.forms import PARTS
 from kbroker.client.records.reading import BEGINNING, Reader
 from kbroker.drills.events.trace import Location
+from kbroker.drills.faults.events import Archived, Settled
+from kbroker.drills.faults.fault import Spread
 from kbroker.drills.judge.compare.outputs import ARCHIVED, REJECTED, Output
 from kbroker.drills.run.services import share_groups
-from kbroker.drills.troubles.events import Archived, Settled
-from kbroker.drills.troubles.trouble import Spread
 from kbroker.harness.check.libraries import is_inner_topic
 from kbroker.harness.control.errors import ControlError
 
@@ -30,9 +30,9 @@ if TYPE_CHECKING:
     from kbroker.client.record_json.forms import GivenRecord
     from kbroker.client.records.reading import ConsumedRecord
     from kbroker.drills.events.readings import Readings
+    from kbroker.drills.faults.events import Event
+    from kbroker.drills.faults.fault import Fault
     from kbroker.drills.judge.compare.ledger import Ledger
-    from kbroker.drills.troubles.events import Event
-    from kbroker.drills.troubles.trouble import Trouble
     from kbroker.harness.control.hub import Hub
 
     from .results_command import Lines
@@ -82,17 +82,15 @@ class Watch:
         """Let the next look read the brokers."""
         self._brokers_due_s, self._reread_s = float("-inf"), REREAD_S_MIN
 
-    def note_giving_up(self, event: Event, troubles: Sequence[Trouble]) -> None:
+    def note_giving_up(self, event: Event, faults: Sequence[Fault]) -> None:
         """Count records as set aside, not lost, if a share group gives up on them with good reason.
 
-        That is its delivery limit, or a rejection during a trouble that makes one record fail.
+        That is its delivery limit, or a rejection during a fault that makes one record fail.
         """
         if isinstance(event, Archived):
             self._given_up.append((ARCHIVED, event.where, event.offsets))
         elif isinstance(event, Settled) and event.verb == "rejected" and not event.failure:
-            is_excused = any(
-                e.call_fault and e.call_fault.spread is Spread.RECORD for e in troubles
-            )
+            is_excused = any(e.call_fault and e.call_fault.spread is Spread.RECORD for e in faults)
             self._given_up += [(REJECTED, event.where, event.offsets)] * is_excused
 
     def note_truncation(self, ends: Mapping[TopicPartition, int]) -> None:

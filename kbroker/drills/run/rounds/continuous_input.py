@@ -1,4 +1,4 @@
-"""Keeps a service busy with further copies of the seed while the trouble of a round goes on.
+"""Keeps a service busy with further copies of the seed while the fault of a round goes on.
 
 One copy is soon handled. Races need more: a fetch that is under way when its partition is taken
 away, or records that wait in a buffer when the process stops.
@@ -11,10 +11,10 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
+from kbroker.drills.faults.moments import Site
+from kbroker.drills.faults.profile import TIMER_S
 from kbroker.drills.run.context.feed import TRICKLE_S
 from kbroker.drills.seed.inputs import in_batches
-from kbroker.drills.troubles.moments import Site
-from kbroker.drills.troubles.profile import TIMER_S
 from kbroker.harness.control.link import plain_nursery
 
 if TYPE_CHECKING:
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 STREAM_S: Final = 20.0  # at most, since a service can be found stuck only when input has ended
 COPIES_MAX: Final = 100
 ONE_COPY_S: Final = 4.0  # over which the input is spread if its ids cannot tell copies apart
-LEAD_S: Final = 0.5  # of input before the trouble, and after it
+LEAD_S: Final = 0.5  # of input before the fault, and after it
 AHEAD_COPIES: Final = 2  # that come at once, so that records wait even if the service keeps pace
 
 

@@ -8,10 +8,11 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from kbroker.drills.events.observations import Observations, ServiceRound
+from kbroker.drills.faults.scenarios import Scenario
+from kbroker.drills.old_words import FAULT
 from kbroker.drills.plan.waiting import is_consumed, timeout_of
 from kbroker.drills.report_types import DrillFinding, Moment
 from kbroker.drills.run.results.kafka_errors import errors_since, missing_topics
-from kbroker.drills.troubles.scenarios import Scenario
 from kbroker.harness.check.incidents import EVICTION, NEW_START
 from kbroker.harness.control.reports import incident_text
 
@@ -22,11 +23,11 @@ if TYPE_CHECKING:
     from kbroker.drills.run.system.live_system import LiveSystem
     from kbroker.harness.check.incidents import Incident
 
-_NO_TROUBLE: Final = Scenario()
+_NO_FAULT: Final = Scenario()
 POLLING_S: Final = 12.0  # longer than a stock client lets a fetch wait; kafka-go has 10 s
 
 
-def new_round(live: LiveSystem, scenario: Scenario = _NO_TROUBLE) -> Observations:
+def new_round(live: LiveSystem, scenario: Scenario = _NO_FAULT) -> Observations:
     """Return empty `Observations` for the current round."""
     services = {each.name: ServiceRound(name=each.name) for each in live.services}
     return Observations(
@@ -127,9 +128,9 @@ async def end_round(live: LiveSystem, observed: Observations) -> Observations:
         observed = observed.with_service(seen)
     transcript = replace(
         observed.transcript,
-        troubles=[
+        faults=[
             *dict.fromkeys(f"{each.actor} got {each.text}" for each in signals),
-            *(each.text for each in noted if each.kind == "trouble"),
+            *(each.text for each in noted if each.kind == FAULT),
             *(incident_text(asdict(each)) for each in incidents if each is not None),
         ],
         unchecked=outcome.unchecked,

@@ -2,8 +2,8 @@
 
 A join may rightly wait for the quiet topic, and another order of the topics may rightly change the
 results. So these copies of the seed are not compared with the calm run like others. The service is
-compared with itself instead: if it waits after the trouble, it gets the same input again without
-the trouble.
+compared with itself instead: if it waits after the fault, it gets the same input again without
+the fault.
 
 - If it then does not wait, it fails. With a changelog, as in Kafka Streams, it gets a warning.
 - If it waits again, that is a warning when each topic has results of its own and none combines two
@@ -21,15 +21,15 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from kbroker.drills.events.observations import Waited
+from kbroker.drills.faults.context import Unreached
+from kbroker.drills.faults.events import Remarked, UnusualInputWritten
+from kbroker.drills.faults.moments import Phase
+from kbroker.drills.faults.profile import TIMER_S
 from kbroker.drills.plan.waiting import given_up, has_paused, round_end
 from kbroker.drills.run.context.feed import RoundFeed
 from kbroker.drills.run.context.round_context import RoundContext
 from kbroker.drills.run.system.counting import follow_results
 from kbroker.drills.seed.inputs import Portions
-from kbroker.drills.troubles.context import Unreached
-from kbroker.drills.troubles.events import Remarked, UnusualInputWritten
-from kbroker.drills.troubles.moments import Phase
-from kbroker.drills.troubles.profile import TIMER_S
 
 from .observation import with_stop
 from .readiness import wait_ready_for_more
@@ -47,7 +47,7 @@ UNFINISHED: Final = "the service did not finish input whose topics came in anoth
 
 
 class QuietTurns:
-    """Runs the troubles of a scenario once for each input topic, and then keeps that topic
+    """Runs the faults of a scenario once for each input topic, and then keeps that topic
     quiet.
     """
 
@@ -68,15 +68,15 @@ class QuietTurns:
             await self._settle(page)
         waits: list[Waited] = []
         for topic in self._topics[self._scenario.load.skipped_topics :]:
-            if (waited := await self._turn(topic, has_troubles=True)) is None:
+            if (waited := await self._turn(topic, has_faults=True)) is None:
                 continue
-            is_avoidable = await self._turn(topic, has_troubles=False) is None
+            is_avoidable = await self._turn(topic, has_faults=False) is None
             waits.append(waited._replace(is_avoidable=is_avoidable))
             if is_avoidable:
                 break
         return replace(self._observations, waits=waits)
 
-    async def _turn(self, topic: str, *, has_troubles: bool) -> Waited | None:
+    async def _turn(self, topic: str, *, has_faults: bool) -> Waited | None:
         """Write a copy of the seed in which `topic` gets no records while the others get theirs.
 
         Returns the results and commits that the service held back meanwhile, or None.
@@ -89,16 +89,16 @@ class QuietTurns:
         if is_table:
             await self._write(page, [topic])
             await live.progress.allow(self._has_paused, live.round.limits.lost_s)
-        if has_troubles:
-            await self._make_troubles(page)
+        if has_faults:
+            await self._make_faults(page)
         began_s = trio.current_time()
         live.log.add(Remarked(began_s, f"{topic} got no records, while the other topics went on"))
         await self._write(page, others)
-        waited = await self._wait(page, topic, others, is_patient=has_troubles)
+        waited = await self._wait(page, topic, others, is_patient=has_faults)
         if not is_table:
             await self._write(page, [topic])
         await self._settle(page)
-        live.log.add(UnusualInputWritten(began_s, self._scenario.troubles[-1]))
+        live.log.add(UnusualInputWritten(began_s, self._scenario.faults[-1]))
         return waited
 
     def _open_page(self) -> Page:
@@ -111,8 +111,8 @@ class QuietTurns:
         # With the whole copy, the feeder would first write the records that these overtake.
         await self._live.feed(replace(page, copy=page.copy._replace(inputs=inputs)), inputs)
 
-    async def _make_troubles(self, page: Page) -> None:
-        """Run the scenario's troubles before the input is written.
+    async def _make_faults(self, page: Page) -> None:
+        """Run the scenario's faults before the input is written.
 
         With input, their waits would take a rightful wait for the quiet topic for a hang.
         """

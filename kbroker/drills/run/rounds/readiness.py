@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
+from kbroker.drills.faults.events import Joined
 from kbroker.drills.plan.waiting import EXITS_MAX
-from kbroker.drills.troubles.events import Joined
 
 if TYPE_CHECKING:
     from kbroker.client.cluster import TopicPartition
@@ -19,7 +19,7 @@ UNSETTLED_S: Final = 6.0  # of silence in a rebalance; a member learns of one wi
 
 
 async def wait_ready_for_more(live: LiveSystem) -> None:
-    """Wait until the service reads again after a trouble, even if its group has not settled.
+    """Wait until the service reads again after a fault, even if its group has not settled.
 
     After a failed JoinGroup or SyncGroup, KafkaJS goes on with its old partitions, and rejoins only
     when it has more to commit. Its silence is then due to the input that the round holds back.

@@ -1,4 +1,4 @@
-"""Runs one round: writes a copy of the seed before, during and after the troubles of a scenario."""
+"""Runs one round: writes a copy of the seed before, during and after the faults of a scenario."""
 
 from __future__ import annotations
 
@@ -10,6 +10,11 @@ import trio
 
 from kbroker.client.errors import ClientError
 from kbroker.drills.events.proof import INHERITED, why_not_happened
+from kbroker.drills.faults.context import Unreached
+from kbroker.drills.faults.events import Remarked, StrictModeRefused
+from kbroker.drills.faults.fault import Does, Exemption
+from kbroker.drills.faults.moments import Phase, Site
+from kbroker.drills.faults.profile import TIMER_S
 from kbroker.drills.plan.waiting import WARNED_STUCK_S, Limits, last_end, round_end
 from kbroker.drills.run.context.feed import RoundFeed
 from kbroker.drills.run.context.load import RoundLoad
@@ -17,11 +22,6 @@ from kbroker.drills.run.context.round_context import RoundContext
 from kbroker.drills.run.system.backlog import records_per_second, wait_drained, write_backlog
 from kbroker.drills.run.system.counting import Counting, follow_results
 from kbroker.drills.seed.inputs import Portions, portions_of
-from kbroker.drills.troubles.context import Unreached
-from kbroker.drills.troubles.events import Remarked, StrictModeRefused
-from kbroker.drills.troubles.moments import Phase, Site
-from kbroker.drills.troubles.profile import TIMER_S
-from kbroker.drills.troubles.trouble import Does, Exemption
 from kbroker.harness.control.errors import ControlError
 
 from .continuous_input import streamed
@@ -34,11 +34,11 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from kbroker.drills.events.observations import End, Observations
+    from kbroker.drills.faults.scenarios import Scenario
     from kbroker.drills.judge.compare.differences import Differences
     from kbroker.drills.judge.compare.ledger import Page
     from kbroker.drills.plan.waiting import State
     from kbroker.drills.run.system.live_system import LiveSystem
-    from kbroker.drills.troubles.scenarios import Scenario
 
 CUT_SHORT: Final = "--budget ran out before the service had read all the waiting records"
 
@@ -51,9 +51,9 @@ async def run_round(
     The round stops waiting for a backlog at the time `cut_s`. Raises UserError or ClientError.
     """
     live.begin_round(_limits_for(live, scenario), cut_s, scenario)
-    live.round.summary.look_for(scenario.troubles)
-    for each in scenario.troubles:
-        if each.broker_settings:  # such a trouble has no action that would log it
+    live.round.summary.look_for(scenario.faults)
+    for each in scenario.faults:
+        if each.broker_settings:  # such a fault has no action that would log it
             live.log.add(Remarked(trio.current_time(), each.story_clause))
     observed = new_round(live, scenario)
     run_input = _run_quiet if scenario.load.is_quiet else _run_copy
@@ -65,7 +65,7 @@ async def run_round(
         observed = replace(observed, services=services, unreached=CUT_SHORT, is_consumed=True)
     if live.sandbox.hub.strict_refusals:
         live.log.add(StrictModeRefused(live.sandbox.began_s))
-    live.round.summary.look_for(())  # the service's final SIGTERM is no evidence of a trouble
+    live.round.summary.look_for(())  # the service's final SIGTERM is no evidence of a fault
     return await end_round(live, _checked_for_links(live, observed))
 
 
@@ -74,7 +74,7 @@ async def conclude(live: LiveSystem, rounds: Sequence[Observations]) -> list[Obs
 
     Returns the rounds, updated with what was seen meanwhile.
 
-    A trouble can break a service in a way that only later input shows. Each round gets such input
+    A fault can break a service in a way that only later input shows. Each round gets such input
     from the next one. The last round gets one more copy of the seed instead, and is blamed for any
     harm to that copy.
     """
@@ -99,7 +99,7 @@ def is_fit_to_go_on(observed: Observations, differences: Differences) -> bool:
 
 
 def _limits_for(live: LiveSystem, scenario: Scenario) -> Limits:
-    """Return the time limits of a round, which are longer if its troubles may delay the service."""
+    """Return the time limits of a round, which are longer if its faults may delay the service."""
     # A backoff that doubles can last as long again as the outage.
     more_s = scenario.lasts_s if scenario.is_long else 0.0
     limits = Limits(*(each + more_s for each in live.limits))
@@ -109,7 +109,7 @@ def _limits_for(live: LiveSystem, scenario: Scenario) -> Limits:
 
 
 async def _run_copy(live: LiveSystem, observed: Observations) -> Observations:
-    """Write a copy of the seed around the scenario's troubles, and wait for its results."""
+    """Write a copy of the seed around the scenario's faults, and wait for its results."""
     scenario, progress, rate = observed.scenario, live.progress, None
     if scenario.begins_with_backlog:
         pages = [await write_backlog(live, scenario)]
@@ -145,7 +145,7 @@ async def _run_copy(live: LiveSystem, observed: Observations) -> Observations:
     # If the seed has no ids, further input ends the collection of results, so it has to wait until
     # none is missing.
     may_probe = progress.state.is_complete or live.ledger.separates_copies or not page.is_judged
-    if end == "finished" and may_probe and not live.round.summary.has_input_since_troubles:
+    if end == "finished" and may_probe and not live.round.summary.has_input_since_faults:
         end = await _probe(live)
     if end == "finished" and not progress.is_cut:
         observed = replace(observed, violation=await violation_of(live))
@@ -176,9 +176,9 @@ async def _run_quiet(live: LiveSystem, observed: Observations) -> Observations:
 def _with_concerned(
     live: LiveSystem, observed: Observations, page: Page, feed: RoundFeed
 ) -> Observations:
-    """Record which input records had been written when the trouble ended, and which twice.
+    """Record which input records had been written when the fault ended, and which twice.
 
-    A trouble excuses the loss or the repeat of only those records.
+    A fault excuses the loss or the repeat of only those records.
     """
     number = page.copy.number
     given = {n: range(len(each.copy.records)) for n, each in live.ledger.pages.items()}
@@ -188,7 +188,7 @@ def _with_concerned(
 
 
 async def _lead_up(live: LiveSystem, scenario: Scenario) -> tuple[list[Page], RoundFeed]:
-    """Make the round's copy of the seed, and write the portion that comes before the trouble.
+    """Make the round's copy of the seed, and write the portion that comes before the fault.
 
     Returns the ledger pages whose results the round waits for, and a feed with the rest of the
     copy.
@@ -232,7 +232,7 @@ async def _settle(live: LiveSystem, scenario: Scenario, page: Page) -> End:
 async def _stops_setting_aside(live: LiveSystem, page: Page) -> bool:
     """Return False if the service keeps sending all new records to a dead letter topic.
 
-    A stale connection or an open circuit breaker may cost some records after a trouble. So while
+    A stale connection or an open circuit breaker may cost some records after a fault. So while
     the last record of a copy is a dead letter, another copy is written, up to the round's time
     limit. These copies are not judged.
     """
@@ -271,7 +271,7 @@ async def _push(live: LiveSystem, end: End) -> End:
 async def _probe(live: LiveSystem) -> End:
     """Write more input to see that the service still works, and return how the round ends.
 
-    This is needed if the service had fetched all its input before the troubles happened.
+    This is needed if the service had fetched all its input before the faults happened.
     """
     await _feed_unjudged(live)
     is_taken = await live.progress.wait(lambda state: state.is_fetched, lines=False)
@@ -290,7 +290,7 @@ async def _feed_unjudged(live: LiveSystem) -> None:
 def _never_read(live: LiveSystem, observed: Observations) -> Observations:
     """End a round whose service has not begun to read its input.
 
-    The service is blamed only if the scenario's trouble is a cold start of the brokers, and it
+    The service is blamed only if the scenario's fault is a cold start of the brokers, and it
     hangs after one of their refusals. Otherwise the round is void.
     """
     end = live.progress.end
@@ -327,7 +327,7 @@ def _has_passed_so_far(live: LiveSystem, last: Observations) -> bool:
 
 
 async def _with_another_copy(live: LiveSystem, last: Observations) -> Observations:
-    """Write one more copy of the seed without any trouble, and count it as part of round `last`."""
+    """Write one more copy of the seed without any fault, and count it as part of round `last`."""
     ended = _checked_for_links(live, await _run_copy(live, new_round(live)))
     return replace(
         with_processes(live, with_end(live, last, ended.end)),

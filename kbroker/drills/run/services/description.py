@@ -5,10 +5,10 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
+from kbroker.drills.faults.profile import Profile
 from kbroker.drills.judge.inputs import Reference
 from kbroker.drills.judge.topology import Topology
 from kbroker.drills.options.services import UNNAMED
-from kbroker.drills.troubles.profile import Profile
 from kbroker.drills.turns import Turns
 
 if TYPE_CHECKING:

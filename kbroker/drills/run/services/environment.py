@@ -156,7 +156,7 @@ class ServiceEnvironment:
         return Launch([*map(fill, service.command)], environment, files, directory)
 
     def for_scripts(self, number: int) -> dict[str, str]:
-        """Return the environment of the user's shell commands, whose calls must not be troubled."""
+        """Return the environment of the user's shell commands, whose calls must get no faults."""
         return {**(self._outside or self._environment), **self._variables(number)}
 
     def fill(self, script: str, number: int) -> str:

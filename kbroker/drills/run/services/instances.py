@@ -10,9 +10,9 @@ import trio
 
 from kbroker.client.errors import ClientError
 from kbroker.common.inputs import UserError
+from kbroker.drills.faults.events import AllInstancesEnded, ProcessChange, ProcessChanged
 from kbroker.drills.options.services import UNNAMED
 from kbroker.drills.timeline import Noted
-from kbroker.drills.troubles.events import AllInstancesEnded, ProcessChange, ProcessChanged
 from kbroker.harness.control.errors import ControlError
 from kbroker.system.processes import SIGKILL
 

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from kbroker.client.connection import CLIENT_ID
-from kbroker.drills.troubles.conditions import Ongoing, Place
-from kbroker.drills.troubles.events import (
+from kbroker.drills.faults.conditions import Ongoing, Place
+from kbroker.drills.faults.events import (
     CallArrived,
     Called,
     FaultInjected,
@@ -18,9 +18,9 @@ from kbroker.drills.troubles.events import (
     RequestFailed,
     Restored,
 )
-from kbroker.drills.troubles.moments import SITE_OF_API, Link, Site, site_of
-from kbroker.drills.troubles.profile import Trait
-from kbroker.drills.troubles.trouble import Spread
+from kbroker.drills.faults.fault import Spread
+from kbroker.drills.faults.moments import SITE_OF_API, Link, Site, site_of
+from kbroker.drills.faults.profile import Trait
 from kbroker.harness.control.chaos.cautions import Cautions
 from kbroker.harness.control.chaos.repertoire import REPERTOIRES, Kind, Provocation
 from kbroker.harness.control.rules import REQUEST, Effect, FaultRule
@@ -31,10 +31,10 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator
 
     from kbroker.drills.events.log import EventLog
+    from kbroker.drills.faults.fault import CallFault, Fault, RequestFilter
+    from kbroker.drills.faults.moments import Callee
+    from kbroker.drills.faults.scenarios import Scenario
     from kbroker.drills.links.relay import Relay
-    from kbroker.drills.troubles.moments import Callee
-    from kbroker.drills.troubles.scenarios import Scenario
-    from kbroker.drills.troubles.trouble import CallFault, RequestFilter, Trouble
     from kbroker.harness.control.chaos.facts import Facts
 
 _WRITES: Final = ("POST", "PUT", "PATCH")
@@ -48,26 +48,26 @@ class Call:
     ids: Collection[int] = ()  # that a call on a link shows
     method: str = ""  # of a call in plain HTTP/1
     is_conditional: bool = False  # it has a field such as If-Match
-    trouble: Trouble | None = None  # whose fault it gets
+    fault: Fault | None = None  # whose fault it gets
     is_dropped: bool = False  # in place of that fault
     released: trio.Event = field(default_factory=trio.Event)
 
-    def release(self, trouble: Trouble | None = None, *, is_dropped: bool = False) -> None:
-        """Let a held call go on with a trouble's fault. Only the first release counts."""
+    def release(self, fault: Fault | None = None, *, is_dropped: bool = False) -> None:
+        """Let a held call go on with a fault's fault. Only the first release counts."""
         if not self.released.is_set():
-            self.trouble, self.is_dropped = trouble, is_dropped
+            self.fault, self.is_dropped = fault, is_dropped
             self.released.set()
 
     @property
     def effect(self) -> Effect:
-        call_fault = self.trouble and self.trouble.call_fault
+        call_fault = self.fault and self.fault.call_fault
         if self.is_dropped:
             return _DROPPED
         return call_fault.effect(self.request) if call_fault and self.request else Effect()
 
     @property
     def link_effect(self) -> LinkEffect:
-        call_fault = self.trouble and self.trouble.call_fault
+        call_fault = self.fault and self.fault.call_fault
         if self.is_dropped:
             return LinkEffect(resets=True)
         return (call_fault and self.link_effect_of(call_fault)) or LinkEffect()
@@ -115,7 +115,7 @@ class _LastingFault:
     """A fault that goes on after the call at which it began."""
 
     callee: Callee
-    trouble: Trouble
+    fault: Fault
     call_fault: CallFault
     place: tuple[str, int] | None  # of the first call, if the fault is not that of all partitions
     record_id: int | None  # of the first call, if the fault is only that of one record
@@ -135,11 +135,11 @@ class Interceptor:
         self.traits: set[Trait] = set()
         self.created_topics: set[str] = set()  # that the service has asked to create
         self._cautions = Cautions()
-        # What the trouble of the present round has set up.
+        # What the fault of the present round has set up.
         self._traps: list[Trap] = []
-        self._filters: dict[Trouble, RequestFilter] = {}
+        self._filters: dict[Fault, RequestFilter] = {}
         self._lasting: _LastingFault | None = None
-        self._ongoing: dict[Trouble, Ongoing] = {}
+        self._ongoing: dict[Fault, Ongoing] = {}
 
     @contextmanager
     def trap(self, wants: Callable[[Call], bool], number: int = 1) -> Iterator[Trap]:
@@ -162,28 +162,28 @@ class Interceptor:
             return False
         if request is None:
             return call_fault is None or call.link_effect_of(call_fault) is not None
-        if not all(each.held.fits(request) for each in scenario.troubles):
+        if not all(each.held.fits(request) for each in scenario.faults):
             return False
         if call_fault is not None and call_fault.condition is not None:
             return call_fault.condition.can_begin_at(request)
         if scenario.kills or (request.acks == 0 and not scenario.needs_acks):
             return True
-        kind = next((e.held.caution for e in scenario.troubles if e.held.caution), Kind.HARSH)
+        kind = next((e.held.caution for e in scenario.faults if e.held.caution), Kind.HARSH)
         effect = Effect() if call_fault is None else call_fault.effect(request)
         return self._cautions.allows(Provocation(kind, effect), request)
 
-    def begin_fault(self, call: Call, trouble: Trouble) -> None:
+    def begin_fault(self, call: Call, fault: Fault) -> None:
         """Make the calls like this one fail too, until `end_fault`."""
-        call_fault = trouble.call_fault
+        call_fault = fault.call_fault
         assert call_fault is not None
         if call_fault.condition is not None and call.request is not None:
-            self._ongoing[trouble] = Ongoing(call_fault.condition, call.request)
+            self._ongoing[fault] = Ongoing(call_fault.condition, call.request)
             return
         is_local = call_fault.spread is Spread.PARTITION
         place = next(iter(call.request.places), None) if is_local and call.request else None
         # A call may also show the copy's {{round}}, which is lower than the ids of its records.
         record_id = max(call.ids) if call_fault.spread is Spread.RECORD else None
-        self._lasting = _LastingFault(call.callee, trouble, call_fault, place, record_id)
+        self._lasting = _LastingFault(call.callee, fault, call_fault, place, record_id)
         if (
             isinstance(call.callee, Link)
             and (effect := call.link_effect_of(call_fault)) is not None
@@ -208,9 +208,9 @@ class Interceptor:
         self._lasting = None
         self._ongoing.clear()
 
-    def begin_filter(self, trouble: Trouble) -> None:
-        assert trouble.request_filter is not None
-        self._filters[trouble] = trouble.request_filter(self._cautions)
+    def begin_filter(self, fault: Fault) -> None:
+        assert fault.request_filter is not None
+        self._filters[fault] = fault.request_filter(self._cautions)
 
     def end_filters(self) -> None:
         self._filters.clear()
@@ -227,9 +227,9 @@ class Interceptor:
             await self._hold_if_wanted(call)
             lasting = self._lasting
             if lasting is not None and lasting.callee == link and lasting.record_id in (None, *ids):
-                call = replace(call, trouble=lasting.trouble)
+                call = replace(call, fault=lasting.fault)
         finally:  # an outage resets the connection of the call at which it begins
-            self.log.add(Called(trio.current_time(), link, ids, call.link_effect, call.trouble))
+            self.log.add(Called(trio.current_time(), link, ids, call.link_effect, call.fault))
         return call.link_effect
 
     async def on_request(self, request: Facts) -> FaultRule | None:
@@ -245,19 +245,19 @@ class Interceptor:
         call = Call(site, request)
         await self._hold_if_wanted(call)
         condition = (
-            call.trouble.call_fault.condition if call.trouble and call.trouble.call_fault else None
+            call.fault.call_fault.condition if call.fault and call.fault.call_fault else None
         )
-        if call.trouble is not None and (condition or call.effect != Effect()):
-            text = "was reset" if call.is_dropped else call.trouble.story_clause
+        if call.fault is not None and (condition or call.effect != Effect()):
+            text = "was reset" if call.is_dropped else call.fault.story_clause
             self.log.add(RequestFailed(trio.current_time(), site, text))
         if rule := self._rule_of_filters(request) or self._rule_of_conditions(request):
             return rule
         if self._lasting is not None and self._lasting.callee in (site, SITE_OF_API[request.api]):
             return self._rule_of_lasting(self._lasting, call, request)
-        if call.trouble is None:
+        if call.fault is None:
             return None
         place = None if condition is None else condition.place_in(request)
-        return self._rule(call.trouble, request, call.effect, place)
+        return self._rule(call.fault, request, call.effect, place)
 
     async def _hold_if_wanted(self, call: Call) -> None:
         self.log.add(CallArrived(trio.current_time(), call.callee, call.request))
@@ -265,24 +265,24 @@ class Interceptor:
             await call.released.wait()
 
     def _rule_of_filters(self, request: Facts) -> FaultRule | None:
-        for trouble, effect_for in self._filters.items():
-            if rule := self._rule(trouble, request, effect_for(request, trio.current_time())):
+        for fault, effect_for in self._filters.items():
+            if rule := self._rule(fault, request, effect_for(request, trio.current_time())):
                 return rule
         return None
 
     def _rule_of_conditions(self, request: Facts) -> FaultRule | None:
-        for trouble, each in self._ongoing.items():
+        for fault, each in self._ongoing.items():
             effect = each.effect_on(request, trio.current_time())
-            if rule := self._rule(trouble, request, effect, each.place):
+            if rule := self._rule(fault, request, effect, each.place):
                 return rule
         return None
 
     def _rule_of_lasting(
         self, lasting: _LastingFault, call: Call, request: Facts
     ) -> FaultRule | None:
-        trouble, call_fault, place = lasting.trouble, lasting.call_fault, lasting.place
-        if call.trouble is not None and call_fault.later_effect is not None:
-            return self._rule(trouble, request, call.effect, place)
+        fault, call_fault, place = lasting.fault, lasting.call_fault, lasting.place
+        if call.fault is not None and call_fault.later_effect is not None:
+            return self._rule(fault, request, call.effect, place)
         if place is not None and place not in request.places:
             # A partition that does not know the producer would let the next batch overtake.
             is_on = lasting.outage.until_s > 0 and not request.has_first_batch
@@ -290,22 +290,22 @@ class Interceptor:
             if not (call_fault.other_partitions and is_on and other) or other in lasting.others:
                 return None
             lasting.others.add(other)
-            return self._rule(trouble, request, call_fault.other_partitions(request), other)
+            return self._rule(fault, request, call_fault.other_partitions(request), other)
         if not lasting.outage.refuses(Place(*place or ()).part_of(request), trio.current_time()):
             return None
         return self._rule(
-            trouble, request, (call_fault.later_effect or call_fault.effect)(request), place
+            fault, request, (call_fault.later_effect or call_fault.effect)(request), place
         )
 
     def _rule(
         self,
-        trouble: Trouble,
+        fault: Fault,
         request: Facts,
         effect: Effect,
         place: tuple[str | None, int | None] | None = None,
     ) -> FaultRule | None:
         if effect == Effect():
             return None
-        self.log.add(FaultInjected(trio.current_time(), trouble))
+        self.log.add(FaultInjected(trio.current_time(), fault))
         topic, partition = place or (None, None)
         return FaultRule(REQUEST, Filter(request.api, topic=topic, partition=partition), effect)

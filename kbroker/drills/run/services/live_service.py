@@ -18,8 +18,8 @@ if TYPE_CHECKING:
 
     import trio
 
+    from kbroker.drills.faults.moments import Callee
     from kbroker.drills.sandbox import Sandbox
-    from kbroker.drills.troubles.moments import Callee
 
     from .description import System
     from .environment import ServiceEnvironment

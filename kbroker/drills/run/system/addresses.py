@@ -45,7 +45,7 @@ class FirstStart:
     async def repeat_with_one_address(self) -> None:
         """Restart the service with a single bootstrap server.
 
-        The kill is no trouble of any round, so it is not logged.
+        The kill is no fault of any round, so it is not logged.
         """
         instances, system = self.service.instances, self.system
         await instances.supervisor.begin_stop(FIRST, SIGKILL)

@@ -6,11 +6,11 @@ from typing import TYPE_CHECKING, Final, TypeAlias
 
 import trio
 
+from kbroker.drills.faults.events import UnusualInputWritten
+from kbroker.drills.faults.fault import Target
+from kbroker.drills.faults.profile import TIMER_S
 from kbroker.drills.plan.waiting import calm_end, round_end
 from kbroker.drills.seed.inputs import NO_POSITION
-from kbroker.drills.troubles.events import UnusualInputWritten
-from kbroker.drills.troubles.profile import TIMER_S
-from kbroker.drills.troubles.trouble import Target
 
 from .counting import follow_results
 
@@ -18,10 +18,10 @@ if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Sequence
 
     from kbroker.drills.events.observations import End
+    from kbroker.drills.faults.scenarios import Scenario
     from kbroker.drills.judge.compare.ledger import Page
     from kbroker.drills.plan.waiting import State
     from kbroker.drills.seed.inputs import Input
-    from kbroker.drills.troubles.scenarios import Scenario
 
     from .live_system import LiveSystem
 
@@ -82,12 +82,12 @@ async def _write(
         turn = (each._replace(first=NO_POSITION) for copy in of_turn for each in copy)
         # A copy alternates between its topics, which would make each record a write of its own.
         inputs += sorted(turn, key=lambda each: topics.index(each.topic))
-    began_s, trouble = trio.current_time(), scenario.of(Target.LOAD)
-    assert trouble is not None, "a backlog is a load"
+    began_s, fault = trio.current_time(), scenario.of(Target.LOAD)
+    assert fault is not None, "a backlog is a load"
     parts = (inputs[start : start + WRITE_MAX] for start in range(0, len(inputs), WRITE_MAX))
     with live.writer.batching(scenario.load.batch_bytes):
         if all([await live.feed(first, each) for each in parts]):
-            live.log.add(UnusualInputWritten(began_s, trouble))
+            live.log.add(UnusualInputWritten(began_s, fault))
 
 
 async def wait_drained(live: LiveSystem, page: Page) -> End:

@@ -9,8 +9,8 @@ from kbroker.drills.plan.waiting import timeout_of
 from .progress import ResultCount
 
 if TYPE_CHECKING:
+    from kbroker.drills.faults.scenarios import Scenario
     from kbroker.drills.judge.compare.ledger import Page
-    from kbroker.drills.troubles.scenarios import Scenario
 
     from .live_system import LiveSystem
 

@@ -11,9 +11,9 @@ from typing import TYPE_CHECKING, Final, Protocol
 import trio
 
 from kbroker.client.records.producer import BATCH_BYTES
+from kbroker.drills.faults.events import Acknowledged, Fed
 from kbroker.drills.processes import run_shell
 from kbroker.drills.seed.inputs import NO_POSITION, visible
-from kbroker.drills.troubles.events import Acknowledged, Fed
 from kbroker.harness.control.operations.writing import write_entries
 
 if TYPE_CHECKING:

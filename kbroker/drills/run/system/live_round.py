@@ -6,15 +6,15 @@ from collections import Counter
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from kbroker.drills.troubles.events import CallArrived
+from kbroker.drills.faults.events import CallArrived
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
     from kbroker.drills.events.summary import RoundSummary
+    from kbroker.drills.faults.events import Event
+    from kbroker.drills.faults.moments import Callee
     from kbroker.drills.plan.waiting import Limits
-    from kbroker.drills.troubles.events import Event
-    from kbroker.drills.troubles.moments import Callee
 
 
 @dataclass(slots=True)
@@ -54,7 +54,7 @@ class LiveRound:
 
     @property
     def summary(self) -> RoundSummary:
-        """The summary of the service that is hit, which shows whether the troubles happened."""
+        """The summary of the service that is hit, which shows whether the faults happened."""
         return self.tallies[self.target].summary
 
     @property

@@ -11,6 +11,10 @@ import trio
 from kbroker.drills.events.log import EventLog
 from kbroker.drills.events.readings import Readings
 from kbroker.drills.events.summary import RoundSummary
+from kbroker.drills.faults.aims import OF_GROUPS
+from kbroker.drills.faults.events import CallArrived, Called, Fetched, ProcessChanged, Wrote
+from kbroker.drills.faults.moments import Site
+from kbroker.drills.faults.scenarios import Scenario
 from kbroker.drills.judge.compare.ledger import Ledger, Page
 from kbroker.drills.judge.compare.outputs import lines_of
 from kbroker.drills.plan.waiting import EXITS_MAX, has_paused
@@ -19,10 +23,6 @@ from kbroker.drills.run.results.topic_watch import Watch
 from kbroker.drills.run.services import leftovers
 from kbroker.drills.run.services.environment import placeholders_in
 from kbroker.drills.run.services.instances import FIRST
-from kbroker.drills.troubles.aims import OF_GROUPS
-from kbroker.drills.troubles.events import CallArrived, Called, Fetched, ProcessChanged, Wrote
-from kbroker.drills.troubles.moments import Site
-from kbroker.drills.troubles.scenarios import Scenario
 
 from .feeding import CommandFeeder, TopicFeeder
 from .live_round import LiveRound, Tally
@@ -33,6 +33,8 @@ if TYPE_CHECKING:
 
     from kbroker.client.cluster import TopicPartition
     from kbroker.drills.events.reading import Reading
+    from kbroker.drills.faults.events import Event
+    from kbroker.drills.faults.profile import Pace, Profile
     from kbroker.drills.judge.compare.differences import Differences
     from kbroker.drills.judge.compare.expected_results import ExpectedResults
     from kbroker.drills.plan.waiting import Limits
@@ -43,8 +45,6 @@ if TYPE_CHECKING:
     from kbroker.drills.run.services.live_service import LiveService
     from kbroker.drills.sandbox import Sandbox
     from kbroker.drills.seed.inputs import Input
-    from kbroker.drills.troubles.events import Event
-    from kbroker.drills.troubles.profile import Pace, Profile
     from kbroker.harness.check import events as checker
     from kbroker.harness.control.chaos.facts import Facts
     from kbroker.harness.control.rules import FaultRule
@@ -54,13 +54,13 @@ if TYPE_CHECKING:
 GRACE_S: Final = 30.0  # between SIGTERM and SIGKILL, as in Kubernetes
 HURRY_S: Final = 2.0  # replaces GRACE_S if no result can come from a longer wait
 START_MARGIN: Final = 1.5  # times the calm run's startup time, if nothing shows readiness
-_NO_TROUBLE: Final = Scenario()
+_NO_FAULT: Final = Scenario()
 
 
 class LiveSystem:
     """A `System` while it runs. State that lasts only one round is in `round`.
 
-    The troubles of a round act on one service, its `target`. The properties `profile`, `reading`,
+    The faults of a round act on one service, its `target`. The properties `profile`, `reading`,
     `instances`, `interceptor` and `log` belong to that service, whereas the `wait_` methods wait
     for all services.
     """
@@ -204,7 +204,7 @@ class LiveSystem:
         return HURRY_S if self.profile_of(service).ignores_sigterm else min(GRACE_S, patience_s)
 
     def begin_round(
-        self, limits: Limits, cut_s: float = float("inf"), scenario: Scenario = _NO_TROUBLE
+        self, limits: Limits, cut_s: float = float("inf"), scenario: Scenario = _NO_FAULT
     ) -> None:
         """Replace `round` with a new one for `scenario`, and reset what is counted for each
         round.
@@ -217,7 +217,7 @@ class LiveSystem:
                 known_groups |= summary.groups
             if known_groups:  # one of several groups may join only during the first round
                 known_groups |= self.profile_of(each).group_ids
-            # The first round keeps the events of the start, since its trouble may be a cold start.
+            # The first round keeps the events of the start, since its fault may be a cold start.
             if last.number:
                 summary = RoundSummary(summary.topics)
                 each.reading.forget_skipped_input()
@@ -374,7 +374,7 @@ class LiveSystem:
                     each.reading.offer(event.where[0])
         self.progress.feed(event)
         if self.system.expected_results is not None:
-            self.watch.note_giving_up(event, self.round.summary.troubles)
+            self.watch.note_giving_up(event, self.round.summary.faults)
 
 
 def _script(surroundings: ServiceEnvironment, text: str) -> Script:

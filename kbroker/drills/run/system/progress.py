@@ -10,18 +10,18 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 import trio
 
 from kbroker.client.errors import ClientError
-from kbroker.drills.plan.waiting import State, given_up
-from kbroker.drills.run.services import leftovers, share_groups
-from kbroker.drills.timeline import Noted
-from kbroker.drills.troubles.events import (
+from kbroker.drills.faults.events import (
     AllInstancesEnded,
     CallArrived,
     Performed,
     ProcessChanged,
     StartMoved,
 )
-from kbroker.drills.troubles.moments import Site
-from kbroker.drills.troubles.profile import Pace
+from kbroker.drills.faults.moments import Site
+from kbroker.drills.faults.profile import Pace
+from kbroker.drills.plan.waiting import State, given_up
+from kbroker.drills.run.services import leftovers, share_groups
+from kbroker.drills.timeline import Noted
 from kbroker.harness.check import events as checker
 from kbroker.harness.control.errors import ControlError
 
@@ -30,10 +30,10 @@ if TYPE_CHECKING:
 
     from kbroker.drills.events.observations import End
     from kbroker.drills.events.readings import Readings
+    from kbroker.drills.faults.events import Event
     from kbroker.drills.judge.compare.ledger import Ledger
     from kbroker.drills.run.results.topic_watch import Watch
     from kbroker.drills.sandbox import Sandbox
-    from kbroker.drills.troubles.events import Event
 
     from .feeding import Feeder
 

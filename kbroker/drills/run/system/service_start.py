@@ -10,10 +10,10 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
+from kbroker.drills.faults.moments import Site
 from kbroker.drills.plan.waiting import AUTO_COMMIT_S, EXITS_MAX
 from kbroker.drills.run.services.instances import FIRST
 from kbroker.drills.seed.inputs import visible
-from kbroker.drills.troubles.moments import Site
 from kbroker.harness.check.libraries import framework_of
 
 from .addresses import FirstStart
@@ -32,11 +32,11 @@ POSITIONS_S: Final = 1.0  # for a member to fetch all its partitions, after the 
 _OF_CONSUMERS: Final = (Site.JOIN, Site.HEARTBEAT, Site.OFFSETS, Site.FETCH)
 
 
-async def begin(live: LiveSystem, *, is_troubled: bool = False) -> None:
+async def begin(live: LiveSystem, *, has_fault: bool = False) -> None:
     """Write the seed's compacted topics, start the services, and wait until they read input.
 
     A service that cannot use a list of bootstrap servers is restarted with one address, unless the
-    start itself is the trouble (`is_troubled`).
+    start itself is the fault (`has_fault`).
     """
     tables = live.system.template.tables(live.partition_counts)
     for topic, entries in tables.items():
@@ -44,7 +44,7 @@ async def begin(live: LiveSystem, *, is_troubled: bool = False) -> None:
     await live.lines.begin()
     live.progress.begin(ResultCount, live.limits.stuck_s, live.system.options.timeout_s)
     began_s = await _start_all(live)
-    for each in () if is_troubled else live.services:
+    for each in () if has_fault else live.services:
         first = FirstStart(live.system, each, live.progress)
         if await first.refuses_list():
             began_s[each] = trio.current_time()

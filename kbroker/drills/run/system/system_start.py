@@ -12,6 +12,8 @@ import trio
 from kbroker.client.errors import ClientError
 from kbroker.common.inputs import UserError
 from kbroker.drills.events.log import EventLog
+from kbroker.drills.faults.events import Answered
+from kbroker.drills.faults.moments import Link
 from kbroker.drills.links.relay import open_relay
 from kbroker.drills.processes import shell_command
 from kbroker.drills.run.services.environment import ServiceEnvironment, shared_by
@@ -20,8 +22,6 @@ from kbroker.drills.run.services.interceptor import Interceptor
 from kbroker.drills.run.services.live_service import LiveService, reading_of
 from kbroker.drills.run.services.resource_usage import Sampler
 from kbroker.drills.sandbox import open_sandbox
-from kbroker.drills.troubles.events import Answered
-from kbroker.drills.troubles.moments import Link
 from kbroker.harness.control.link import plain_nursery
 from kbroker.local.cluster.layout import HOST, FreePorts
 
@@ -101,8 +101,8 @@ async def start_system(
                     directories = (each.launch(FIRST).directory for _, each in parts)
                     sampler = Sampler(usage, brokers, given, [*filter(None, directories)])
                     nursery.start_soon(sampler.run, live.pids)
-                await begin(live, is_troubled=bool(settings))
-                if not (live.has_read or settings):  # settings are a trouble of the start
+                await begin(live, has_fault=bool(settings))
+                if not (live.has_read or settings):  # settings are a fault of the start
                     system.turns.note_failed_start()
                 yield live
                 nursery.cancel_scope.cancel()

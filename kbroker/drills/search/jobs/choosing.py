@@ -16,7 +16,7 @@ JOBS_A_CORE_MAX: Final = 3
 # A job needs about the calm run's CPU time in this time. The calm run's own length would not do:
 # a busy machine stretches it, and the service would seem cheap just when CPU is scarce.
 CYCLE_S: Final = 10.0
-# A trouble starts a second instance of one service, which may be so much larger than the average.
+# A fault starts a second instance of one service, which may be so much larger than the average.
 LARGEST_BY_AVERAGE: Final = 2.0
 CLUSTER_BYTES: Final = 250 << 20
 MEMORY_SHARE: Final = 0.75

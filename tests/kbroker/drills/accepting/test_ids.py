@@ -19,7 +19,7 @@ from tests.kbroker.drills.samples import legal_scenarios, round_with
         ("failed-call-committed:cash", "cache"),
     ],
 )
-def test_a_misspelled_trouble_or_link_in_an_id_is_refused_with_a_suggestion(misspelled, meant):
+def test_a_misspelled_fault_or_link_in_an_id_is_refused_with_a_suggestion(misspelled, meant):
     with pytest.raises(InvalidArgument, match=f"Did you mean '?{meant}"):
         check_id(misspelled, ["db", "cache"])
 

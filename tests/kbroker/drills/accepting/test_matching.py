@@ -117,7 +117,7 @@ def test_several_entries_together_cover_the_causes_and_places_of_a_finding():
     assert entries_covering(entries, observed("db.2+reset"), finding) == [1, 2, 3]
 
 
-def test_an_unnamed_cause_is_not_covered_if_its_trouble_did_not_happen():
+def test_an_unnamed_cause_is_not_covered_if_its_fault_did_not_happen():
     assert not entries_covering([UNNAMED], observed("db.2+reset", unreached="no call"), found(""))
 
 

@@ -1,6 +1,6 @@
 from kbroker.drills.events import log as module
 from kbroker.drills.events.log import EventLog, mark_of
-from kbroker.drills.troubles.events import Aborted, Committed, Joined, Skipped, Truncated, Wrote
+from kbroker.drills.faults.events import Aborted, Committed, Joined, Skipped, Truncated, Wrote
 from kbroker.harness.check import events
 from kbroker.harness.check.events import NO_OFFSET, Origin, Place
 from kbroker.storage.record.builder import BatchBuilder

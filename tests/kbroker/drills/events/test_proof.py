@@ -2,7 +2,7 @@
 
 from kbroker.drills.events.proof import why_not_happened
 from kbroker.drills.events.summary import RoundSummary
-from kbroker.drills.troubles.events import ProcessChange, ProcessChanged, SecondInstanceJoined
+from kbroker.drills.faults.events import ProcessChange, ProcessChanged, SecondInstanceJoined
 from kbroker.harness.check.events import (
     Origin,
     Place,
@@ -19,7 +19,7 @@ INPUT = Place("orders", 0)
 
 def why_not_ok(*events):
     """Judge a kill in whose round the connection "one" has fetched input before these events."""
-    summary = RoundSummary(["orders"], scenario("idle+sigkill").troubles)
+    summary = RoundSummary(["orders"], scenario("idle+sigkill").faults)
     for each in (Served(BY, INPUT, 0, 5, next_offset=5), changed("SIGKILL"), *events):
         summary.feed(each)
     return why_not_happened(round_with(scenario=scenario("idle+sigkill"), summary=summary))

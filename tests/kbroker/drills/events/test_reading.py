@@ -3,7 +3,7 @@ from dataclasses import replace
 import pytest
 
 from kbroker.drills.events.reading import Reading
-from kbroker.drills.troubles.events import AllInstancesEnded
+from kbroker.drills.faults.events import AllInstancesEnded
 from kbroker.harness.check.events import Fetching, Joined, Left, Listed, Place, Polled, Resumed
 from tests.kbroker.drills.readers import BY, FIRST, OTHER, SECOND, group, log_of, serve
 

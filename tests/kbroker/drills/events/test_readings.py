@@ -4,8 +4,8 @@ import pytest
 
 from kbroker.drills.events.reading import Reading
 from kbroker.drills.events.readings import Readings
-from kbroker.drills.troubles.events import CallArrived
-from kbroker.drills.troubles.moments import Site
+from kbroker.drills.faults.events import CallArrived
+from kbroker.drills.faults.moments import Site
 from kbroker.harness.check.events import Fetching, Place
 from kbroker.harness.control.chaos.facts import Facts
 from tests.kbroker.drills.readers import BY, FIRST, OTHER, group, serve

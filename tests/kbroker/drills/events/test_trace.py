@@ -1,7 +1,7 @@
 import pytest
 
 from kbroker.drills.events.trace import Location, Trace
-from kbroker.drills.troubles.events import (
+from kbroker.drills.faults.events import (
     Committed,
     Truncated,
 )

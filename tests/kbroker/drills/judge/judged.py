@@ -25,8 +25,8 @@ def outcome(outputs, name="work.45+sigkill", **facts):
 
 def excusing(exemptions, outputs, **facts):
     page, round_ = outcome(outputs, "write+down", **facts)
-    trouble = replace(round_.scenario.troubles[0], exemptions=exemptions)
-    return page, replace(round_, scenario=replace(round_.scenario, troubles=(trouble,)))
+    fault = replace(round_.scenario.faults[0], exemptions=exemptions)
+    return page, replace(round_, scenario=replace(round_.scenario, faults=(fault,)))
 
 
 def judged(left, calm=CALM, pace=PROMPT, seen=(), **asked):

@@ -8,11 +8,11 @@ import pytest
 import trio
 import trio.testing
 
+from kbroker.drills.faults.definitions import FAULTS
+from kbroker.drills.faults.events import LinkEffect
 from kbroker.drills.links import relay as module
 from kbroker.drills.links.relay import open_relay
 from kbroker.drills.run.services.interceptor import Call
-from kbroker.drills.troubles.definitions import TROUBLES
-from kbroker.drills.troubles.events import LinkEffect
 from tests.kbroker.drills.run.certificates import self_signed
 from tests.kbroker.drills.samples import DB
 from tests.kit.ipv6 import needs_ipv6
@@ -41,13 +41,13 @@ async def test_a_held_call_waits_before_the_server_while_other_connections_go_on
             await stream.send_all(b"held")
             await trap.sprung.wait()
             assert (await ask(other, b"free"), context.received) == (b"free", [b"free"])
-            trap.call.release(TROUBLES["delayed"])
+            trap.call.release(FAULTS["delayed"])
         assert await stream.receive_some() == b"held"
 
 
 @pytest.mark.parametrize(
     ("call_fault", "has_effect"),
-    [(TROUBLES["reset"], False), (TROUBLES["down"], False), (TROUBLES["lost-response"], True)],
+    [(FAULTS["reset"], False), (FAULTS["down"], False), (FAULTS["lost-response"], True)],
 )
 async def test_a_fault_resets_its_connection_before_or_after_the_effect(call_fault, has_effect):
     async with relayed() as (context, stream), await context.connect() as other:
@@ -63,14 +63,14 @@ async def test_a_call_that_is_to_lose_its_response_but_gets_none_is_reset_after_
 ):
     monkeypatch.setattr(module, "OUTAGE_S", 0)
     async with relayed(lambda _, stream: read_all(stream)) as (context, stream):
-        await context.fail(stream, TROUBLES["lost-response"])
+        await context.fail(stream, FAULTS["lost-response"])
         await assert_is_reset(stream)
 
 
 async def test_a_link_that_is_down_resets_idle_and_new_connections_until_it_is_up():
     async with relayed() as (context, stream):
         await ask(stream, b"pooled")
-        context.interceptor.begin_fault(Call(DB), TROUBLES["down"])
+        context.interceptor.begin_fault(Call(DB), FAULTS["down"])
         await assert_is_reset(stream)
         await assert_new_connection_is_reset(context.relay)
         context.interceptor.end_fault()
@@ -105,7 +105,7 @@ async def test_a_response_is_lost_under_tls_too(tmp_path, version):
     async with relayed(echo) as (context, plain):
         stream = trio.SSLStream(plain, of_client, server_hostname="localhost")
         assert await ask(stream, b"first") == b"first"
-        await context.fail(stream, TROUBLES["lost-response"])
+        await context.fail(stream, FAULTS["lost-response"])
         await assert_is_reset(stream)
         assert context.received == [b"first", b"hit"]
 
@@ -179,7 +179,7 @@ async def test_a_call_that_is_reset_is_traced_with_the_ids_in_its_second_write()
             await stream.send_all(b"statement")
             await trap.sprung.wait()
             await stream.send_all(b"value 7")
-            trap.call.release(TROUBLES["reset"])
+            trap.call.release(FAULTS["reset"])
         with suppress(trio.BrokenResourceError):
             await stream.receive_some()
     assert ([each.marks for each in context.interceptor.log.steps()], context.received) == (
@@ -193,7 +193,7 @@ HEAD = b"POST /orders HTTP/1.1\r\nContent-Length: 3\r\n\r\n"
 
 async def test_a_refused_http_call_gets_the_status_503_and_never_reaches_the_server():
     async with relayed() as (context, stream):
-        await context.fail(stream, TROUBLES["refused"], HEAD + b" 17")
+        await context.fail(stream, FAULTS["refused"], HEAD + b" 17")
         assert (await read_all(stream)).startswith(b"HTTP/1.1 503 ")
         await context.has_disconnected.wait()
         assert (context.received, context.interceptor.http_links) == ([], {DB})
@@ -212,7 +212,7 @@ async def test_the_ids_in_a_body_that_follows_its_head_belong_to_the_call(monkey
 
 async def test_an_outage_of_one_record_spares_the_other_records_of_its_round():
     async with relayed() as (context, stream):
-        context.interceptor.begin_fault(Call(DB, ids={10, 12}), TROUBLES["record-down"])
+        context.interceptor.begin_fault(Call(DB, ids={10, 12}), FAULTS["record-down"])
         assert await ask(stream, b"10 11") == b"10 11"
         await stream.send_all(b"10 12")
         await assert_is_reset(stream)
@@ -223,9 +223,9 @@ async def test_an_outage_of_one_record_spares_the_other_records_of_its_round():
 
 async def test_a_long_outage_refuses_the_calls_of_http_and_resets_those_of_other_protocols():
     async with relayed() as (context, stream):
-        context.interceptor.begin_fault(Call(DB, method="POST"), TROUBLES["long-down"])
+        context.interceptor.begin_fault(Call(DB, method="POST"), FAULTS["long-down"])
         assert (await ask(stream, HEAD + b" 17")).startswith(b"HTTP/1.1 503 ")
-        context.interceptor.begin_fault(Call(DB), TROUBLES["long-down"])
+        context.interceptor.begin_fault(Call(DB), FAULTS["long-down"])
         await assert_new_connection_is_reset(context.relay)
 
 
@@ -235,6 +235,6 @@ async def test_only_a_response_that_asks_for_no_retry_counts_as_a_success():
         context.relay.on_success = succeeded.extend
         for status in (200, 408, 409, 429, 503):
             await ask(stream, b"HTTP/1.1 %d Status\r\n\r\n" % status)
-        await context.fail(stream, TROUBLES["lost-response"], b"7")
+        await context.fail(stream, FAULTS["lost-response"], b"7")
         await assert_is_reset(stream)
         assert succeeded == [200, 409]

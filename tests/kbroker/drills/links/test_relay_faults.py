@@ -1,4 +1,4 @@
-"""What the service and the server each see of the troubles of a link, on real sockets."""
+"""What the service and the server each see of the faults of a link, on real sockets."""
 
 import socket
 from contextlib import closing, contextmanager
@@ -8,11 +8,11 @@ import pytest
 import trio
 
 from kbroker.common.inputs import UserError
+from kbroker.drills.faults.definitions import FAULTS
+from kbroker.drills.faults.events import LinkEffect
 from kbroker.drills.links import http_messages, relay_port
 from kbroker.drills.links.relay_port import RelayPort
 from kbroker.drills.run.services.interceptor import Call
-from kbroker.drills.troubles.definitions import TROUBLES
-from kbroker.drills.troubles.events import LinkEffect
 from tests.kbroker.drills.samples import DB, scenario
 
 from .relays import ask, assert_is_reset, read_all, relayed
@@ -23,7 +23,7 @@ GET = b"GET /orders HTTP/1.1\r\n\r\n"
 HEAD = b"HTTP/1.1 200 OK\r\nConnection: keep-alive\r\nContent-Length: 6\r\n\r\n"
 OK = HEAD + b"stored"
 QUIET_S = 0.05
-STATUSES = [each for each in TROUBLES.values() if each.name.startswith("status-")]
+STATUSES = [each for each in FAULTS.values() if each.name.startswith("status-")]
 
 
 async def serve_http(context, stream):
@@ -51,13 +51,13 @@ async def assert_is_silent(stream):
     assert scope.cancelled_caught
 
 
-@pytest.mark.parametrize("trouble", STATUSES, ids=str)
-async def test_a_status_comes_before_or_after_the_effect_as_its_name_says(trouble):
+@pytest.mark.parametrize("fault", STATUSES, ids=str)
+async def test_a_status_comes_before_or_after_the_effect_as_its_name_says(fault):
     async with relayed(serve_http) as (context, stream):
-        await context.fail(stream, trouble, CONDITIONAL)
+        await context.fail(stream, fault, CONDITIONAL)
         status, headers = parsed(await read_all(stream))
-    assert (status, headers[b"connection"]) == (int(trouble.name.split("-")[1]), b"close")
-    assert context.received == [CONDITIONAL] * trouble.name.endswith("-after")
+    assert (status, headers[b"connection"]) == (int(fault.name.split("-")[1]), b"close")
+    assert context.received == [CONDITIONAL] * fault.name.endswith("-after")
 
 
 @pytest.mark.parametrize(
@@ -71,8 +71,7 @@ async def test_a_status_comes_before_or_after_the_effect_as_its_name_says(troubl
 )
 def test_a_status_has_the_header_that_goes_with_it(name, header, value):
     assert (
-        parsed(http_messages.refusal(POST, TROUBLES[name].call_fault.on_http, 0))[1][header]
-        == value
+        parsed(http_messages.refusal(POST, FAULTS[name].call_fault.on_http, 0))[1][header] == value
     )
 
 
@@ -90,7 +89,7 @@ def test_the_refusal_of_a_head_request_has_no_body():
 async def test_the_status_404_spares_a_get_for_which_it_would_be_an_ordinary_response():
     async with relayed(serve_http) as (context, stream):
         assert not context.interceptor.is_fit(Call(DB, method="GET"), scenario("db.1+status-404"))
-        context.interceptor.begin_fault(Call(DB, method="POST"), TROUBLES["status-404"])
+        context.interceptor.begin_fault(Call(DB, method="POST"), FAULTS["status-404"])
         assert (await ask(stream, GET), context.interceptor.links_with_writes) == (OK, set())
         assert (await ask(stream, POST)).startswith(b"HTTP/1.1 404 ")
         assert context.interceptor.links_with_writes == {DB}
@@ -104,7 +103,7 @@ async def test_the_status_412_hits_only_a_write_with_a_precondition(field):
         return request.replace(b"\r\n", b"\r\n%s\r\n" % field, 1)
 
     async with relayed(serve_http) as (context, stream):
-        context.interceptor.begin_fault(Call(DB, method="POST"), TROUBLES["status-412"])
+        context.interceptor.begin_fault(Call(DB, method="POST"), FAULTS["status-412"])
         assert [await ask(stream, each) for each in (POST, with_field(GET))] == [OK, OK]
         assert context.interceptor.links_with_conditions == set()
         assert (await ask(stream, with_field(POST))).startswith(b"HTTP/1.1 412 ")
@@ -118,7 +117,7 @@ async def test_a_status_after_the_effect_lets_the_body_follow_its_100_continue()
         await serve_http(context, stream)
 
     async with relayed(expecting) as (context, stream):
-        await context.fail(stream, TROUBLES["status-504-after"], b"PUT / HTTP/1.1\r\n\r\n")
+        await context.fail(stream, FAULTS["status-504-after"], b"PUT / HTTP/1.1\r\n\r\n")
         assert await stream.receive_some() == http_messages.CONTINUE
         assert (await ask(stream, b"body")).startswith(b"HTTP/1.1 504 ")
         assert context.received == [b"body"]
@@ -127,7 +126,7 @@ async def test_a_status_after_the_effect_lets_the_body_follow_its_100_continue()
 @pytest.mark.parametrize(("name", "received"), [("closed", []), ("closed-after", [b"hit"])])
 async def test_an_orderly_close_ends_the_stream_without_an_error(name, received):
     async with relayed() as (context, stream):
-        await context.fail(stream, TROUBLES[name])
+        await context.fail(stream, FAULTS[name])
         assert (await read_all(stream), context.received) == (b"", received)
 
 
@@ -135,7 +134,7 @@ async def test_connections_are_refused_during_an_outage_and_accepted_on_the_same
     async with relayed() as (context, stream):
         await ask(stream, b"pooled")
         for _ in range(2):
-            context.interceptor.begin_fault(Call(DB), TROUBLES["connection-refused"])
+            context.interceptor.begin_fault(Call(DB), FAULTS["connection-refused"])
             with trio.socket.socket() as client, pytest.raises(ConnectionRefusedError):
                 await client.connect(context.relay.address)
             context.interceptor.end_fault()
@@ -172,7 +171,7 @@ async def test_a_port_that_stays_taken_ends_the_drill_with_its_address(nursery, 
 async def test_a_new_connection_gets_no_response_until_the_outage_ends():
     async with relayed() as (context, stream):
         await ask(stream, b"first")
-        context.interceptor.begin_fault(Call(DB), TROUBLES["connect-timeout"])
+        context.interceptor.begin_fault(Call(DB), FAULTS["connect-timeout"])
         with trio.socket.socket() as client, trio.move_on_after(4 * QUIET_S) as scope:
             await client.connect(context.relay.address)
         assert scope.cancelled_caught
@@ -182,9 +181,9 @@ async def test_a_new_connection_gets_no_response_until_the_outage_ends():
         await assert_is_reset(stream)
 
 
-async def test_only_the_response_of_the_troubled_call_is_reframed():
+async def test_only_the_response_of_the_faulted_call_is_reframed():
     async with relayed(serve_http) as (context, stream):
-        await context.fail(stream, TROUBLES["reframed-response"], GET)
+        await context.fail(stream, FAULTS["reframed-response"], GET)
         assert parsed(await stream.receive_some())[1][b"transfer-encoding"] == b"chunked"
         assert await ask(stream, GET) == OK
 
@@ -192,7 +191,7 @@ async def test_only_the_response_of_the_troubled_call_is_reframed():
 @pytest.mark.parametrize(("name", "received"), [("black-hole", []), ("no-response", [b"hit"])])
 async def test_a_silent_connection_is_reset_only_when_its_outage_ends(name, received):
     async with relayed() as (context, stream), await context.connect() as unused:
-        context.interceptor.begin_fault(Call(DB), TROUBLES[name])
+        context.interceptor.begin_fault(Call(DB), FAULTS[name])
         await stream.send_all(b"hit")
         while not context.relay.call_count or context.received != received:
             await assert_is_silent(stream)
@@ -205,7 +204,7 @@ async def test_a_silent_connection_is_reset_only_when_its_outage_ends(name, rece
 async def test_a_dead_connection_hides_the_close_of_its_server_and_ends_with_the_client():
     closing = trio.Event()
     async with relayed(lambda *_: closing.wait()) as (context, stream):
-        await context.fail(stream, TROUBLES["dead-connection"])
+        await context.fail(stream, FAULTS["dead-connection"])
         await assert_is_silent(stream)
         closing.set()
         await assert_is_silent(stream)
@@ -215,14 +214,14 @@ async def test_a_dead_connection_hides_the_close_of_its_server_and_ends_with_the
 
 async def test_the_body_of_a_response_is_cut_short_by_an_orderly_close():
     async with relayed(serve_http) as (context, stream):
-        await context.fail(stream, TROUBLES["cut-response"], POST)
+        await context.fail(stream, FAULTS["cut-response"], POST)
         assert await read_all(stream) == HEAD + b"sto"
 
 
 @pytest.mark.parametrize("response", [b"+OK stored\r\n", b"HTTP/1.0 200 OK\r\n\r\nuntil the end"])
 async def test_a_response_without_a_declared_length_is_cut_short_by_a_reset(response):
     async with relayed() as (context, stream):
-        await context.fail(stream, TROUBLES["cut-response"], response)
+        await context.fail(stream, FAULTS["cut-response"], response)
         received = bytearray()
 
         async def receive():
@@ -237,7 +236,7 @@ async def test_a_response_without_a_declared_length_is_cut_short_by_a_reset(resp
 @pytest.mark.parametrize("text", [b"a", b"abc", bytes(range(256))], ids=len)
 async def test_a_slow_response_comes_whole_but_in_pieces_and_the_next_at_once(text):
     async with relayed() as (context, stream):
-        await context.fail(stream, scenario("db.1+slow-response:lasts=0.3s").troubles[0], text)
+        await context.fail(stream, scenario("db.1+slow-response:lasts=0.3s").faults[0], text)
         pieces = []
         while len(b"".join(pieces)) < len(text):
             pieces.append(await stream.receive_some())
@@ -249,7 +248,7 @@ async def test_a_slow_response_comes_whole_but_in_pieces_and_the_next_at_once(te
 
 async def test_a_response_with_connection_close_is_the_last_of_its_connection():
     async with relayed(serve_http) as (context, stream):
-        await context.fail(stream, TROUBLES["connection-close"], POST)
+        await context.fail(stream, FAULTS["connection-close"], POST)
         headers = {b"connection": b"close", b"content-length": b"6"}
         assert parsed(await stream.receive_some()) == (200, headers)
         await stream.send_all(POST)
@@ -260,7 +259,7 @@ async def test_a_response_with_connection_close_is_the_last_of_its_connection():
 @pytest.mark.parametrize(("version", "interim"), [(b"1.1", http_messages.CONTINUE), (b"1.0", b"")])
 async def test_an_interim_response_precedes_one_response_of_http_1_1(version, interim):
     async with relayed(serve_http) as (context, stream):
-        await context.fail(stream, TROUBLES["interim-response"], GET.replace(b"1.1", version))
+        await context.fail(stream, FAULTS["interim-response"], GET.replace(b"1.1", version))
         assert (await stream.receive_some(), await ask(stream, GET)) == (interim + OK, OK)
 
 

@@ -1,7 +1,7 @@
 """A service with one link, and the scenarios that are planned for it."""
 
+from kbroker.drills.faults.moments import Phase, Site
 from kbroker.drills.plan.planning import plan
-from kbroker.drills.troubles.moments import Phase, Site
 from tests.kbroker.drills.samples import DB, profile, working
 
 CALLS = working(Site.FETCH, Site.WRITE, Site.COMMIT) | working(DB, count=3)

@@ -2,10 +2,10 @@
 
 from dataclasses import replace
 
+from kbroker.drills.faults.moments import Site
 from kbroker.drills.plan.schedule import schedule_of
 from kbroker.drills.report_building.coverage import essential_results
 from kbroker.drills.round_verdicts import Verdict
-from kbroker.drills.troubles.moments import Site
 from tests.kbroker.drills.samples import DB, observed, options, profile, working
 
 LINKS = {"db": ("localhost", 1), "cache": ("localhost", 2)}

@@ -2,10 +2,10 @@ from dataclasses import replace
 
 import pytest
 
+from kbroker.drills.faults.moments import Phase, Site
+from kbroker.drills.faults.profile import Trait
 from kbroker.drills.plan.planning import Skipped, chosen_drills, plan, why_impossible
 from kbroker.drills.plan.ranking import cost_s
-from kbroker.drills.troubles.moments import Phase, Site
-from kbroker.drills.troubles.profile import Trait
 from kbroker.harness.control.errors import InvalidArgument
 from tests.kbroker.drills.samples import DB, profile, scenario, working
 
@@ -29,7 +29,7 @@ def names(*arguments, **asked):
         *("write+blackout", "busy+sigkill", "busy+flaky", "busy+flaky+sigterm", "idle+gaps"),
     ],
 )
-def test_a_default_run_has_every_kind_of_trouble_at_the_calls_of_the_calm_run(name):
+def test_a_default_run_has_every_kind_of_fault_at_the_calls_of_the_calm_run(name):
     assert name in names()
 
 
@@ -129,7 +129,7 @@ def test_skipping_a_drill_or_a_scenario_removes_its_scenarios_from_the_plan():
 
 
 @pytest.mark.parametrize(
-    ("drill", "trouble", "left"),
+    ("drill", "fault", "left"),
     [
         ("second-instance", "second-instance", []),
         ("zombie", "freeze", []),
@@ -137,9 +137,9 @@ def test_skipping_a_drill_or_a_scenario_removes_its_scenarios_from_the_plan():
         ("eviction", "eviction", ["first.commit+eviction"]),  # which is the drill early-eviction
     ],
 )
-def test_skipping_the_drill_of_a_trouble_removes_that_trouble_at_any_moment(drill, trouble, left):
+def test_skipping_the_drill_of_a_fault_removes_that_fault_at_any_moment(drill, fault, left):
     def split(found):
-        having = [each for each in found if trouble in each.split("+")]
+        having = [each for each in found if fault in each.split("+")]
         return having, {*found} - {*having}
 
     (before, others), (after, kept) = split(names()), split(names(skip=[drill]))
@@ -147,7 +147,7 @@ def test_skipping_the_drill_of_a_trouble_removes_that_trouble_at_any_moment(dril
     assert (after, kept) == (left, others)
 
 
-def test_skipping_a_drill_of_one_service_leaves_its_trouble_to_the_others():
+def test_skipping_a_drill_of_one_service_leaves_its_fault_to_the_others():
     services = ["orders", "payments"]
     skipped = Skipped(["payments:second-instance"], [], services)
     busy = scenario("busy+second-instance")
@@ -163,8 +163,8 @@ def test_skipping_a_drill_of_one_service_leaves_its_trouble_to_the_others():
         (["cache.1+reset"], [], "Unknown moment 'cache.1' in .*A call to cache needs a link"),
         (["comit+reset"], [], "Unknown moment 'comit' in .*Did you mean commit"),
         (["db.0+reset"], [], r"Unknown moment 'db.0' in .*Did you mean db.1\?$"),
-        (["idle+retension:deleted=1"], [], "Unknown trouble 'retension' .*Did you mean retention"),
-        (["write+down+"], [], "Unknown trouble '' in 'write"),
+        (["idle+retension:deleted=1"], [], "Unknown fault 'retension' .*Did you mean retention"),
+        (["write+down+"], [], "Unknown fault '' in 'write"),
         (["no-leader"], [], r"needs a moment, as in fetch\+no-leader\."),
         (["status-404:lasts=7s"], [], r"needs a moment, as in db.1\+status-404:lasts=7s\."),
         (["late-start"], [], r"needs a moment, as in first.idle\+late-start\."),
@@ -217,7 +217,7 @@ def test_errors_are_planned_only_for_the_parts_of_the_protocol_that_the_service_
     assert "fetch+lagging-leader" not in {*added, *names(profile())}
 
 
-def test_admin_requests_get_troubles_only_if_the_calm_run_made_them():
+def test_admin_requests_get_faults_only_if_the_calm_run_made_them():
     calls = CALLS | {(Phase.START, each): 1 for each in (Site.CREATE, Site.DESCRIBE_CLUSTER)}
     calls |= working(Site.ALTER_CONFIGS) | {(Phase.STOP, Site.DESCRIBE_GROUPS): 1}
     of_controller = ("server-error", "no-controller", "slow-controller")
@@ -239,7 +239,7 @@ def test_admin_requests_get_troubles_only_if_the_calm_run_made_them():
         ({"has_streams_group": True}, set()),
     ],
 )
-def test_a_static_member_gets_the_troubles_of_its_kind_of_group(fields, scenarios):
+def test_a_static_member_gets_the_faults_of_its_kind_of_group(fields, scenarios):
     dynamic = profile(calls=CALLS | {(Phase.START, Site.HEARTBEAT): 1}, **fields)
     static = replace(dynamic, traits={Trait.STATIC_MEMBERS})
     assert set(names(static)) - set(names(dynamic)) == scenarios

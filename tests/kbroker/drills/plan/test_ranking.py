@@ -4,8 +4,8 @@ from itertools import groupby
 
 import pytest
 
+from kbroker.drills.faults.profile import Pace
 from kbroker.drills.plan.ranking import BACKLOG_S, CLUSTER_SCENARIOS, cost_s, in_order, is_long_wait
-from kbroker.drills.troubles.profile import Pace
 from tests.kbroker.drills.samples import DB, scenario
 
 from .plans import WITH_LINK, scenarios_of
@@ -31,20 +31,20 @@ def test_ten_short_searches_cover_over_twice_the_scenarios_of_one():
     assert len({each for n in range(10) for each in in_order(SCENARIOS, WITH_LINK, n)[:20]}) > 40
 
 
-def test_every_trouble_comes_once_before_any_comes_at_a_second_moment():
+def test_every_fault_comes_once_before_any_comes_at_a_second_moment():
     ordered = [
         e for e in in_order(SCENARIOS, WITH_LINK, 7) if not (e.is_absorbed or is_long_wait(e))
     ]
     seen = set()
     for each in ordered:
-        if (kind := (each.troubles, each.moment.callee == DB)) in seen:
+        if (kind := (each.faults, each.moment.callee == DB)) in seen:
             break
         seen.add(kind)
-    met = {trouble for troubles, _ in seen for trouble in troubles}
-    assert met == {trouble for each in ordered for trouble in each.troubles}
+    met = {fault for faults, _ in seen for fault in faults}
+    assert met == {fault for each in ordered for fault in each.faults}
 
 
-def test_a_pair_with_an_untried_trouble_runs_before_a_scenario_whose_trouble_was_tried():
+def test_a_pair_with_an_untried_fault_runs_before_a_scenario_whose_fault_was_tried():
     names, tried = ("idle+sigkill+transactions", "db.3+sigkill"), [scenario("write+sigkill")]
     assert times_first(*names, tried=tried) == [200, 0]
 
@@ -53,7 +53,7 @@ def test_of_two_new_kinds_the_much_cheaper_one_comes_first():
     assert times_first("idle+unreadable", "idle+rebalance-timeout") == [200, 0]
 
 
-def test_the_troubles_that_client_libraries_absorb_come_after_all_others():
+def test_the_faults_that_client_libraries_absorb_come_after_all_others():
     names = [str(each) for each in in_order(SCENARIOS, WITH_LINK, 7)]
     own = ("idle+unreadable", "db.1+reset", "write+rejection", "write+sigterm", "idle+backlog")
     absorbed = ("idle+gzip", "write+move", "commit+old-coordinator", "idle+lz4")
@@ -64,7 +64,7 @@ def test_the_troubles_that_client_libraries_absorb_come_after_all_others():
     ]
 
 
-def test_every_trouble_comes_once_before_any_comes_with_a_larger_size():
+def test_every_fault_comes_once_before_any_comes_with_a_larger_size():
     assert times_first("idle+unreadable", "db.3+down:lasts=8s") == [200, 0]
 
 
@@ -105,7 +105,7 @@ def test_scenarios_that_need_a_cluster_run_in_full_groups_apart_from_the_last_gr
         assert all(each % CLUSTER_SCENARIOS == 0 for each in runs[:-1])
 
 
-def test_a_kind_of_trouble_that_an_essential_scenario_has_comes_after_a_new_kind():
+def test_a_kind_of_fault_that_an_essential_scenario_has_comes_after_a_new_kind():
     names = ("db.3+reset", "db.3+lost-response")
     (usually, _), (now, _) = (
         times_first(*names),
@@ -117,7 +117,7 @@ def test_a_kind_of_trouble_that_an_essential_scenario_has_comes_after_a_new_kind
 @pytest.mark.parametrize(
     ("tried", "is_new"), [("", True), (":lasts=1s", True), (":lasts=8s", False)]
 )
-def test_a_larger_size_is_a_new_kind_of_trouble_until_any_larger_one_was_tried(tried, is_new):
+def test_a_larger_size_is_a_new_kind_of_fault_until_any_larger_one_was_tried(tried, is_new):
     scenarios = [scenario("db.3+down:lasts=7s"), scenario("db.3+delayed:lasts=6s")]
     firsts = {
         in_order(scenarios, WITH_LINK, n, [scenario(f"db.1+down{tried}")])[0] for n in range(20)
@@ -134,7 +134,7 @@ def test_a_larger_size_is_a_new_kind_of_trouble_until_any_larger_one_was_tried(t
         ("write+down:lasts=28s+trickle:gap=7s", True),
     ],
 )
-def test_a_wait_is_long_from_55_seconds_of_trouble_and_gaps_together(name, is_long):
+def test_a_wait_is_long_from_55_seconds_of_fault_and_gaps_together(name, is_long):
     assert is_long_wait(scenario(name)) == is_long
 
 

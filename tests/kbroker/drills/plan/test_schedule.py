@@ -1,4 +1,4 @@
-"""The essential troubles, kept failures and shards of a run, and what the report says of them."""
+"""The essential faults, kept failures and shards of a run, and what the report says of them."""
 
 import math
 from collections import Counter
@@ -6,9 +6,9 @@ from dataclasses import replace
 
 import pytest
 
+from kbroker.drills.faults.moments import Link, Site
+from kbroker.drills.faults.profile import Pace
 from kbroker.drills.options.values import Shard
-from kbroker.drills.troubles.moments import Link, Site
-from kbroker.drills.troubles.profile import Pace
 from kbroker.harness.control.errors import InvalidArgument
 from tests.kbroker.drills.samples import DB, profile, working
 
@@ -96,7 +96,7 @@ def test_scenarios_that_are_chosen_by_name_all_run_in_their_order():
     )
 
 
-def test_kept_failures_run_with_the_essential_troubles_even_if_no_plan_has_them():
+def test_kept_failures_run_with_the_essential_faults_even_if_no_plan_has_them():
     kept = ["db.9+reset", "db.2+long-down,commit+refused", "end+move"]
     schedule = scheduled(kept=kept, budget_s=0)
     reported = {str(scenario) for each in schedule.drills for scenario in each.drill.scenarios}

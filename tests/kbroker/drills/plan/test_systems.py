@@ -6,14 +6,14 @@ from functools import cache
 
 import pytest
 
+from kbroker.drills.faults.fault import Does, Target
+from kbroker.drills.faults.moments import Site
+from kbroker.drills.faults.scenarios import why_illegal
 from kbroker.drills.options.services import ServiceOptions
 from kbroker.drills.options.values import Shard
 from kbroker.drills.plan.planning import chosen_drills, why_impossible
 from kbroker.drills.plan.round_robin import in_fair_order
 from kbroker.drills.plan.schedule import schedule_of
-from kbroker.drills.troubles.moments import Site
-from kbroker.drills.troubles.scenarios import why_illegal
-from kbroker.drills.troubles.trouble import Does, Target
 from kbroker.harness.control.errors import InvalidArgument
 from tests.kbroker.drills.samples import options, scenario, working
 
@@ -83,7 +83,7 @@ def test_a_wrong_service_or_aim_is_refused_before_the_calm_run():
         chosen_drills([], ["paymnts:"], [], known)
 
 
-def test_splitting_a_pair_keeps_its_service_and_aim_except_for_a_trouble_that_hits_all():
+def test_splitting_a_pair_keeps_its_service_and_aim_except_for_a_fault_that_hits_all():
     assert names(scenario("a:commit@g+reset+sigkill").parts) == [
         *("a:commit@g+reset", "a:commit@g+sigkill")
     ]
@@ -103,7 +103,7 @@ def test_a_scenario_matches_a_name_without_a_service_or_aim_but_not_one_with_ano
     assert not scenario("commit+reset").includes(scenario("a:commit+reset"))
 
 
-def test_each_service_and_group_meets_the_essential_troubles_that_can_happen_to_it():
+def test_each_service_and_group_meets_the_essential_faults_that_can_happen_to_it():
     schedule = default_run()
     fixed = {each.name: names(each.scenarios) for each in schedule.fixed}
     assert fixed["an eviction of payments"] == [f"payments:commit@{e}+eviction" for e in GROUPS]
@@ -115,7 +115,7 @@ def test_each_service_and_group_meets_the_essential_troubles_that_can_happen_to_
     assert needs_broker == sorted(needs_broker, reverse=True)
 
 
-def test_a_single_service_meets_a_trouble_once_for_each_group():
+def test_a_single_service_meets_a_fault_once_for_each_group():
     schedule = scheduled(replace(TWO_GROUPS, record_count=90))
     assert {f"due-commit@{e}+sigkill" for e in GROUPS} <= set(names(schedule.essential))
     assert {e.moment.aim for e in schedule.scenarios if e.moment.callee is Site.COMMIT} == set(
@@ -129,7 +129,7 @@ def test_a_group_beside_a_transactional_one_also_meets_the_crashes_at_its_commit
     assert expected <= set(names(scheduled(seen, budget_s=0).essential))
 
 
-def test_the_search_names_a_service_unless_the_trouble_hits_all():
+def test_the_search_names_a_service_unless_the_fault_hits_all():
     scenarios = default_run().scenarios
     assert len(set(scenarios)) == len(scenarios)
     assert all(bool(e.service) != e.hits_all and not why_illegal(e) for e in scenarios)
@@ -168,7 +168,7 @@ def test_the_search_begins_with_many_kinds_and_gives_each_service_and_group_its_
     assert min(turns[each] for each in SYSTEM.services) >= 8
     aims = [each.moment.aim for each in searched if each.moment.aim][:20]
     assert min(map(aims.count, GROUPS)) >= 7
-    assert len({each.plain.troubles for each in first}) >= 25
+    assert len({each.plain.faults for each in first}) >= 25
 
 
 def test_the_shards_share_the_essential_scenarios_of_all_services():
@@ -200,7 +200,7 @@ def test_only_and_skip_without_a_service_or_an_aim_apply_to_all_of_them():
         check(*row)
 
 
-def test_a_skipped_service_meets_only_the_troubles_that_hit_all():
+def test_a_skipped_service_meets_only_the_faults_that_hit_all():
     assert {each.service for each in of_system(budget_s=0, skip=["payments:"]).scenarios} == {
         "",
         "orders",

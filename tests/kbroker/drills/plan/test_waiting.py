@@ -1,5 +1,6 @@
 import pytest
 
+from kbroker.drills.faults.profile import Pace
 from kbroker.drills.plan.waiting import (
     Limits,
     State,
@@ -9,7 +10,6 @@ from kbroker.drills.plan.waiting import (
     limits_of,
     round_end,
 )
-from kbroker.drills.troubles.profile import Pace
 from tests.kbroker.drills.samples import BY_TIMER, NEVER, PROMPT
 
 SLOW = Pace(work_s=30.0, gap_s=3.0, commit_s=30.0)

@@ -1,4 +1,4 @@
-"""What a run says that it has covered: essential troubles, scenarios, groups and producers."""
+"""What a run says that it has covered: essential faults, scenarios, groups and producers."""
 
 from dataclasses import replace
 
@@ -30,12 +30,12 @@ from tests.kbroker.drills.samples import observed, scenario
         ("write+second-instance", ["a rebalance", "a takeover during a freeze"]),
     ],
 )
-def test_an_essential_trouble_is_skipped_if_any_scenario_that_it_needs_is(skip, names):
+def test_an_essential_fault_is_skipped_if_any_scenario_that_it_needs_is(skip, names):
     found = states(scheduled(skip=[skip]))
     assert [each for each in found if found[each] == "skipped"] == names
 
 
-def test_essential_troubles_that_happened_or_were_impossible_or_missed_have_different_states():
+def test_essential_faults_that_happened_or_were_impossible_or_missed_have_different_states():
     verdicts = {
         scenario("write+down"): Verdict(observed()),
         scenario("db.2+down"): Verdict(observed(unreached="no call came")),
@@ -71,7 +71,7 @@ def test_a_kept_history_that_was_not_run_to_its_end_on_one_start_is_not_reached(
     assert (kept.state, kept.reason) == ("untried", "it ended")
 
 
-def test_an_essential_trouble_has_not_happened_while_any_of_its_scenarios_is_missing():
+def test_an_essential_fault_has_not_happened_while_any_of_its_scenarios_is_missing():
     verdicts = {scenario("write+sigterm"): Verdict(observed())}
     assert states(scheduled(), verdicts)["a deployment"] == "untried"
     verdicts[scenario("db.2+sigterm")] = Verdict(observed(unreached="no call came"))
@@ -94,8 +94,8 @@ def test_the_summary_says_how_much_of_each_part_of_the_search_was_tried():
         order=7,
     )
     assert (
-        "It tried 1 of the 2 troubles that reach the service's code (1 of 3 scenarios), and 0 of "
-        "the 2 troubles that its client absorbs (0 of 2 scenarios)."
+        "It tried 1 of the 2 faults that reach the service's code (1 of 3 scenarios), and 0 of "
+        "the 2 faults that its client absorbs (0 of 2 scenarios)."
     ) in conclusion(report)
 
 

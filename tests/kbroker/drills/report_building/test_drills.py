@@ -7,6 +7,7 @@ from xml.etree import ElementTree
 import pytest
 
 from kbroker.drills.catalogue import NAMED, drill_of
+from kbroker.drills.faults.definitions.changes import WAS_MET
 from kbroker.drills.plan.planning import Planned
 from kbroker.drills.report_building.drills import BACKLOG_RESULTS, calm_result, drill_result
 from kbroker.drills.report_types import StoryLine
@@ -14,7 +15,6 @@ from kbroker.drills.reports.files import json_text, junit_text
 from kbroker.drills.reports.page import html_text
 from kbroker.drills.reports.text import details, line
 from kbroker.drills.round_verdicts import Verdict
-from kbroker.drills.troubles.definitions.changes import WAS_MET
 from tests.kbroker.drills.reports import outcomes
 from tests.kbroker.drills.samples import (
     checked,
@@ -61,7 +61,7 @@ def report_of(*results, untried=()):
         ([Verdict(observed(), [WARNED]), CONFIRMED], "FAILED lost: 1 result is missing"),
         (
             [Verdict(observed(unreached="no moment"), [WARNED])],
-            "not reached: the drill's trouble did not happen, but stuck: It blocks a partition",
+            "not reached: the drill's fault did not happen, but stuck: It blocks a partition",
         ),
         ([], "untried: the budget left no time for it"),
         (
@@ -70,7 +70,7 @@ def report_of(*results, untried=()):
         ),
     ],
 )
-def test_a_drill_is_shown_as_ok_only_if_its_trouble_happened_and_it_has_no_warning(verdicts, shown):
+def test_a_drill_is_shown_as_ok_only_if_its_fault_happened_and_it_has_no_warning(verdicts, shown):
     assert " ".join(line(result_of("second-instance", verdicts)).split()[1:]) == shown
 
 
@@ -173,24 +173,24 @@ def test_a_backlog_has_its_rate_and_says_that_results_without_ids_were_not_judge
     assert (result.reason, result.unchecked) == ("300 records at 150 per second", [BACKLOG_RESULTS])
 
 
-def test_a_failure_without_its_trouble_says_so():
+def test_a_failure_without_its_fault_says_so():
     result = result_of("zombie", [Verdict(observed(unreached="no moment"), [LOST])])
-    assert result.reason == "the drill's trouble did not happen, but lost: 1 result is missing"
+    assert result.reason == "the drill's fault did not happen, but lost: 1 result is missing"
 
 
-def test_a_change_that_a_hanging_service_never_met_is_not_reported_as_a_failed_trouble():
+def test_a_change_that_a_hanging_service_never_met_is_not_reported_as_a_failed_fault():
     hung = observed("idle+deleted-group", unreached=WAS_MET.missing)
-    del hung.hit.summary.proved[hung.scenario.troubles[0], WAS_MET]
+    del hung.hit.summary.proved[hung.scenario.faults[0], WAS_MET]
     assert result_of("zombie", [Verdict(hung, [WARNED])]).reason == (
         "no request of the service met the change; stuck: It blocks a partition"
     )
 
 
-def test_a_trouble_without_any_evidence_is_said_not_to_have_happened():
+def test_a_fault_without_any_evidence_is_said_not_to_have_happened():
     missed = observed("idle+deleted-group", unreached="no group was deleted")
     missed.hit.summary.proved.clear()
     assert result_of("zombie", [Verdict(missed, [WARNED])]).reason == (
-        "the drill's trouble did not happen, but stuck: It blocks a partition"
+        "the drill's fault did not happen, but stuck: It blocks a partition"
     )
 
 
@@ -210,14 +210,14 @@ def test_the_calm_run_says_how_many_results_it_saw_and_where():
     assert reason == "3 records gave 2 results in out and 1 result of --results"
 
 
-def test_a_failure_says_what_causes_its_troubles_in_production():
+def test_a_failure_says_what_causes_its_faults_in_production():
     both = scenario("db.1+reset+sigkill")
-    causes = zip(both.troubles, ["a proxy restarts", "memory runs out"], strict=True)
-    both = replace(both, troubles=tuple(replace(e, in_production=text) for e, text in causes))
+    causes = zip(both.faults, ["a proxy restarts", "memory runs out"], strict=True)
+    both = replace(both, faults=tuple(replace(e, in_production=text) for e, text in causes))
     failed = Verdict(replace(observed(), scenario=both), [LOST])
     said = "In production, this happens when a proxy restarts, and when memory runs out."
     assert said in details(report_of(result_of("db.1+reset+sigkill", [failed])))
-    assert said not in result_of("db.1+reset+sigkill", [replace(failed, findings=[])]).trouble
+    assert said not in result_of("db.1+reset+sigkill", [replace(failed, findings=[])]).fault
 
 
 @pytest.mark.parametrize(
@@ -230,15 +230,15 @@ def test_a_failure_says_what_causes_its_troubles_in_production():
 def test_a_history_is_called_necessary_only_if_each_repeat_has_failed(failures, said):
     history = [scenario("db.1+reset"), scenario("db.2+reset"), scenario("idle+sigterm")]
     failed = replace(CONFIRMED, failures=failures, history=history)
-    assert result_of("db.1+reset", [failed]).trouble.endswith(said)
+    assert result_of("db.1+reset", [failed]).fault.endswith(said)
 
 
-def test_the_story_of_a_history_marks_the_earlier_round_as_the_trouble():
+def test_the_story_of_a_history_marks_the_earlier_round_as_the_fault():
     story = [StoryLine(time=1.0, text="instance 1 got SIGTERM", is_trouble=True)]
     history = [scenario("db.1+reset"), scenario("idle+sigterm")]
     failed = replace(CONFIRMED, findings=[replace(LOST, story=story)], history=history)
     (finding,) = result_of("db.1+reset", [failed]).findings
-    assert [(each.text, each.is_trouble) for each in finding.story] == [
+    assert [(each.text, each.is_fault) for each in finding.story] == [
         ("the service had been through db.1+reset", True),
         ("instance 1 got SIGTERM", False),
     ]

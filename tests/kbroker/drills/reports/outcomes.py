@@ -4,6 +4,7 @@ from html.parser import HTMLParser
 from xml.etree import ElementTree
 
 from kbroker.drills.bug_grouping import bugs_in
+from kbroker.drills.faults.names import split_service
 from kbroker.drills.report_types import (
     DrillFinding,
     DrillReport,
@@ -14,7 +15,6 @@ from kbroker.drills.report_types import (
 )
 from kbroker.drills.reports.files import junit_text
 from kbroker.drills.reports.page import html_text
-from kbroker.drills.troubles.names import split_service
 
 AWKWARD = "<script>x</script>\"'&amp;]]>\x00\x1b[2J\r\n\u202e\udcff\uffff é"
 
@@ -29,7 +29,7 @@ def finding(rule, level="error", **fields):
 def drill(name, *findings, **fields):
     """Return the result of a drill, which has failed if one of the findings is an error."""
     result = "failed" if any(each.level == "error" for each in findings) else "ok"
-    usual = {"result": result, "reason": "", "trouble": f"Trouble of {name}.", "questions": []}
+    usual = {"result": result, "reason": "", "trouble": f"Fault of {name}.", "questions": []}
     usual |= {"troubles": [], "unchecked": [], "repeat": f"again {name}", "seconds": 1.5}
     return DrillResult(name=name, findings=list(findings), **usual | fields)
 
@@ -76,7 +76,7 @@ def report_with(text):
     fields = dict.fromkeys(("reason", "trouble", "repeat", "output"), text)
     fields |= {"troubles": [text], "unchecked": [text], "questions": ["loss"]}
     fields["timeline"] = [moment(0, "trouble", text, None, text), moment(1, "write", text, text)]
-    fields["scenarios"] = [scenario(f"{text}+reset", "failed")]
+    fields["cells"] = [scenario(f"{text}+reset", "failed")]
     return report(
         drill(f"a{text}", *findings, warning, **fields),
         drill(f"b{text}", *findings, **fields),

@@ -33,7 +33,7 @@ def test_every_file_says_what_a_green_result_covers():
     kept = EssentialResult(name="db.2+down", cells=["db.2+down"], state="happened", is_kept=True)
     outcome = run(CRASH, DEPLOYMENT, replace(CRASH, state="not applicable"), kept)
     sentence = (
-        "This result covers the 2 essential troubles that this service can meet, 1 kept failure "
+        "This result covers the 2 essential faults that this service can meet, 1 kept failure "
         "and 1 other scenario."
     )
     assert words(styled(page_of(outcome), "coverage")[0]) == sentence
@@ -43,22 +43,22 @@ def test_every_file_says_what_a_green_result_covers():
 
 
 @pytest.mark.parametrize("state", ["skipped", "not reached", "untried"])
-def test_the_headline_is_not_green_while_an_essential_trouble_is_missing(state):
+def test_the_headline_is_not_green_while_an_essential_fault_is_missing(state):
     outcome = run(CRASH, replace(DEPLOYMENT, state=state, reason="its reason"))
     assert headline(outcome) == ("failed" if state == "not reached" else "warning")
-    assert "covers 1 of the 2 essential troubles" in coverage(outcome)
+    assert "covers 1 of the 2 essential faults" in coverage(outcome)
     assert "it says nothing about a deployment." in coverage(outcome)
     assert "all the basic ones" not in details(outcome)
     assert f"a deployment {state} its reason" in words(page_of(outcome))
 
 
-def test_a_chosen_scenario_is_covered_although_the_rest_of_its_essential_trouble_is_skipped():
+def test_a_chosen_scenario_is_covered_although_the_rest_of_its_essential_fault_is_skipped():
     crash = replace(CRASH, scenarios=["commit+sigkill", "due-commit+sigkill"], state="skipped")
     chosen = drill("commit+sigkill", scenarios=scenarios(ok="commit+sigkill"))
     outcome = run(crash, replace(DEPLOYMENT, state="skipped"), drills=[chosen])
     assert "  - a crash and a deployment. Run without --only and --skip." in details(outcome)
     assert coverage(outcome) == (
-        "This result covers 1 scenario, but none of the 2 essential troubles that this service can "
+        "This result covers 1 scenario, but none of the 2 essential faults that this service can "
         "meet."
     )
 
@@ -88,7 +88,7 @@ def test_a_kept_failure_that_can_no_longer_happen_is_listed_and_the_headline_is_
 MISSED = replace(DEPLOYMENT, state="not reached", reason="no call came", to_skip="busy+sigterm")
 
 
-def test_an_essential_trouble_that_did_not_happen_fails_the_run_and_says_how_to_skip_it():
+def test_an_essential_fault_that_did_not_happen_fails_the_run_and_says_how_to_skip_it():
     outcome, text = run(CRASH, MISSED), "no call came. To pass without it, add --skip busy+sigterm"
     (failure,) = ElementTree.fromstring(junit_text(outcome)).findall(".//failure")
     assert outcome.has_failed
@@ -97,7 +97,7 @@ def test_an_essential_trouble_that_did_not_happen_fails_the_run_and_says_how_to_
     assert "The run fails, because a deployment did not happen." in conclusion(outcome)
 
 
-def test_no_other_missing_trouble_fails_the_run():
+def test_no_other_missing_fault_fails_the_run():
     others = [replace(MISSED, state=e) for e in ("skipped", "not applicable", "other shard")]
     assert not run(*others, replace(MISSED, is_kept=True)).has_failed
     assert not replace(run(MISSED), interrupted_by="SIGINT").has_failed

@@ -3,8 +3,8 @@ from dataclasses import replace
 import pytest
 
 from kbroker.drills.catalogue import NAMED
+from kbroker.drills.faults.definitions import FAULTS
 from kbroker.drills.reports.grid import CALLS, COLUMNS_MAX, INCIDENTS, INPUTS, PAIRS
-from kbroker.drills.troubles.definitions import TROUBLES
 
 from .outcomes import drill, finding, page_of, report, scenarios, styled, words
 
@@ -54,7 +54,7 @@ def test_each_outcome_has_its_own_sign_and_a_gap_has_no_mark():
         ("db.2+reset+sigkill", PAIRS, "db.2+reset", "sigkill"),
         ("idle+tombstone", INPUTS, "idle", "tombstone"),
         ("idle+sigkill+transactions", INPUTS, "idle+sigkill", "transactions"),
-        ("later+new-trouble", INCIDENTS, "later", "new-trouble"),
+        ("later+new-fault", INCIDENTS, "later", "new-fault"),
     ],
 )
 def test_a_scenario_is_placed_by_its_name(name, caption, row, column):
@@ -130,7 +130,7 @@ def test_drawn_scenarios_are_listed_if_they_were_tried_and_otherwise_only_counte
     assert "Other sizes and loads: 2 of 3 were tried." in words(grid)
 
 
-def test_many_troubles_continue_in_further_tables():
-    page = page_of(report(drill("a"), untried=[f"write+{each}" for each in TROUBLES][:40]))
+def test_many_faults_continue_in_further_tables():
+    page = page_of(report(drill("a"), untried=[f"write+{each}" for each in FAULTS][:40]))
     widths = [len(rows_of(each)[0]) - 1 for each in page.iter("table")]
     assert (max(widths), sum(widths)) == (COLUMNS_MAX, 40)

@@ -27,7 +27,7 @@ REPORT = report(
         LOST,
         finding("stored-twice", fix=""),
         finding("x", "warning"),
-        troubles=["killed"],
+        faults=["killed"],
         timeline=work(5),
     ),
     missed("aborted", questions=["order"]),
@@ -75,7 +75,7 @@ def test_the_conclusion_is_green_only_if_a_drill_passed_and_none_failed(drills, 
 def test_each_bug_gets_a_section_with_its_errors_timeline_and_command():
     article, second = page_of(REPORT).iter("article")
     assert [words(each) for each in article if each.tag != "figure"] == [
-        "Bug 1 of 2: records are lost crash: Trouble of crash.",
+        "Bug 1 of 2: records are lost crash: Fault of crash.",
         "lost harm of lost Results 7 8 and 1 more Likely mistake cause of lost Fix fix of lost",
         "Put through killed Seen in crash Rerun it again crash",
     ]
@@ -95,7 +95,7 @@ def test_a_failure_opens_with_the_story_of_one_input():
     assert words(title) == "lost o17 was lost."
     assert [(words(each), each.get("class")) for each in lines] == [
         ("2.31 s fetched from orders-2, offset 17", "step"),
-        ("2.33 s its call to db was reset ← the trouble", "bad"),
+        ("2.33 s its call to db was reset ← the fault", "bad"),
         ("no result came in 40 further rounds", "remark"),
     ]
     assert words(facts) == (
@@ -169,10 +169,10 @@ def test_the_output_is_unfolded_where_it_can_explain(rule, is_open):
 
 def test_all_drills_are_listed_with_their_reasons():
     assert list(map(words, styled(page_of(REPORT), "drills")[0])) == [
-        "calm ok Trouble of calm. 1.5 s",
-        "crash failed Trouble of crash. lost: harm of lost 1.5 s",
-        "aborted not reached Trouble of aborted. no transaction was made 1.5 s",
-        "zombie ok Trouble of zombie. 1 warning 1.5 s",
+        "calm ok Fault of calm. 1.5 s",
+        "crash failed Fault of crash. lost: harm of lost 1.5 s",
+        "aborted not reached Fault of aborted. no transaction was made 1.5 s",
+        "zombie ok Fault of zombie. 1 warning 1.5 s",
     ]
 
 
@@ -182,7 +182,7 @@ def test_warnings_and_gaps_have_sections_only_if_there_are_any():
         "warning x harm of x Cause cause of x Fix fix of x Seen in crash, zombie",
         "Not tested",
         "Reordering would not fail this run. To change that, add --ordered. a gap "
-        '"Trouble of aborted": no transaction was made. No action is needed.',
+        '"Fault of aborted": no transaction was made. No action is needed.',
     ]
     page = page_of(report(drill("calm"), drill("a")))
     assert [each.text for each in page.findall("body/h2")] == ["All drills"]

@@ -65,7 +65,7 @@ def test_at_most_five_pauses_are_shortened():
         ([KILL, moment(0.1, "write", "hit", "a timeout")], "hit"),
     ],
 )
-def test_the_turn_is_the_first_crash_or_failure_or_else_the_first_trouble(others, expected):
+def test_the_turn_is_the_first_crash_or_failure_or_else_the_first_fault(others, expected):
     scale = scale_of(work(30) + others)
     assert (None if scale.turn is None else scale.moments[scale.turn].text) == expected
 
@@ -84,9 +84,9 @@ def test_the_key_moments_show_how_far_the_application_was_and_where_it_went_on()
     ]
 
 
-def test_the_key_moments_have_the_first_four_troubles_and_always_the_turn():
-    troubles = [moment(at, "trouble") for at in range(9)]
-    assert scale_of([*troubles, moment(9, "commit", failure="x")]).keys == [0, 1, 2, 3, 9]
+def test_the_key_moments_have_the_first_four_faults_and_always_the_turn():
+    faults = [moment(at, "trouble") for at in range(9)]
+    assert scale_of([*faults, moment(9, "commit", failure="x")]).keys == [0, 1, 2, 3, 9]
     assert scale_of([moment(at, "commit", failure="x") for at in range(9)]).keys == [0, 1, 2, 3]
 
 

@@ -63,7 +63,7 @@ def test_a_system_whose_calm_run_failed_is_shown_without_a_command():
 @pytest.mark.parametrize("findings", [[], [CHARGED_TWICE]])
 def test_the_summary_of_a_single_service_too_names_what_was_never_hit(form, findings):
     outcome = replace(report(drill("a", *findings), is_service=True), never_hit=["the group audit"])
-    assert re.search("(No trouble hit|A failure that hits) the group audit", form(outcome))
+    assert re.search("(No fault hit|A failure that hits) the group audit", form(outcome))
     assert not is_success(outcome)
 
 
@@ -81,7 +81,7 @@ def test_only_the_terminal_shortens_a_long_list_of_what_was_never_hit():
             "It covers orders, but not payments and shipping.",
             ["payments and shipping"],
         ),
-        ("idle+b", "No service had a trouble of its own.", ["orders, payments and shipping"]),
+        ("idle+b", "No service had a fault of its own.", ["orders, payments and shipping"]),
     ],
 )
 def test_a_run_without_a_failure_says_which_services_it_covers(passed, sentence, missed):
@@ -92,7 +92,7 @@ def test_a_run_without_a_failure_says_which_services_it_covers(passed, sentence,
     assert re.findall(r"A failure that hits (.*?)\.", brief(outcome)) == missed
 
 
-def test_many_essential_troubles_keep_the_summary_and_the_page_short():
+def test_many_essential_faults_keep_the_summary_and_the_page_short():
     missed = [replace(CRASH, name=f"crash {at}", state="not reached") for at in range(9)]
     outcome = system(drill("a"), essential=[*[CRASH] * 30, *missed])
     assert ["crash 8:" in each(outcome) for each in (details, html_text)] == [False, True]

@@ -7,6 +7,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from kbroker.drills.bug_grouping import RULES
+from kbroker.drills.faults.definitions.awkward import NO_SETUP
+from kbroker.drills.faults.definitions.inputs import WITH_IDS
 from kbroker.drills.judge import account
 from kbroker.drills.judge.account import EXPLANATIONS, HIDDEN, NO_NEIGHBOUR, NOT_COMPARED
 from kbroker.drills.judge.compare.differences import Exemption
@@ -14,8 +16,6 @@ from kbroker.drills.report_types import AcceptedResult, EssentialResult, Promise
 from kbroker.drills.reports.summary import summary_lines
 from kbroker.drills.reports.untested import untested
 from kbroker.drills.suite.outcome import NO_LAST_ACCOUNT, NOTHING_SEEN
-from kbroker.drills.troubles.definitions.awkward import NO_SETUP
-from kbroker.drills.troubles.definitions.inputs import WITH_IDS
 
 from .outcomes import drill, finding, missed, page_of, report, scenarios, styled, words
 from .summaries import check_summary, states_in
@@ -198,8 +198,8 @@ def test_each_reason_why_a_promise_was_not_checked_has_an_explanation():
 def test_a_scenario_that_does_not_apply_says_whether_the_user_can_do_anything(drills, advice):
     impossible = [missed("a"), drill("b", result="not reached", reason="no TLS: add --secure")]
     assert gaps_in(run(*drills, *impossible))[-2:] == [
-        '"Trouble of b": no TLS: add --secure.',
-        f'"Trouble of a": no transaction was made. {advice}',
+        '"Fault of b": no TLS: add --secure.',
+        f'"Fault of a": no transaction was made. {advice}',
     ]
 
 
@@ -245,18 +245,18 @@ def test_the_verdict_counts_the_scenarios_without_the_calm_run(drills, verdict):
 )
 def test_a_suite_is_told_if_kbroker_has_not_seen_its_requests(result, reason):
     (item,) = gaps_in(report(drill("calm"), drill("a", result=result, reason=reason)))
-    assert item.removesuffix(".") == f'"Trouble of a": {reason}'
+    assert item.removesuffix(".") == f'"Fault of a": {reason}'
     assert not item.endswith("?.")
 
 
-def test_a_trouble_that_did_not_happen_is_listed_once_with_what_to_do():
+def test_a_fault_that_did_not_happen_is_listed_once_with_what_to_do():
     crash = replace(CRASH, state="not reached", reason="no call came", to_skip="commit+sigkill")
     drills = [
         missed(each, scenarios=scenarios(not_reached=each)) for each in ("commit+sigkill", "a+b")
     ]
     assert gaps_in(run(*drills, essential=[crash])) == [
         "a crash: no call came. To pass without it, add --skip commit+sigkill.",
-        '"Trouble of a+b": no transaction was made. Try again with --only a+b.',
+        '"Fault of a+b": no transaction was made. Try again with --only a+b.',
     ]
 
 
@@ -265,14 +265,14 @@ def test_a_drill_whose_reason_has_advice_does_not_ask_for_a_rerun():
     drills = [
         replace(missed(each, scenarios=scenarios(not_reached=each)), reason=reason) for each in "ab"
     ]
-    assert gaps_in(run(*drills)) == [f'"Trouble of a" and 1 other scenario: {reason}.']
+    assert gaps_in(run(*drills)) == [f'"Fault of a" and 1 other scenario: {reason}.']
 
 
 @pytest.mark.parametrize("reason", [WITH_IDS.missing, NO_SETUP])
 def test_an_impossible_drill_with_a_remedy_is_not_hidden_among_the_others(reason):
     others = [drill(f"d{at}", result="not reached", reason=f"reason {at}") for at in range(9)]
     first, _ = gaps_in(run(*others, drill("a", result="not reached", reason=reason)))
-    assert first == f'"Trouble of a": {reason}.'
+    assert first == f'"Fault of a": {reason}.'
 
 
 def test_a_gap_without_room_is_named_even_if_it_is_the_only_one():
@@ -280,7 +280,7 @@ def test_a_gap_without_room_is_named_even_if_it_is_the_only_one():
     for count in range(20):
         outcome = run(replace(PASSED, unchecked=[f"Gap {at}." for at in range(count)]), impossible)
         shown = " ".join(" ".join(summary_lines(outcome)).split())
-        assert ("Trouble of a" in shown) != ("scenarios that do not apply" in shown)
+        assert ("Fault of a" in shown) != ("scenarios that do not apply" in shown)
 
 
 def test_the_page_has_all_that_the_summary_has_no_room_for():
@@ -302,11 +302,11 @@ def test_the_page_has_all_that_the_summary_has_no_room_for():
     page = words(page_of(outcome).find("body"))
     for each in (
         *gaps,
-        *(f'"Trouble of d{at}": reason {at}.' for at in range(9)),
+        *(f'"Fault of d{at}": reason {at}.' for at in range(9)),
         *outcome.never_hit,
         "at-least-once 100 held, 3 broken, 10 not checked. Broken also counts harm that",
         f"at-least-once was not checked 2 times, since {HIDDEN}.",
-        "This result covers the 1 essential trouble",
+        "This result covers the 1 essential fault",
         "10 drills: 1 ok, 0 failed, 9 not reached.",
     ):
         assert each in page

@@ -37,16 +37,16 @@ def test_only_several_services_are_drawn_on_their_own_and_beside_each_bug(servic
     assert len(styled(page, "system")) == count
 
 
-def test_a_bug_marks_the_trouble_the_allowed_repeat_the_blame_and_the_harm_in_words():
+def test_a_bug_marks_the_fault_the_allowed_repeat_the_blame_and_the_harm_in_words():
     figure = beside_bug(failed("orders:commit+sigkill", CHARGED_TWICE))
     assert [each for each in boxes_of(figure).values() if each[1:]] == [
-        ["orders", "takes the input", "! hit by the trouble"],
+        ["orders", "takes the input", "! hit by the fault"],
         ["payments", "links: db", "✕ to blame"],
         ["placed", "duplicated, as it may be"],
         ["results", "✕ duplicated here"],
     ]
     told = (
-        "The trouble hit orders. A record was duplicated in placed, as it may be. payments is to "
+        "The fault hit orders. A record was duplicated in placed, as it may be. payments is to "
         "blame. Results of payments are duplicated."
     )
     assert figure.findtext("p") == told
@@ -58,8 +58,8 @@ def test_an_invariant_and_a_topic_that_the_calm_run_has_not_seen_are_marked_too(
     figure = beside_bug(failed("write+down:lasts=8s", wrong))
     assert boxes_of(figure)["invariant: invariant"] == ["invariant", "✕ does not hold"]
     assert boxes_of(figure)["topic: refunds"] == ["refunds", "✕ wrong here"]
-    assert "The trouble hit the whole system." in words(figure)
-    assert "trouble" not in words(beside_bug(drill("calm", wrong)))
+    assert "The fault hit the whole system." in words(figure)
+    assert "fault" not in words(beside_bug(drill("calm", wrong)))
 
 
 def test_the_text_says_all_that_is_drawn():

@@ -59,12 +59,12 @@ def test_a_line_leaves_out_the_warnings_of_the_calm_run():
     assert line(drill("a", LOST, old, reason="lost: x"), calm).endswith("FAILED  lost: x")
 
 
-def test_a_failure_names_its_results_mistake_fix_troubles_and_command():
+def test_a_failure_names_its_results_mistake_fix_faults_and_command():
     twice = finding("stored-twice", count=3)
-    failed = drill("crash", LOST, twice, troubles=["a member was evicted"], output="noise")
+    failed = drill("crash", LOST, twice, faults=["a member was evicted"], output="noise")
     assert above_summary(details(report(drill("calm"), failed, missed("aborted")))) == [
         "Bug 1 of 2: records are lost",
-        "crash FAILED. Trouble of crash.",
+        "crash FAILED. Fault of crash.",
         "  lost: harm of lost",
         "    7",
         "    8",
@@ -75,7 +75,7 @@ def test_a_failure_names_its_results_mistake_fix_troubles_and_command():
         "  Rerun it: again crash",
         "",
         "Bug 2 of 2: records are duplicated",
-        "crash FAILED. Trouble of crash.",
+        "crash FAILED. Fault of crash.",
         "  stored-twice: harm of stored-twice (3 times in all)",
         "    cause of stored-twice",
         "    Fix: fix of stored-twice",
@@ -125,8 +125,8 @@ def test_only_the_same_mistake_is_the_same_bug(first, second, is_same):
     assert ("Seen in a and b." in text) == is_same
 
 
-def test_a_new_mistake_beside_a_known_one_is_explained_with_its_troubles():
-    text = details(report(drill("a", LOST), drill("b", LOST, finding("x"), troubles=["evicted"])))
+def test_a_new_mistake_beside_a_known_one_is_explained_with_its_faults():
+    text = details(report(drill("a", LOST), drill("b", LOST, finding("x"), faults=["evicted"])))
     assert (text.count("fix of lost"), text.count("fix of x"), text.count("evicted")) == (1, 1, 1)
 
 
@@ -141,7 +141,7 @@ def test_only_the_first_four_new_failures_show_their_output():
 def test_long_lists_and_texts_are_cut_but_never_the_command():
     many = [f"entry {at}" for at in range(20)]
     lost = finding("lost", count=3000, results=["r" * 999, *many], message="m" * 9999)
-    failed = drill("a", lost, troubles=many, repeat="c" * 5000)
+    failed = drill("a", lost, faults=many, repeat="c" * 5000)
     lines = details(report(failed)).split("\n")
     assert [each for each in lines if each.endswith(" more")] == [
         "    and 2,995 more",
@@ -222,7 +222,7 @@ def test_a_failure_opens_with_its_story_and_the_mistake_follows():
     assert details(report(drill("db.2+reset", lost))).splitlines()[2:9] == [
         "  o17 was lost.",
         "     2.31 s  fetched from orders-2, offset 17",
-        "    12.33 s  its call to db was reset  <- the trouble",
+        "    12.33 s  its call to db was reset  <- the fault",
         "             no result came\\nin 40 further rounds",
         f"  Likely mistake: {lost.cause}",
         f"  Fix: {lost.fix}",
@@ -236,7 +236,7 @@ def test_the_brief_form_sums_up_all_but_the_bugs():
     outcome = report(drill("calm", reason="3 gave 3"), warned, drill("b", LOST), missed("c"))
     assert above_summary(brief(outcome)) == [
         "Bug 1 of 1: records are lost",
-        "b FAILED. Trouble of b.",
+        "b FAILED. Fault of b.",
         "  lost: harm of lost",
         "    Likely mistake: cause of lost",
         "    Fix: fix of lost",

@@ -31,7 +31,7 @@ def test_fetches_writes_and_commits_always_have_a_lane_and_other_kinds_when_need
 
     assert lanes("fetch") == ["fetches", "writes", "commits"]
     others = lanes("trouble", "process", "group", "transaction")[3:]
-    assert others == ["transactions", "group", "process", "trouble"]
+    assert others == ["transactions", "group", "process", "fault"]
 
 
 def test_each_mark_is_in_its_lane_and_in_the_order_of_time():
@@ -83,12 +83,12 @@ def test_a_failed_request_is_named_by_its_failure_within_the_picture(time, ancho
     assert len(styled(figure, "turn")) == 1
 
 
-def test_a_timeline_without_trouble_marks_nothing():
+def test_a_timeline_without_fault_marks_nothing():
     figure = drawn(work(5))
     assert not [each for style in ("blow", "flag", "keys", "bad") for each in styled(figure, style)]
 
 
-def test_many_troubles_get_only_twelve_lines():
+def test_many_faults_get_only_twelve_lines():
     assert len(styled(drawn([moment(at, "trouble") for at in range(99)]), "blow")) == 12
 
 

@@ -48,4 +48,4 @@ def test_a_question_names_them_apart():
 def test_the_terminal_names_them_apart_and_gives_each_reason_once():
     assert line(UNTRIED, width=0) == "zombie untried: no time"
     many = report(*(missed(f"d{each}") for each in range(19)), UNTRIED, is_service=True)
-    assert '  - "Trouble of d0" and 18 other scenarios: no transaction was made.' in details(many)
+    assert '  - "Fault of d0" and 18 other scenarios: no transaction was made.' in details(many)

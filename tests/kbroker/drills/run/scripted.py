@@ -5,6 +5,7 @@ from dataclasses import replace
 import trio
 
 from kbroker.drills.events.log import Steps
+from kbroker.drills.faults.events import Fetched
 from kbroker.drills.judge.compare.expected_results import ExpectedResults
 from kbroker.drills.judge.compare.ledger import Page
 from kbroker.drills.judge.inputs import Start
@@ -12,14 +13,13 @@ from kbroker.drills.judge.rounds import judge_start
 from kbroker.drills.options.services import UNNAMED
 from kbroker.drills.run.context.feed import BAD_KEY
 from kbroker.drills.seed.inputs import visible
-from kbroker.drills.troubles.events import Fetched
 from tests.kbroker.drills.readers import FIRST, group
 from tests.kbroker.drills.samples import given, record
 
 from .live_systems import Processes, live_system_of
 
 ORDERS = 10
-FETCH_S = 1e-6  # so that on a virtual clock, a fetch is later than the trouble before it
+FETCH_S = 1e-6  # so that on a virtual clock, a fetch is later than the fault before it
 
 
 def judged(live, observed):

@@ -5,10 +5,10 @@ from dataclasses import dataclass, field, replace
 
 import trio
 
+from kbroker.drills.faults.events import Fetched
 from kbroker.drills.run.context import brokers
 from kbroker.drills.run.context.feed import BAD_KEY
 from kbroker.drills.run.services import leftovers
-from kbroker.drills.troubles.events import Fetched
 from kbroker.harness.control.batches import Batch
 from kbroker.harness.control.entries import Gap, Transaction
 from kbroker.harness.control.errors import ControlError, WaitTimeout

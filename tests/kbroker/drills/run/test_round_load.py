@@ -34,7 +34,7 @@ class Round:
 
     @property
     def evidence(self):
-        return [each.trouble.name for each in self.live.log.steps()]
+        return [each.fault.name for each in self.live.log.steps()]
 
 
 @pytest.mark.parametrize("size", [1000, 1001])

@@ -1,11 +1,11 @@
-"""The run of input that a trouble gets to shape."""
+"""The run of input that a fault gets to shape."""
 
 import pytest
 
+from kbroker.drills.faults.context import Extra
 from kbroker.drills.run.context.shaping import RUN_BYTES_MAX, reshaped
 from kbroker.drills.seed.ids import ID_MARK
 from kbroker.drills.seed.inputs import NO_POSITION, Input
-from kbroker.drills.troubles.context import Extra
 from tests.kbroker.drills.run.live_systems import live_system_of
 from tests.kbroker.drills.samples import given
 

@@ -6,10 +6,10 @@ from dataclasses import replace
 import pytest
 import trio
 
+from kbroker.drills.faults.profile import Pace
 from kbroker.drills.run.context.feed import RoundFeed
 from kbroker.drills.run.context.round_context import RoundContext
 from kbroker.drills.seed.inputs import portions_of
-from kbroker.drills.troubles.profile import Pace
 from kbroker.harness.control.chaos.facts import Facts
 from tests.kbroker.drills.run.scripted import Instances, Scripted
 from tests.kbroker.drills.samples import profile, scenario

@@ -6,12 +6,12 @@ from dataclasses import replace
 
 import trio
 
+from kbroker.drills.faults.definitions import shares
+from kbroker.drills.faults.moments import SITE_OF_API, Site
+from kbroker.drills.faults.profile import Trait
 from kbroker.drills.run.context import brokers
 from kbroker.drills.run.rounds import round_runner
 from kbroker.drills.run.services import leftovers
-from kbroker.drills.troubles.definitions import shares
-from kbroker.drills.troubles.moments import SITE_OF_API, Site
-from kbroker.drills.troubles.profile import Trait
 from kbroker.harness.control.chaos.facts import Facts
 from kbroker.harness.control.errors import InvalidArgument
 from tests.kbroker.drills.links.relays import unopened_relay
@@ -22,7 +22,7 @@ from .scripted import Instances, Scripted, judged
 
 APIS = {site: api for api, site in reversed(SITE_OF_API.items())}
 APIS[Site.PRODUCER_ID] = "InitProducerId"
-SHARE_TROUBLES = [each for each in vars(shares).values() if isinstance(each, shares.Trouble)]
+SHARE_FAULTS = [each for each in vars(shares).values() if isinstance(each, shares.Fault)]
 CALL_S = 0.5
 CONFIGS = defaultdict(lambda: "1", {"cleanup.policy": "delete", "max.message.bytes": "2000"})
 RESULT = {"node": 2, "id": 1, "count": 1, "address": "a:1", "previous": [1], "configs": CONFIGS}
@@ -59,7 +59,7 @@ class World(Scripted):
         live, hub = self.live, self.live.sandbox.hub
         self.processes = live.instances.supervisor = Processes()
         self.makes_calls = self.has_operations = True
-        self.troubles, self.has_share_group = (), False
+        self.faults, self.has_share_group = (), False
         live.interceptor.relays[DB] = relay = unopened_relay()
         relay.close_idle = lambda: int(self.makes_calls)
         hub.strict_refusals["Metadata"] += 1
@@ -80,14 +80,14 @@ class World(Scripted):
 
     async def verdict_on(self, tried, cut_s=float("inf")):
         live = self.live
-        self.has_share_group = any(each.plain in SHARE_TROUBLES for each in tried.troubles)
+        self.has_share_group = any(each.plain in SHARE_FAULTS for each in tried.faults)
         await self._look()
         async with trio.open_nursery() as nursery:
             callees = {Site.WRITE, Site.WRITE if tried.moment.is_timed else tried.moment.callee}
             is_wide = tried.call_fault and tried.call_fault.condition
-            is_wide = is_wide or any(each.request_filter for each in tried.troubles)
+            is_wide = is_wide or any(each.request_filter for each in tried.faults)
             callees.update(APIS if is_wide else ())
-            self.troubles = tried.troubles
+            self.faults = tried.faults
             for callee in callees if self.makes_calls else ():
                 nursery.start_soon(self._call, Site.COMMIT if callee is Site.DUE_COMMIT else callee)
             ended = await round_runner.run_round(live, tried, cut_s)
@@ -107,9 +107,9 @@ class World(Scripted):
         )
         if self.has_share_group and callee in (Site.FETCH, Site.COMMIT):
             offered = {FIRST: 1 << 40} if callee is Site.COMMIT else None
-            is_opening = shares.FULL_SHARE_SESSIONS in (each.plain for each in self.troubles)
+            is_opening = shares.FULL_SHARE_SESSIONS in (each.plain for each in self.faults)
             request = request._replace(api="ShareFetch", offered=offered, is_new_member=is_opening)
-        is_unfit = not all(each.held.fits(request) for each in self.troubles)
+        is_unfit = not all(each.held.fits(request) for each in self.faults)
         if callee in (Site.END, Site.INIT, Site.ENLIST) or is_unfit:
             request = request._replace(transactional_id="t", commits_transaction=True)
         while True:

@@ -6,13 +6,13 @@ import trio
 
 from kbroker.drills.events.log import EventLog
 from kbroker.drills.events.readings import Readings
+from kbroker.drills.faults.moments import Link, Site
 from kbroker.drills.judge.compare.ledger import Ledger
 from kbroker.drills.plan.schedule import Schedule
 from kbroker.drills.report_types import Accepted
 from kbroker.drills.run.services.description import System
 from kbroker.drills.search import scenario_runner
 from kbroker.drills.search.search import Search
-from kbroker.drills.troubles.moments import Link, Site
 from tests.kbroker.drills.samples import (
     DB,
     Books,

@@ -83,7 +83,7 @@ def pasted(report):
 
 
 def random_service(seed):
-    """Return a service with a few bugs, which each need a trouble and maybe an earlier one."""
+    """Return a service with a few bugs, which each need a fault and maybe an earlier one."""
     draw = random.Random(seed)
     words = sorted({word for each in SCENARIOS for word in each.split("+")[1:]} | set(SCENARIOS))
     bugs = [
@@ -115,7 +115,7 @@ async def test_the_printed_lines_make_the_same_run_pass(autojump_clock, run, see
 
 
 @pytest.mark.parametrize("hang", [LEFT, STALLED])
-async def test_one_entry_accepts_a_hang_in_each_scenario_even_before_its_trouble(
+async def test_one_entry_accepts_a_hang_in_each_scenario_even_before_its_fault(
     autojump_clock, run, hang
 ):
     def end_of(start):
@@ -132,7 +132,7 @@ async def test_one_entry_accepts_a_hang_in_each_scenario_even_before_its_trouble
 @pytest.mark.parametrize(
     ("unreached", "state"), [("no call came", "happened"), (INHERITED, "not reached")]
 )
-async def test_an_accepted_hang_stands_for_an_essential_trouble_unless_it_was_inherited(
+async def test_an_accepted_hang_stands_for_an_essential_fault_unless_it_was_inherited(
     autojump_clock, run, unreached, state
 ):
     def end_of(start):

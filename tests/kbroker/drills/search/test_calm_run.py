@@ -8,12 +8,12 @@ import trio
 
 from kbroker.drills.events.observations import Observations
 from kbroker.drills.events.summary import RoundSummary
+from kbroker.drills.faults.moments import Site
 from kbroker.drills.judge.compare.ledger import Ledger, Page
 from kbroker.drills.judge.inputs import CalmRound
 from kbroker.drills.plan.fixed import fixed_part
 from kbroker.drills.search import calm_run
 from kbroker.drills.seed.inputs import Template
-from kbroker.drills.troubles.moments import Site
 from kbroker.harness.control.seed import Seed
 from tests.kbroker.drills.readers import OTHER, group
 from tests.kbroker.drills.run.scripted import ORDERS, Scripted
@@ -254,7 +254,7 @@ async def test_a_failure_of_the_results_command_at_the_stop_is_given_to_both_rou
 
 
 @pytest.mark.parametrize(("first_commits", "is_planned"), [(0, False), (1, True)])
-async def test_a_commit_that_only_the_second_round_has_met_is_no_moment_for_a_trouble(
+async def test_a_commit_that_only_the_second_round_has_met_is_no_moment_for_a_fault(
     autojump_clock, first_commits, is_planned
 ):
     system = Scripted(profile(pace=NEVER))

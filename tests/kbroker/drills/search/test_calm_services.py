@@ -1,4 +1,4 @@
-"""Real services whose faults and limits show without any trouble."""
+"""Real services whose faults and limits show without any fault."""
 
 import sys
 from pathlib import Path
@@ -36,14 +36,14 @@ def test_a_service_that_takes_only_one_address_gets_its_rolling_restart():
     assert [each.result for each in report.drills] == ["ok", "ok"], report.drills[-1].reason
 
 
-def test_a_periodic_repeat_is_one_bug_without_a_trouble():
+def test_a_periodic_repeat_is_one_bug_without_a_fault():
     scenarios = [
         f"idle+{each}" for each in ("gzip", "snappy", "lz4", "zstd", "gaps", "odd-headers")
     ]
     report = drilled([*COPIER, "periodic"], *scenarios, "idle+trickle", jobs=1)
     (bug,) = report.bugs
     assert (bug.harm, bug.drills) == ("repeated", ["calm"])
-    assert "duplicates records without any trouble" in bug.example.findings[0].message
+    assert "duplicates records without any fault" in bug.example.findings[0].message
     assert not any(each.has_warning for each in report.drills)
 
 

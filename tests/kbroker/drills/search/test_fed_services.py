@@ -53,7 +53,7 @@ def test_a_late_consumer_behind_an_api_is_awaited_and_can_be_evicted():
     calm, eviction = drilled("late-consumer", 1, "eviction", **WITH_ROWS)
     assert "30 results of --results" in calm.reason
     assert outcomes([calm, eviction]) == [("ok", False)] * 2, eviction.reason
-    assert "the members of shop were evicted" in eviction.troubles
+    assert "the members of shop were evicted" in eviction.faults
 
 
 @pytest.mark.full

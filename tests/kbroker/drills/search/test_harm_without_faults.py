@@ -1,4 +1,4 @@
-"""Calm rounds after harm that no trouble explains, with a scripted service on a virtual clock."""
+"""Calm rounds after harm that no fault explains, with a scripted service on a virtual clock."""
 
 from contextlib import asynccontextmanager
 from dataclasses import replace
@@ -8,7 +8,7 @@ import trio
 
 from kbroker.drills.round_verdicts import FinalVerdicts, Verdict
 from kbroker.drills.search import harm_without_faults
-from kbroker.drills.search.harm_without_faults import UNTROUBLED_S_MAX, try_without_trouble
+from kbroker.drills.search.harm_without_faults import FAULTLESS_S_MAX, try_without_fault
 from tests.kbroker.drills.run.worlds import World, nothing
 from tests.kbroker.drills.samples import checked, observed, record, scenario
 
@@ -58,7 +58,7 @@ def verdicts_of(*found):
     return verdicts
 
 
-async def test_a_timer_that_repeats_records_is_one_failure_and_no_trouble_is_blamed(
+async def test_a_timer_that_repeats_records_is_one_failure_and_no_fault_is_blamed(
     autojump_clock, world
 ):
     once_after(15, world, lambda: repeat(world))
@@ -66,13 +66,13 @@ async def test_a_timer_that_repeats_records_is_one_failure_and_no_trouble_is_bla
         *(seen(each, REPEAT) for each in HARMLESS),
         seen("commit+sigkill", LOSS, failures=3, repeats=3),
     )
-    found = await try_without_trouble(world.live.system, verdicts)
+    found = await try_without_fault(world.live.system, verdicts)
     (error,) = found.verdict.errors
-    assert error.message.startswith("The service duplicates records without any trouble")
+    assert error.message.startswith("The service duplicates records without any fault")
     assert trio.current_time() < 20
     found.clear(verdicts)
     assert [[e.rule for e in each.findings] for each in verdicts.values()] == [[], [], ["lost"]]
-    assert "even without any trouble" in verdicts[scenario(HARMLESS[0])].observed.unreached
+    assert "even without any fault" in verdicts[scenario(HARMLESS[0])].observed.unreached
 
 
 async def test_a_loss_by_a_timer_is_not_blamed_on_earlier_rounds(autojump_clock, world):
@@ -84,17 +84,17 @@ async def test_a_loss_by_a_timer_is_not_blamed_on_earlier_rounds(autojump_clock,
         seen("commit+sigkill", LOSS, failures=3, repeats=3, age_s=0.0),
         seen("write+sigterm", LOSS, same_as="commit+sigkill"),
     )
-    found = await try_without_trouble(world.live.system, verdicts)
+    found = await try_without_fault(world.live.system, verdicts)
     assert [each.rule for each in found.verdict.errors] == ["lost"]
     found.clear(verdicts)
     assert [bool(each.errors) for each in verdicts.values()] == [False, False, True, True]
 
 
-@pytest.mark.parametrize(("age_s", "limit_s"), [(4, 15), (1000, UNTROUBLED_S_MAX + 10)])
+@pytest.mark.parametrize(("age_s", "limit_s"), [(4, 15), (1000, FAULTLESS_S_MAX + 10)])
 async def test_a_correct_service_passes_in_a_bounded_time(autojump_clock, world, age_s, limit_s):
     verdicts = verdicts_of(*(seen(each, REPEAT, age_s=age_s) for each in HARMLESS))
-    assert await try_without_trouble(world.live.system, verdicts) is None
-    assert min(age_s, UNTROUBLED_S_MAX) <= trio.current_time() < limit_s
+    assert await try_without_fault(world.live.system, verdicts) is None
+    assert min(age_s, FAULTLESS_S_MAX) <= trio.current_time() < limit_s
 
 
 @pytest.mark.parametrize(
@@ -109,10 +109,10 @@ async def test_a_correct_service_passes_in_a_bounded_time(autojump_clock, world,
         ),  # a timer that calm rounds could meet fires more often
     ],
 )
-async def test_no_calm_rounds_are_run_for_harm_that_a_trouble_explains(
+async def test_no_calm_rounds_are_run_for_harm_that_a_fault_explains(
     autojump_clock, world, verdict
 ):
-    assert await try_without_trouble(world.live.system, verdicts_of(verdict)) is None
+    assert await try_without_fault(world.live.system, verdicts_of(verdict)) is None
     assert world.starts == 0
 
 
@@ -123,14 +123,14 @@ async def test_a_service_may_repeat_records_after_it_has_exited_by_itself(autoju
 
     once_after(15, world, restart)
     assert (
-        await try_without_trouble(world.live.system, verdicts_of(seen(HARMLESS[0], REPEAT))) is None
+        await try_without_fault(world.live.system, verdicts_of(seen(HARMLESS[0], REPEAT))) is None
     )
 
 
 async def test_results_of_another_kind_that_a_timer_writes_are_no_repeats(autojump_clock, world):
     once_after(15, world, lambda: world.live.ledger.add(record(f"total {world.orders[-1]}")))
     assert (
-        await try_without_trouble(world.live.system, verdicts_of(seen(HARMLESS[0], REPEAT))) is None
+        await try_without_fault(world.live.system, verdicts_of(seen(HARMLESS[0], REPEAT))) is None
     )
 
 
@@ -143,5 +143,5 @@ async def test_a_service_that_gets_one_round_for_each_start_is_left_idle_for_as_
 
     world.live.watch.look_finally = look_finally
     system = replace(world.live.system, can_share_start=False)
-    found = await try_without_trouble(system, verdicts_of(seen(HARMLESS[0], REPEAT)))
+    found = await try_without_fault(system, verdicts_of(seen(HARMLESS[0], REPEAT)))
     assert [each.rule for each in found.verdict.errors] == ["repeated"]

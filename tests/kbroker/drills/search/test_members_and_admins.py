@@ -1,12 +1,12 @@
-"""The troubles of a group's members and settings, and those of admin requests."""
+"""The faults of a group's members and settings, and those of admin requests."""
 
 import sys
 from pathlib import Path
 
 import pytest
 
+from kbroker.drills.faults.events import FaultInjected, Performed
 from kbroker.drills.run.context import brokers
-from kbroker.drills.troubles.events import FaultInjected, Performed
 from kbroker.testing import drill
 from tests.kbroker.drills.run.worlds import World, ended_with
 from tests.kbroker.drills.samples import scenario
@@ -38,7 +38,7 @@ def operations_with(monkeypatch):
 
 
 @pytest.mark.parametrize("name", SCENARIOS)
-async def test_a_service_that_does_nothing_after_the_trouble_is_stuck(
+async def test_a_service_that_does_nothing_after_the_fault_is_stuck(
     autojump_clock, monkeypatch, name
 ):
     world, met = World(monkeypatch), []
@@ -76,7 +76,7 @@ def results_of(flags, *scenarios, **options):
         ("", [f"first.create-topics+{each}" for each in OF_TOPICS]),
     ],
 )
-def test_a_correct_service_meets_the_troubles_on_real_brokers_and_passes(folder, flags, scenarios):
+def test_a_correct_service_meets_the_faults_on_real_brokers_and_passes(folder, flags, scenarios):
     found = {each.name: (each.result, each.has_warning) for each in results_of(flags, *scenarios)}
     assert found == dict.fromkeys(scenarios, ("ok", False))
 

@@ -1,11 +1,11 @@
-"""The troubles of timers and operators, on real brokers and a real service."""
+"""The faults of timers and operators, on real brokers and a real service."""
 
 import sys
 from pathlib import Path
 
 import pytest
 
-from kbroker.drills.troubles.definitions import (
+from kbroker.drills.faults.definitions import (
     addresses,
     logins,
     nodes,
@@ -14,7 +14,7 @@ from kbroker.drills.troubles.definitions import (
     topics,
     upgrades,
 )
-from kbroker.drills.troubles.trouble import Trouble
+from kbroker.drills.faults.fault import Fault
 from kbroker.testing import drill
 
 pytest.importorskip("confluent_kafka")
@@ -23,12 +23,12 @@ COPIER = [sys.executable, str(Path(__file__).with_name("copier.py"))]
 OF_TRANSACTIONS = {"transaction-timeout", "expired-transactional-id", "revoked-transactional-id"}
 OF_TRANSACTIONS |= {"transaction-version"}
 FLAGS = {"group-version": "modern", "matching-topic": "modern pattern"}
-WITH_LOGIN = [each for each in vars(logins).values() if isinstance(each, Trouble)]
-TROUBLES = dict.fromkeys(
+WITH_LOGIN = [each for each in vars(logins).values() if isinstance(each, Fault)]
+FAULTS = dict.fromkeys(
     each
     for module in (timers, nodes, topics, tenants, upgrades, logins, addresses)
     for each in vars(module).values()
-    if isinstance(each, Trouble)
+    if isinstance(each, Fault)
 )
 
 
@@ -68,14 +68,14 @@ def test_a_commit_that_counts_records_repeats_some_after_gaps(folder, bug, error
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("trouble", TROUBLES, ids=str)
-def test_a_correct_service_meets_each_trouble_and_passes(folder, trouble):
+@pytest.mark.parametrize("fault", FAULTS, ids=str)
+def test_a_correct_service_meets_each_fault_and_passes(folder, fault):
     scenario, options = (
-        f"{next(iter(trouble.at))}+{trouble}",
-        {"secure": trouble in WITH_LOGIN},
+        f"{next(iter(fault.at))}+{fault}",
+        {"secure": fault in WITH_LOGIN},
     )
-    if trouble.name in OF_TRANSACTIONS:
+    if fault.name in OF_TRANSACTIONS:
         (result,) = results_of("transactional", scenario, expect="exactly-once")
     else:
-        (result,) = results_of(FLAGS.get(trouble.name, ""), scenario, **options)
+        (result,) = results_of(FLAGS.get(fault.name, ""), scenario, **options)
     assert result.result == "ok", (result.reason, result.findings)

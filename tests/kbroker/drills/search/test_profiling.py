@@ -1,9 +1,9 @@
 """Which groups, producers and topics of a service the calm rounds give aims to."""
 
 from kbroker.drills.events.summary import RoundSummary
+from kbroker.drills.faults.moments import Site
 from kbroker.drills.plan.fixed import fixed_part
 from kbroker.drills.search.profiling import after_second_round
-from kbroker.drills.troubles.moments import Site
 from tests.kbroker.drills.readers import group
 from tests.kbroker.drills.run.live_systems import live_system_of
 from tests.kbroker.drills.samples import given, profile

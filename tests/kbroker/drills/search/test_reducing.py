@@ -4,11 +4,11 @@ import math
 
 import pytest
 
+from kbroker.drills.faults.definitions import FAULTS
 from kbroker.drills.search.reducing import smallest
-from kbroker.drills.troubles.definitions import TROUBLES
 from tests.kbroker.drills.samples import scenario
 
-(LASTS,) = TROUBLES["down"].sizes
+(LASTS,) = FAULTS["down"].sizes
 
 
 async def reduced(name, is_failure):
@@ -29,7 +29,7 @@ async def test_each_threshold_is_found_by_halving():
         assert len(tried) <= 1 + math.ceil(math.log2(len(LASTS.steps)))
 
 
-async def test_each_size_of_each_trouble_is_reduced():
+async def test_each_size_of_each_fault_is_reduced():
     def fails(each):
         return each.lasts_s >= 10 and each.load.copies >= 300 and each.load.batch_bytes < 20_000
 
@@ -37,7 +37,7 @@ async def test_each_size_of_each_trouble_is_reduced():
     assert name == "write+down:lasts=12s+backlog:copies=400:batch=1000"
 
 
-async def test_the_trouble_is_blamed_if_both_it_and_the_load_fail_alone():
+async def test_the_fault_is_blamed_if_both_it_and_the_load_fail_alone():
     assert await reduced("write+down+trickle", lambda _: True) == ("write+down", ["write+down"])
 
 

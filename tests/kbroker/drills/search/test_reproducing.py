@@ -13,7 +13,7 @@ PAIR, FAULT, KILL = "db.1+reset+sigkill", "db.1+reset", "db.1+sigkill"
 async def confirmed(failures, parts=(), slow_s=None, rule="lost"):
     """Confirm PAIR. `failures` has, for each scenario, a 1 for each repeat that fails.
 
-    A dash is a repeat whose trouble does not happen.
+    A dash is a repeat whose fault does not happen.
     """
     turns, repeats = {name: iter(each) for name, each in failures.items()}, []
 
@@ -43,7 +43,7 @@ async def test_a_failure_is_rerun_three_times_with_long_waits_until_it_recurs(
 @pytest.mark.parametrize(
     ("turns", "failures"), [("---111", 3), ("0-0-1", 1), ("1--", 1), ("-" * 6, 0)]
 )
-async def test_a_rerun_whose_trouble_did_not_happen_does_not_count_as_a_pass(turns, failures):
+async def test_a_rerun_whose_fault_did_not_happen_does_not_count_as_a_pass(turns, failures):
     verdict, _, repeats = await confirmed({PAIR: turns})
     assert (verdict.failures, len(repeats)) == (failures, len(turns))
 
@@ -64,7 +64,7 @@ async def test_a_failure_that_never_comes_again_is_a_warning_that_says_so():
         ({FAULT: "1000", KILL: "0", PAIR: "111"}, PAIR),
     ],
 )
-async def test_a_failure_is_reduced_to_the_fewest_troubles_that_reproduce_it(failures, name):
+async def test_a_failure_is_reduced_to_the_fewest_faults_that_reproduce_it(failures, name):
     verdict, *_ = await confirmed(failures, [FAULT, KILL])
     assert (str(verdict.observed.scenario), verdict.failures) == (name, 3)
 

@@ -31,7 +31,7 @@ def world(monkeypatch):
     return World(monkeypatch)
 
 
-async def test_no_round_follows_a_trouble_that_leaves_lasting_state(autojump_clock, world):
+async def test_no_round_follows_a_fault_that_leaves_lasting_state(autojump_clock, world):
     first, second, third = RESETS[:3]
     await world.run([first, "idle+retention", second, "idle+deleted-group", third])
     assert world.starts == [[first, "idle+retention"], [second], ["idle+deleted-group"], [third]]
@@ -164,7 +164,7 @@ async def test_two_mistakes_are_each_confirmed_and_reported(autojump_clock, worl
     }
 
 
-async def test_a_failure_of_two_troubles_is_reduced_to_the_one_that_fails_alone(
+async def test_a_failure_of_two_faults_is_reduced_to_the_one_that_fails_alone(
     autojump_clock, world
 ):
     world.loses = lambda name: "sigkill" in name
@@ -172,7 +172,7 @@ async def test_a_failure_of_two_troubles_is_reduced_to_the_one_that_fails_alone(
     assert (str(verdict.observed.scenario), verdict.failures) == ("db.1+sigkill", 3)
 
 
-async def test_two_troubles_are_tried_last_if_one_of_them_has_failed_alone(autojump_clock, world):
+async def test_two_faults_are_tried_last_if_one_of_them_has_failed_alone(autojump_clock, world):
     world.loses = lambda name: name.startswith("db.1+reset")
     await world.run(["db.1+reset", "db.1+reset+sigkill", "db.2+reset+sigkill"])
     assert world.starts[4] == ["db.2+reset+sigkill", "db.1+reset+sigkill"]
@@ -276,7 +276,7 @@ async def test_only_the_rounds_that_a_report_shows_keep_their_output(autojump_cl
     assert [each.observed.hit.output for each in verdicts.values()] == ["printed", "printed", ""]
 
 
-async def test_a_failing_pair_of_troubles_is_blamed_on_the_one_that_does_that_harm_alone(
+async def test_a_failing_pair_of_faults_is_blamed_on_the_one_that_does_that_harm_alone(
     autojump_clock, world
 ):
     world.findings = lambda name: [checked("lost", fix=name)]
@@ -284,9 +284,7 @@ async def test_a_failing_pair_of_troubles_is_blamed_on_the_one_that_does_that_ha
     assert failed(verdicts) == {"db.1+reset": (3, None), "db.1+reset+sigterm": (0, "db.1+reset")}
 
 
-async def test_two_troubles_that_do_a_new_harm_together_are_a_separate_failure(
-    autojump_clock, world
-):
+async def test_two_faults_that_do_a_new_harm_together_are_a_separate_failure(autojump_clock, world):
     world.findings = lambda name: (
         [checked("stuck" if "sigterm" in name else "lost")] * ("reset" in name)
     )
@@ -365,7 +363,7 @@ async def test_accepted_failures_are_not_rerun_and_do_not_use_up_the_confirmatio
     assert world.starts[:2] == [[*old, new], [new]]
 
 
-async def test_two_troubles_are_tried_last_if_one_has_an_accepted_failure(autojump_clock, world):
+async def test_two_faults_are_tried_last_if_one_has_an_accepted_failure(autojump_clock, world):
     world.loses = lambda name: name.startswith("db.1+reset")
     names = ["db.1+reset", "db.2+reset", "db.1+reset+sigkill", "db.3+reset"]
     assert not failed(await world.run(names, accepted=accepting(names[0])))
@@ -401,7 +399,7 @@ async def test_a_slow_machine_begins_no_round_that_would_end_after_the_budget(
     assert trio.current_time() == 5 * 20 + 180
 
 
-async def test_each_bug_of_the_essential_troubles_is_confirmed_without_a_budget(
+async def test_each_bug_of_the_essential_faults_is_confirmed_without_a_budget(
     autojump_clock, world
 ):
     names, world.findings = RESETS[: CONFIRMATIONS_MAX + 2], lambda name: [error_of(name)]
@@ -463,9 +461,7 @@ async def test_jobs_that_meet_the_same_bug_do_not_wait_for_its_confirmation(auto
     assert (len(verdicts), trio.current_time()) == (12, pytest.approx(7, abs=1))
 
 
-async def test_troubles_that_keep_showing_a_known_bug_come_after_other_troubles(
-    autojump_clock, world
-):
+async def test_faults_that_keep_showing_a_known_bug_come_after_other_faults(autojump_clock, world):
     world.loses = lambda name: name in RESETS
     await world.run([*RESETS[:4], "commit+sigkill"], can_share_start=False)
     assert world.starts[-2:] == [["commit+sigkill"], [RESETS[3]]]
@@ -490,7 +486,7 @@ async def test_the_first_failure_of_the_search_is_confirmed_after_the_budget(aut
     assert failed(await world.run(RESETS, budget_s=2)) == {RESETS[1]: (3, None)}
 
 
-async def test_an_essential_trouble_that_failed_to_happen_is_tried_twice_more(
+async def test_an_essential_fault_that_failed_to_happen_is_tried_twice_more(
     autojump_clock, world, monkeypatch
 ):
     async def run_round(live, scenario, cut_s=None):
@@ -501,7 +497,7 @@ async def test_an_essential_trouble_that_failed_to_happen_is_tried_twice_more(
     assert world.starts == [*[RESETS[:1]] * 3, RESETS[1:2]]
 
 
-async def test_an_essential_trouble_that_was_missed_in_a_false_alarm_is_tried_again(
+async def test_an_essential_fault_that_was_missed_in_a_false_alarm_is_tried_again(
     autojump_clock, world, monkeypatch
 ):
     async def run_round(live, scenario, cut_s=None):
@@ -514,7 +510,7 @@ async def test_an_essential_trouble_that_was_missed_in_a_false_alarm_is_tried_ag
     assert world.search.verdicts.reached == {scenario(RESETS[0])}
 
 
-async def test_the_last_try_of_an_essential_trouble_waits_as_long_as_the_user_allows(
+async def test_the_last_try_of_an_essential_fault_waits_as_long_as_the_user_allows(
     autojump_clock, world, monkeypatch
 ):
     async def run_round(live, scenario, cut_s=None):
@@ -541,7 +537,7 @@ async def test_a_kept_history_is_run_on_one_start_whatever_the_budget(autojump_c
         (True, RESETS[0], "no call came"),
     ],
 )
-async def test_a_kept_history_has_not_happened_unless_one_start_met_all_its_troubles(
+async def test_a_kept_history_has_not_happened_unless_one_start_met_all_its_faults(
     autojump_clock, world, monkeypatch, can_share_start, missed, reason
 ):
     async def run_round(live, scenario, cut_s=None):

@@ -103,7 +103,7 @@ def test_a_spent_budget_leaves_only_the_scenarios_untried_that_are_not_essential
 
 @pytest.mark.full
 @pytest.mark.parametrize(("words", "has_failed"), [([], True), (["fixed"], False)])
-def test_the_essential_troubles_alone_tell_a_bug_from_its_fix(searched, words, has_failed):
+def test_the_essential_faults_alone_tell_a_bug_from_its_fix(searched, words, has_failed):
     report = searched("failed-insert", *words, budget=0)
     assert (report.has_failed, report.missing_essentials) == (has_failed, [])
     assert all(each.is_essential for each in report.drills[1:])
@@ -192,7 +192,7 @@ def test_a_record_that_is_dropped_in_a_retry_topic_is_lost(searched):
 
 
 @pytest.mark.full
-def test_a_pair_is_reduced_to_the_trouble_that_does_the_harm_alone(searched):
+def test_a_pair_is_reduced_to_the_fault_that_does_the_harm_alone(searched):
     _, result = searched("failed-insert", only=["db.2+reset+sigterm"], patience=4).drills
     assert (result.result, result.confirmed_in) == ("failed", "db.2+reset")
 

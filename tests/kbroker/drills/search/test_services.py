@@ -59,7 +59,7 @@ def test_a_correct_service_gets_the_signals_of_each_drill_in_several_jobs_and_pa
     assert_all_ok(results)
     assert [each.name for each in results.values() if rules(each)] == []
     assert results["calm"].records_per_second > 0
-    assert results["crash-at-work"].troubles[0] == "instance 1 got SIGKILL"
+    assert results["crash-at-work"].faults[0] == "instance 1 got SIGKILL"
     assert [each.name for each in results["crash-at-work"].scenarios] == ["write+sigkill"]
     assert blows(results["deployment"]) == ["SIGTERM"]
     assert blows(results["zombie"]) == ["SIGSTOP", "SIGCONT", "SIGTERM"]

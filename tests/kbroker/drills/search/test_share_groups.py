@@ -13,6 +13,8 @@ from kbroker.compat.raw import RawClient
 from kbroker.drills.events.log import EventLog
 from kbroker.drills.events.reading import IDLE_POLLS, Reading
 from kbroker.drills.events.readings import Readings
+from kbroker.drills.faults.events import Settled
+from kbroker.drills.faults.moments import Phase, Site, site_of
 from kbroker.drills.judge.attribute.evidence import Evidence
 from kbroker.drills.judge.compare.ledger import Ledger
 from kbroker.drills.judge.explain.diagnosis.losses import why_lost
@@ -23,8 +25,6 @@ from kbroker.drills.plan.planning import plan, why_impossible
 from kbroker.drills.run.results.results_command import Lines
 from kbroker.drills.run.results.topic_watch import Watch
 from kbroker.drills.sandbox import open_sandbox
-from kbroker.drills.troubles.events import Settled
-from kbroker.drills.troubles.moments import Phase, Site, site_of
 from kbroker.harness.control.operations import perform
 from kbroker.local.environment import BOOTSTRAP_VARIABLE
 from kbroker.testing import drill
@@ -56,14 +56,14 @@ class Followed:
 
     def __init__(self, sandbox):
         self.sandbox, self.log, self.reading = sandbox, EventLog(), Reading({"in": 1})
-        ledger, self.troubles = Ledger(None), ()
+        ledger, self.faults = Ledger(None), ()
         self.watch = Watch(
             sandbox.hub, Readings({"": self.reading}), ledger, Lines(ledger, {}), ["in"]
         )
         self.page = ledger.open_page(page_with([]))
         sandbox.monitor.listen(self.log.feed)
         self.log.listeners.append(self.reading.feed)
-        self.log.listeners.append(lambda each: self.watch.note_giving_up(each, self.troubles))
+        self.log.listeners.append(lambda each: self.watch.note_giving_up(each, self.faults))
 
     async def perform(self, operation, **arguments):
         return await perform(self.sandbox.hub, operation, arguments)
@@ -135,9 +135,9 @@ async def test_records_that_reach_the_delivery_limit_are_only_a_warning():
 
 
 @pytest.mark.parametrize(("name", "level"), [("db+down", "error"), ("db+poison-record", "warning")])
-async def test_a_rejected_record_is_lost_unless_the_trouble_is_its_own(name, level):
+async def test_a_rejected_record_is_lost_unless_the_fault_is_its_own(name, level):
     async with followed() as seen:
-        seen.troubles = scenario(name).troubles
+        seen.faults = scenario(name).faults
         await in_thread(seen.member.acknowledge, {0: ACCEPT, 1: REJECT, 2: REJECT})
         assert [each[:2] for each in await seen.findings()] == [("lost", level)]
 
@@ -273,14 +273,14 @@ def test_a_service_that_accepts_after_its_work_survives_a_crash(folder):
 
 @pytest.mark.full
 @pytest.mark.parametrize("flags", ["", "implicit"])
-def test_a_correct_service_passes_the_essential_troubles(folder, flags):
+def test_a_correct_service_passes_the_essential_faults(folder, flags):
     report, results = drilled(flags, budget=0)
     assert (report.has_failed, report.missing_essentials) == (False, [])
     assert [name for name, each in results.items() if each.has_warning] == []
 
 
 @pytest.mark.full
-def test_a_correct_service_passes_the_troubles_of_share_groups(folder):
+def test_a_correct_service_passes_the_faults_of_share_groups(folder):
     names = ["write+expired-locks", "commit+lost-share-session", "start.fetch+full-share-sessions"]
     _, results = drilled("implicit", only=[*names, "commit+refused", "write+freeze"])
     assert {(each.result, each.has_warning) for each in results.values()} == {("ok", False)}

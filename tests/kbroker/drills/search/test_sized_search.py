@@ -141,7 +141,7 @@ async def test_a_long_outage_is_not_reduced_to_one_below_a_default_that_passes(
     assert failed(await world.run([name])) == {name: (3, None)}
 
 
-async def test_a_trouble_that_is_not_needed_beside_a_load_is_left_out(autojump_clock, world):
+async def test_a_fault_that_is_not_needed_beside_a_load_is_left_out(autojump_clock, world):
     world.loses = lambda name: scenario(name).backlog_copies >= 400
     verdicts = await world.run(["write+reset+backlog:copies=3000:batch=1000"])
     assert failed(verdicts)["idle+backlog:copies=400"] == (3, None)

@@ -155,7 +155,7 @@ def test_records_without_keys_are_ordered_only_in_a_single_partition():
         (100, [20, 45, 20, 15]),
     ],
 )
-def test_input_comes_before_during_and_after_the_trouble_as_far_as_there_is_any(count, sizes):
+def test_input_comes_before_during_and_after_the_fault_as_far_as_there_is_any(count, sizes):
     inputs = copy_of(range(count)).inputs
     portions = portions_of(inputs)
     assert list(map(len, portions)) == sizes
@@ -171,7 +171,7 @@ def test_input_comes_before_during_and_after_the_trouble_as_far_as_there_is_any(
     ],
     ids=["gaps", "a large transaction first", "one transaction"],
 )
-def test_every_seed_leaves_some_records_to_be_written_during_the_trouble(entries):
+def test_every_seed_leaves_some_records_to_be_written_during_the_fault(entries):
     inputs = Template(Seed([], {"a": entries}), None).copy(COUNTS).inputs
     portions = portions_of(inputs)
     assert any(each.positions for each in portions.during)

@@ -82,7 +82,7 @@ async def test_a_hit_is_recorded_as_a_spent_rule_and_in_the_timeline_and_marks_t
     assert (rule["api"], rule["delay"], rule["hits"], rule["active"]) == ("Produce", 1, 1, False)
     assert (account["hits"], account["is_reached"], account["is_final"]) == (1, True, True)
     assert [each[1:4] for each in account["moments"]] == [
-        ("trouble", "app", "trial at Produce for t")
+        ("fault", "app", "trial at Produce for t")
     ]
 
 
@@ -172,7 +172,7 @@ async def test_chaos_may_hit_the_requests_that_the_drill_does_not_hit(autojump_c
         assert hub.chaos.hits == 1
 
 
-async def test_a_drill_with_evidence_is_reached_only_if_the_checker_saw_its_trouble(autojump_clock):
+async def test_a_drill_with_evidence_is_reached_only_if_the_checker_saw_its_fault(autojump_clock):
     drill = replace(CALM, evidence=("evicted",))
     async with under_way(drill, times=1) as (hub, drilling):
         await provoke(hub)
@@ -189,7 +189,7 @@ async def test_a_drill_without_triggers_is_reached_by_its_evidence_alone(autojum
         assert not await is_reached(drilling)
         hub.strict_refusals["Metadata with X"] += 1
         account = await drilling.account()
-    assert (account["is_reached"], account["troubles"]) == (
+    assert (account["is_reached"], account["faults"]) == (
         True,
         ["strict mode refused Metadata with X"],
     )
@@ -306,7 +306,7 @@ def test_an_event_becomes_a_moment_without_its_records(event, expected):
 
 
 @pytest.mark.parametrize("kind", ["trouble", "process"])
-def test_a_long_timeline_keeps_its_start_and_the_moments_around_a_trouble(kind):
+def test_a_long_timeline_keeps_its_start_and_the_moments_around_a_fault(kind):
     timeline = Timeline()
     for at in range(2000):
         timeline.add(Noted(at, kind if at == 1000 else "fetch", "app", ""))

@@ -22,7 +22,7 @@ from kbroker.drills.suite.outcome import (
 )
 from kbroker.drills.suite.plans import CALM, DRILLS
 from kbroker.drills.timeline import MOMENTS_MAX
-from kbroker.drills.wording import TROUBLES_MAX
+from kbroker.drills.wording import FAULTS_MAX
 from kbroker.harness.check.findings import CheckFinding
 from kbroker.testing import InvalidArgument
 from tests.kit.signals import needs_posix
@@ -46,7 +46,7 @@ def account(*findings, unseen=(), **fields):
             {k: v for k, v in asdict(each).items() if k in CheckFinding.__slots__}
             for each in findings
         ],
-        "troubles": [],
+        "faults": [],
         "unchecked": [],
         "moments": [],
         "moment_count": 0,
@@ -59,7 +59,7 @@ def result_of(accounts, *findings, drill=EVICTION):
 
 IDLE = account(unseen=COUNTS[1:])
 MISSED = account(is_reached=False)
-TROUBLED = account(troubles=["g got offset 5 again", "other"])
+WITH_FAULTS = account(faults=["g got offset 5 again", "other"])
 
 
 @pytest.mark.parametrize(
@@ -82,18 +82,18 @@ TROUBLED = account(troubles=["g got offset 5 again", "other"])
         ),
         (
             EVICTION,
-            [TROUBLED],
+            [WITH_FAULTS],
             [FAILED],
             "failed",
             "the tests failed with status 1; g got offset 5 again",
         ),
-        (EVICTION, [TROUBLED], [TWICE, FAILED], "failed", "stored-twice: t-0 has it twice"),
+        (EVICTION, [WITH_FAULTS], [TWICE, FAILED], "failed", "stored-twice: t-0 has it twice"),
         (
             EVICTION,
             [MISSED],
             [FAILED],
             "failed",
-            "the drill's trouble did not happen, but the tests failed with status 1",
+            "the drill's fault did not happen, but the tests failed with status 1",
         ),
         (
             EVICTION,
@@ -112,7 +112,7 @@ TROUBLED = account(troubles=["g got offset 5 again", "other"])
         (EVICTION, [account()], [replace(TWICE, level="note")], "ok", ""),
     ],
 )
-def test_a_run_is_ok_only_if_its_trouble_happened_without_an_error(
+def test_a_run_is_ok_only_if_its_fault_happened_without_an_error(
     drill, accounts, findings, expected, reason
 ):
     result = result_of(accounts, *findings, drill=drill)
@@ -138,7 +138,7 @@ def test_only_tests_that_fail_in_the_calm_run_before_any_record_are_a_problem_of
 def test_a_result_describes_its_drill_and_how_to_repeat_it():
     result = result_of([account(unchecked=["a"]), account(unchecked=["a", "b"])])
     assert result.repeat == "kbroker drill --nodes 3 --only eviction -- npm 'a test'"
-    assert (result.name, result.trouble) == ("eviction", EVICTION.trouble)
+    assert (result.name, result.fault) == ("eviction", EVICTION.fault)
     assert result.questions == ["duplicates", "loss", "order"]
     assert (result.seconds, result.output, result.unchecked) == (2.0, "text", ["a", "b"])
 
@@ -152,14 +152,14 @@ def test_a_shell_reads_the_command_that_repeats_a_drill_as_the_same_words():
     assert printed.split("\0") == ["--only", "eviction", "--", *words, ""]
 
 
-def test_the_brokers_with_an_error_and_then_those_with_the_trouble_come_first():
+def test_the_brokers_with_an_error_and_then_those_with_the_fault_come_first():
     accounts = [
-        MISSED | {"troubles": ["c", "a"]},
-        account(troubles=["b"]),
-        account(TWICE, troubles=["a"]),
+        MISSED | {"faults": ["c", "a"]},
+        account(faults=["b"]),
+        account(TWICE, faults=["a"]),
     ]
-    assert result_of(accounts).troubles == ["a", "b", "c"]
-    assert len(result_of([account(troubles=list(map(str, range(99))))]).troubles) == TROUBLES_MAX
+    assert result_of(accounts).faults == ["a", "b", "c"]
+    assert len(result_of([account(faults=list(map(str, range(99))))]).faults) == FAULTS_MAX
 
 
 def test_the_timelines_of_all_brokers_are_merged_by_the_time_since_the_start():

@@ -3,8 +3,8 @@
 import pytest
 
 from kbroker.compat.kit.waiting import until
-from kbroker.drills.troubles.definitions.changes import configured
-from kbroker.drills.troubles.definitions.members import OF_STANDBYS, STANDBYS
+from kbroker.drills.faults.definitions.changes import configured
+from kbroker.drills.faults.definitions.members import OF_STANDBYS, STANDBYS
 from kbroker.testing import ControlError, InvalidArgument
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatRequest
@@ -18,7 +18,7 @@ pytestmark = pytest.mark.kafka(topics=["t:2"], settings=SMALL)
 
 
 class ContextOf:
-    """Lets the action of a trouble change the configs of a fixture's broker."""
+    """Lets the action of a fault change the configs of a fixture's broker."""
 
     def __init__(self, kafka):
         self.brokers, self._configs = self, kafka.configs
@@ -66,7 +66,7 @@ def test_an_instance_id_of_a_consumer_group_is_taken_until_its_occupant_is_evict
 
 
 @pytest.mark.parametrize("configs", [STANDBYS, OF_STANDBYS])
-async def test_a_trouble_gives_a_group_other_configs_and_then_its_old_ones(kafka, configs):
+async def test_a_fault_gives_a_group_other_configs_and_then_its_old_ones(kafka, configs):
     before = kafka.configs.get(group="g")
     async with configured(ContextOf(kafka), ["g"], configs, kind="group"):
         assert kafka.configs.get(group="g") == before | configs != before

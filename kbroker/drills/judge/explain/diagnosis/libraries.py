@@ -1,4 +1,4 @@
-"""Recognizes a known bug of a client library, if the library, the trouble and the signs all fit.
+"""Recognizes a known bug of a client library, if the library, the fault and the signs all fit.
 
 It says "may be" if requests do not show the version, or if a mistake of the service could look the
 same.
@@ -10,10 +10,10 @@ import re
 from functools import wraps
 from typing import TYPE_CHECKING, Concatenate, Final, ParamSpec, TypeAlias
 
-from kbroker.drills.troubles.events import Aborted, Committed, Joined, ProcessChange, Wrote
-from kbroker.drills.troubles.moments import IDLE
-from kbroker.drills.troubles.names import parse_scenario
-from kbroker.drills.troubles.trouble import Target
+from kbroker.drills.faults.events import Aborted, Committed, Joined, ProcessChange, Wrote
+from kbroker.drills.faults.fault import Target
+from kbroker.drills.faults.moments import IDLE
+from kbroker.drills.faults.names import parse_scenario
 from kbroker.harness.check.libraries import FRAMEWORKS
 from kbroker.harness.check.libraries.known_bugs import KNOWN_BUGS
 
@@ -23,8 +23,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from kbroker.drills.events.trace import Trace
+    from kbroker.drills.faults.scenarios import Scenario
     from kbroker.drills.judge.attribute.evidence import Evidence
-    from kbroker.drills.troubles.scenarios import Scenario
     from kbroker.harness.check.libraries.rows import Fact, KnownBug, Product, Sign
 
 P = ParamSpec("P")
@@ -86,12 +86,12 @@ def _versions_of(evidence: Evidence, product: Product) -> list[str]:
 
 
 def _is_like(scenario: Scenario, known: Scenario, sign: Sign) -> bool:
-    """Return True if a round had the troubles that provoke a known bug, and no others.
+    """Return True if a round had the faults that provoke a known bug, and no others.
 
-    A load does not count. Further troubles are allowed if the bug is recognized by what it prints.
+    A load does not count. Further faults are allowed if the bug is recognized by what it prints.
     """
     own, needed = (
-        {each.plain for each in which.troubles if each.target is not Target.LOAD}
+        {each.plain for each in which.faults if each.target is not Target.LOAD}
         for which in (scenario, known)
     )
     if known.ends_instance and not known.moment.is_in_restart and sign.error:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from kbroker.drills.events.trace import EVER, Trace
-from kbroker.drills.troubles.events import (
+from kbroker.drills.faults.events import (
     Aborted,
     Called,
     Committed,
@@ -15,7 +15,7 @@ from kbroker.drills.troubles.events import (
     Skipped,
     Wrote,
 )
-from kbroker.drills.troubles.trouble import Does
+from kbroker.drills.faults.fault import Does
 from kbroker.harness.check.libraries import LIBRARIES
 
 from .libraries import unless_of_library
@@ -138,7 +138,7 @@ def _why_lost(evidence: Evidence) -> Mistake:
         dead_letters = trace.of(Wrote, got_s, released_s)
         if dead_letters and all(each.failure and each.offset is None for each in dead_letters):
             return _failed_for_good(evidence, dead_letters[-1])
-        # If the record had no call of its own, a rebalance or a second trouble may have lost it.
+        # If the record had no call of its own, a rebalance or a second fault may have lost it.
         had_call = trace.has_blind_calls or trace.own_calls(got_s)
         has_rebalanced = trace.of(Joined, trace.deliveries[0].time_s, released_s)
         if not had_call and (has_rebalanced or evidence.observed.scenario.parts):

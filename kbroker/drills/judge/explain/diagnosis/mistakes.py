@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.drills.events.trace import EVER
-from kbroker.drills.troubles.events import ProcessChange
+from kbroker.drills.faults.events import ProcessChange
 from kbroker.harness.check.libraries import spelled
 
 if TYPE_CHECKING:
@@ -59,8 +59,8 @@ def result_kind(evidence: Evidence) -> str:
 
 
 def bad_record_name(evidence: Evidence) -> str:
-    """Return the name of the trouble that has put a bad record amid the input."""
-    return next(each.name for each in evidence.observed.scenario.troubles if each.bad_record)
+    """Return the name of the fault that has put a bad record amid the input."""
+    return next(each.name for each in evidence.observed.scenario.faults if each.bad_record)
 
 
 def fix_for(evidence: Evidence, change: Change) -> str:
@@ -100,7 +100,7 @@ def missing_topic(evidence: Evidence, advice: str = "") -> Mistake | None:
     That is usually a dead-letter topic. `advice` is appended to the fix.
     """
     trace, topics = evidence.trace, evidence.service.missing_topics
-    has_failed = evidence.bad_value or trace.has_met_trouble or trace.failed_calls(-EVER, EVER)
+    has_failed = evidence.bad_value or trace.has_met_fault or trace.failed_calls(-EVER, EVER)
     if not (topics and has_failed):
         return None
     return Mistake(

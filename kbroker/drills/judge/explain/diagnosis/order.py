@@ -5,7 +5,7 @@ from __future__ import annotations
 from itertools import pairwise
 from typing import TYPE_CHECKING, Final
 
-from kbroker.drills.troubles.events import Called, Wrote
+from kbroker.drills.faults.events import Called, Wrote
 
 from .mistakes import UNKNOWN, Mistake, of_checker
 from .shares import UNORDERED
@@ -49,7 +49,7 @@ def why_reordered(evidence: Evidence) -> Mistake:
     if evidence.profile.is_parallel:
         return Mistake(
             "key-in-parallel",
-            "Records of one key are handled in parallel, even without any trouble.",
+            "Records of one key are handled in parallel, even without any fault.",
             "handle the records of a key one after another",
         )
     return UNKNOWN

@@ -7,7 +7,7 @@ from itertools import pairwise
 from typing import TYPE_CHECKING, Final
 
 from kbroker.drills.events.trace import EVER
-from kbroker.drills.troubles.events import (
+from kbroker.drills.faults.events import (
     Committed,
     Fed,
     Fetched,
@@ -16,7 +16,7 @@ from kbroker.drills.troubles.events import (
     ProcessChange,
     Step,
 )
-from kbroker.drills.troubles.moments import Site
+from kbroker.drills.faults.moments import Site
 
 from .libraries import unless_of_library
 from .mistakes import (
@@ -208,15 +208,15 @@ def _why_late(evidence: Evidence) -> Mistake | None:
     """Return a mistake if a slow call or write took effect after the service had given up on it."""
     trace = evidence.trace
     attempts = [(each.sent_s, each.time_s) for each in evidence.writes if each.offset is not None]
-    for held in (each for each in trace.of(Held) if each.is_trouble and trace.is_own(each)):
+    for held in (each for each in trace.of(Held) if each.is_fault and trace.is_own(each)):
         if held.callee is Site.WRITE:
             ends = [end_s for sent_s, end_s in attempts if sent_s <= held.time_s <= end_s]
             again = [sent_s for sent_s, _ in attempts]
         else:
             calls = [e for e in trace.own_calls(held.time_s) if e.link == held.callee]
             is_result = evidence.topic is None
-            ends = [e.time_s for e in calls if is_result and e.trouble and not e.has_failed]
-            again = [each.time_s for each in calls if each.trouble is None]
+            ends = [e.time_s for e in calls if is_result and e.fault and not e.has_failed]
+            again = [each.time_s for each in calls if each.fault is None]
         until_s = min(ends, default=held.time_s)
         again += [each.time_s for each in (*trace.deliveries, *trace.changes(ProcessChange.EXIT))]
         given_up_s = min((each for each in again if held.time_s < each < until_s), default=None)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from kbroker.drills.events.trace import EVER
-from kbroker.drills.troubles.events import ProcessChange, Settled
+from kbroker.drills.faults.events import ProcessChange, Settled
 
 from .mistakes import ENDS, UNKNOWN, Mistake
 

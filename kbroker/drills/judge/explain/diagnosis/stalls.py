@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from kbroker.drills.troubles.events import Committed, ProcessChange
+from kbroker.drills.faults.events import Committed, ProcessChange
 
 from .libraries import unless_of_library
 from .mistakes import SYMPTOM, UNKNOWN, Mistake, bad_record_name, fix_for, missing_topic, of_checker
@@ -35,10 +35,10 @@ def why_uncommitted(evidence: Evidence) -> Mistake:
         return why_stuck(evidence)
     commits = evidence.trace.of(Committed)
     if commits[1:] and all(each.failure for each in commits):
-        return Mistake(SYMPTOM, "After the trouble, the service's commits keep failing.", "")
+        return Mistake(SYMPTOM, "After the fault, the service's commits keep failing.", "")
     return Mistake(
         SYMPTOM,
-        "After the trouble, the service handles its records but no longer commits them. Its lag "
+        "After the fault, the service handles its records but no longer commits them. Its lag "
         "grows, and the next start redoes all that work.",
         "",
     )
@@ -67,10 +67,10 @@ def _why_stuck(evidence: Evidence) -> Mistake:
         if observed.scenario.backlog_copies and not has_exited:
             cause = f"The service may be unable to handle {evidence.bad_value}, or the backlog."
             cannot = cannot._replace(cause=cause)
-        # Another trouble may have stopped the service before it came to the bad record.
+        # Another fault may have stopped the service before it came to the bad record.
         is_unread = observed.scenario.has_action and trace.locations and not trace.deliveries
         return UNKNOWN.in_place_of(cannot) if is_unread and not has_exited else cannot
-    hints = [each.hints for each in observed.scenario.troubles]
+    hints = [each.hints for each in observed.scenario.faults]
     of_start = (each.why_never_reads for each in hints if each.why_never_reads)
     if not trace.deliveries and (known := next(of_start, None)) is not None:
         waits = Mistake(*known)
@@ -112,7 +112,7 @@ def _why_stuck(evidence: Evidence) -> Mistake:
             "The service has stopped fetching, but the process lives on, so nothing restarts it.",
             "give each wait a timeout, and exit the process if the consumer cannot go on",
         )
-    if trace.is_passed_over and trace.has_met_trouble and evidence.service.is_polling:
+    if trace.is_passed_over and trace.has_met_fault and evidence.service.is_polling:
         return Mistake(
             "partition-left-out",
             "After a record has failed, the service fetches only the other partitions. That of the "

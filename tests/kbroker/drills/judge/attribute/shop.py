@@ -5,15 +5,7 @@ from dataclasses import replace
 from kbroker.drills.events.log import EventLog, mark_of
 from kbroker.drills.events.observations import ServiceRound
 from kbroker.drills.events.trace import Location
-from kbroker.drills.judge.attribute.blame import Blame
-from kbroker.drills.judge.compare.expected_results import ExpectedResults
-from kbroker.drills.judge.compare.outputs import Output
-from kbroker.drills.judge.inputs import Start
-from kbroker.drills.judge.rounds import judge_round
-from kbroker.drills.judge.topology import Connections, Topology, Write
-from kbroker.drills.options import Options
-from kbroker.drills.options.services import ServiceOptions
-from kbroker.drills.troubles.events import (
+from kbroker.drills.faults.events import (
     Answered,
     Called,
     Committed,
@@ -22,7 +14,15 @@ from kbroker.drills.troubles.events import (
     ProcessChanged,
     Wrote,
 )
-from kbroker.drills.troubles.moments import Link
+from kbroker.drills.faults.moments import Link
+from kbroker.drills.judge.attribute.blame import Blame
+from kbroker.drills.judge.compare.expected_results import ExpectedResults
+from kbroker.drills.judge.compare.outputs import Output
+from kbroker.drills.judge.inputs import Start
+from kbroker.drills.judge.rounds import judge_round
+from kbroker.drills.judge.topology import Connections, Topology, Write
+from kbroker.drills.options import Options
+from kbroker.drills.options.services import ServiceOptions
 from tests.kbroker.drills.samples import Books, observed, profile, record, reference_with
 
 SERVICES = {

@@ -4,12 +4,12 @@ from dataclasses import replace
 
 import pytest
 
-from kbroker.drills.judge.attribute import blame
-from kbroker.drills.judge.topology import Connections
-from kbroker.drills.troubles.events import (
+from kbroker.drills.faults.events import (
     Committed,
     Fetched,
 )
+from kbroker.drills.judge.attribute import blame
+from kbroker.drills.judge.topology import Connections
 from tests.kbroker.drills.judge.attribute.shop import (
     SERVICES,
     Shop,

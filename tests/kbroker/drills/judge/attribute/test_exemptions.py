@@ -1,12 +1,11 @@
-"""A trouble excuses harm only to the records that it concerns, and no harm hides another."""
+"""A fault excuses harm only to the records that it concerns, and no harm hides another."""
 
 import pytest
 
 from kbroker.drills.events.summary import RoundSummary
 from kbroker.drills.events.trace import Location
-from kbroker.drills.judge.compare.differences import Differences
-from kbroker.drills.troubles.definitions import TROUBLES
-from kbroker.drills.troubles.events import (
+from kbroker.drills.faults.definitions import FAULTS
+from kbroker.drills.faults.events import (
     Called,
     Committed,
     Fetched,
@@ -15,7 +14,8 @@ from kbroker.drills.troubles.events import (
     ProcessChanged,
     Skipped,
 )
-from kbroker.drills.troubles.trouble import AFTER_FATAL, OTHER_RESULTS, Exemption
+from kbroker.drills.faults.fault import AFTER_FATAL, OTHER_RESULTS, Exemption
+from kbroker.drills.judge.compare.differences import Differences
 from tests.kbroker.drills.judge.judged import excusing, judged, outcome, summary
 from tests.kbroker.drills.samples import (
     DB,
@@ -36,7 +36,7 @@ IN = ("in", 0)
 FETCH = Fetched(1, IN, range(3))
 LOST, STUCK = ("lost", "error"), ("stuck", "error")
 MAY_LOSE, MAY_STOP = ("lost", "warning"), ("stuck", "warning")
-BAD_RECORDS = [f"idle+{name}" for name, each in TROUBLES.items() if each.bad_record]
+BAD_RECORDS = [f"idle+{name}" for name, each in FAULTS.items() if each.bad_record]
 
 
 def commit(offset, time_s=2):
@@ -46,7 +46,7 @@ def commit(offset, time_s=2):
 def found_in(name, done, steps=lambda _: (), seen=(), asked=(), more=(), **facts):
     """Judge a round of three orders. Those at the positions `done` have results.
 
-    The first two were given until the trouble was over, and the first is the one that it doubles.
+    The first two were given until the fault was over, and the first is the one that it doubles.
     """
     books = Books()
     page, orders = books.open()
@@ -109,7 +109,7 @@ def test_a_wrong_result_that_is_excused_hides_no_loss():
         ("idle+rewound-offsets", [0, 2], [LOST]),
     ],
 )
-def test_a_loss_only_warns_for_the_records_that_the_trouble_concerns(name, done, found):
+def test_a_loss_only_warns_for_the_records_that_the_fault_concerns(name, done, found):
     assert found_in(name, done) == found
 
 
@@ -140,7 +140,7 @@ def test_an_http_status_excuses_the_loss_only_of_the_records_in_the_call_that_go
     shows_id, found
 ):
     def steps(orders):
-        return [Called(1.5, DB, {orders[0]} if shows_id else (), trouble=TROUBLES["status-409"])]
+        return [Called(1.5, DB, {orders[0]} if shows_id else (), fault=FAULTS["status-409"])]
 
     assert found_in("db.1+status-409", [2], steps) == found
 
@@ -155,7 +155,7 @@ def test_an_http_status_excuses_the_loss_only_of_the_records_in_the_call_that_go
         ("idle+tombstone", 0, "error"),
     ],
 )
-def test_exactly_once_allows_repeats_only_of_the_records_that_a_trouble_brings_again(
+def test_exactly_once_allows_repeats_only_of_the_records_that_a_fault_brings_again(
     name, again, level
 ):
     asked = {"expect": "exactly-once"}
@@ -205,7 +205,7 @@ def test_without_commits_a_total_that_is_too_low_after_an_excused_stop_is_a_warn
 
 
 @pytest.mark.parametrize("name", ["idle+tombstone", "fetch+denied", "idle+zstd"])
-def test_a_stop_after_a_trouble_at_which_stock_frameworks_also_stop_is_a_warning(name):
+def test_a_stop_after_a_fault_at_which_stock_frameworks_also_stop_is_a_warning(name):
     found = judged(outcome([], name, findings=[checked("restart-loop")], **STALLED))
     assert summary(found) == [("stuck", "warning"), ("restart-loop", "warning")]
 

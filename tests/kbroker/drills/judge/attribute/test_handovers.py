@@ -2,10 +2,10 @@
 
 from dataclasses import replace
 
-from kbroker.drills.judge.topology import Connections
-from kbroker.drills.troubles.events import (
+from kbroker.drills.faults.events import (
     Wrote,
 )
+from kbroker.drills.judge.topology import Connections
 from tests.kbroker.drills.judge.attribute.shop import (
     SERVICES,
     Shop,

@@ -6,10 +6,10 @@ import pytest
 
 from kbroker.drills.events.observations import Waited
 from kbroker.drills.events.summary import RoundSummary
+from kbroker.drills.faults.fault import Does, Exemption
+from kbroker.drills.faults.moments import Phase, Site
 from kbroker.drills.judge.attribute.tracing import Traces
 from kbroker.drills.judge.compare.differences import Differences
-from kbroker.drills.troubles.moments import Phase, Site
-from kbroker.drills.troubles.trouble import Does, Exemption
 from tests.kbroker.drills.judge.judged import CALM, ONCE, excusing, judged, outcome, summary
 from tests.kbroker.drills.samples import (
     NEVER,
@@ -48,7 +48,7 @@ def test_a_repeat_after_a_crash_fails_only_exactly_once(extra, asked, level):
         ("idle+aborted-input", {}, "warning"),
     ],
 )
-def test_a_repeat_is_a_note_if_the_trouble_explains_it_and_otherwise_a_warning(name, facts, level):
+def test_a_repeat_is_a_note_if_the_fault_explains_it_and_otherwise_a_warning(name, facts, level):
     assert summary(judged(outcome(CALM + records("2"), name, **facts))) == [("repeated", level)]
 
 
@@ -101,8 +101,8 @@ def test_at_least_once_does_not_allow_starting_over_after_a_failed_offset_fetch(
 def test_a_result_of_an_aborted_record_is_an_error_unless_it_may_be_a_repeat():
     for exemptions, level in ((Exemption.NOTHING, "error"), (Exemption.REPEATS, "warning")):
         _, round_ = excusing(exemptions, CALM)
-        trouble = replace(round_.scenario.troubles[0], does=Does.ABORT_INPUT)
-        round_ = replace(round_, scenario=replace(round_.scenario, troubles=(trouble,)))
+        fault = replace(round_.scenario.faults[0], does=Does.ABORT_INPUT)
+        round_ = replace(round_, scenario=replace(round_.scenario, faults=(fault,)))
         verdict = verdict_on(options(), round_, Differences(additional=records("4")))
         assert summary(verdict.findings) == [("repeated", level)]
 
@@ -194,7 +194,7 @@ def test_a_commit_that_goes_back_is_no_warning_if_commits_have_failed(name, has_
     ("name", "rules"),
     [("db.1+record-down", []), ("write+rejection", []), ("db.1+reset", ["restart-loop"])],
 )
-def test_a_service_may_restart_again_and_again_only_while_a_trouble_lasts(name, rules):
+def test_a_service_may_restart_again_and_again_only_while_a_fault_lasts(name, rules):
     looped = observed(name, findings=[checked("restart-loop")])
     assert [e.rule for e in verdict_on(options(), looped).findings] == rules
 

@@ -2,8 +2,8 @@
 
 import pytest
 
+from kbroker.drills.faults.fault import Exemption
 from kbroker.drills.judge.attribute.tracing import Traces
-from kbroker.drills.troubles.trouble import Exemption
 from tests.kbroker.drills.judge.judged import CALM, ONCE, excusing, judged, outcome, summary
 from tests.kbroker.drills.samples import (
     NEVER,

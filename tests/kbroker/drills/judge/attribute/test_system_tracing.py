@@ -3,13 +3,13 @@
 from dataclasses import replace
 
 from kbroker.drills.events.observations import Observations, ServiceRound
-from kbroker.drills.judge.attribute.handovers import Handovers
-from kbroker.drills.judge.attribute.system_tracing import SystemTraces
-from kbroker.drills.troubles.events import (
+from kbroker.drills.faults.events import (
     Remarked,
     Skipped,
     Truncated,
 )
+from kbroker.drills.judge.attribute.handovers import Handovers
+from kbroker.drills.judge.attribute.system_tracing import SystemTraces
 from tests.kbroker.drills.judge.attribute.shop import SERVICES, Shop, errors
 
 
@@ -41,7 +41,7 @@ def test_the_story_of_a_record_in_two_input_topics_follows_the_topic_that_was_sk
     assert "resumes at the end" in found.cause
 
 
-def test_a_story_names_no_service_for_a_trouble_of_the_brokers():
+def test_a_story_names_no_service_for_a_fault_of_the_brokers():
     shop = Shop()
     shop.scenario, shop.hits_all = "idle+rolling-restart", True
     shop.add("orders", Remarked, "node 1 was restarted")

@@ -6,6 +6,17 @@ from kbroker.drills.events import log as module
 from kbroker.drills.events.log import EventLog, mark_of
 from kbroker.drills.events.observations import Observations
 from kbroker.drills.events.trace import Location
+from kbroker.drills.faults.definitions import FAULTS
+from kbroker.drills.faults.events import (
+    Called,
+    Committed,
+    Fetched,
+    LinkEffect,
+    Skipped,
+    Truncated,
+    UnusualInputWritten,
+    Wrote,
+)
 from kbroker.drills.judge.attribute.blame import Blame
 from kbroker.drills.judge.attribute.tracing import Traces
 from kbroker.drills.judge.compare.differences import Differences
@@ -16,17 +27,6 @@ from kbroker.drills.judge.rounds import judge_round
 from kbroker.drills.options.services import UNNAMED
 from kbroker.drills.seed.ids import Ids
 from kbroker.drills.seed.inputs import Copy, Input
-from kbroker.drills.troubles.definitions import TROUBLES
-from kbroker.drills.troubles.events import (
-    Called,
-    Committed,
-    Fetched,
-    LinkEffect,
-    Skipped,
-    Truncated,
-    UnusualInputWritten,
-    Wrote,
-)
 from tests.kbroker.drills.samples import (
     DB,
     FIRST_ID,
@@ -81,7 +81,7 @@ def without_ids(results, *steps):
     return traces_of(books_without_ids(results), *steps)
 
 
-def test_the_story_follows_the_lost_record_that_the_trouble_hit():
+def test_the_story_follows_the_lost_record_that_the_fault_hit():
     books = Books()
     _, orders = books.open()
     steps = Fetched(1, IN, range(10, 13)), Called(5, DB, {orders[1]}, LinkEffect(resets=True))
@@ -270,7 +270,7 @@ def test_a_stuck_finding_gives_the_wait_in_its_message_but_not_in_its_story():
 def test_the_story_and_the_message_are_about_the_partition_of_the_bad_record(end):
     books = Books()
     page, orders = books.open()
-    steps = UnusualInputWritten(1, TROUBLES["unreadable"], OTHER), Fetched(2, OTHER, range(4, 6))
+    steps = UnusualInputWritten(1, FAULTS["unreadable"], OTHER), Fetched(2, OTHER, range(4, 6))
     start = start_with(books.ledger, *steps)
     page.locations[2] = Location(OTHER, 5)
     behind = {"end": end, "behind": [("g", IN, 10), ("g", OTHER, 4)]}

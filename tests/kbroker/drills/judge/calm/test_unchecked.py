@@ -2,6 +2,7 @@
 
 import pytest
 
+from kbroker.drills.faults.moments import Site
 from kbroker.drills.judge.calm.unchecked import (
     FEW_ACKS,
     TIMED,
@@ -11,7 +12,6 @@ from kbroker.drills.judge.calm.unchecked import (
 )
 from kbroker.drills.judge.compare.outputs import Output
 from kbroker.drills.judge.topology import Connections, Topology
-from kbroker.drills.troubles.moments import Site
 from tests.kbroker.drills.judge.calm.calm_rounds import CALM, unchecked
 from tests.kbroker.drills.samples import (
     DB,

@@ -1,6 +1,7 @@
 import pytest
 
 from kbroker.common.text import BYTE_ORDER_MARKS
+from kbroker.drills.faults.definitions.inputs import UNREADABLE_BYTES
 from kbroker.drills.judge.compare.outputs import (
     Identifier,
     Output,
@@ -8,7 +9,6 @@ from kbroker.drills.judge.compare.outputs import (
     is_too_high,
     parse_lines,
 )
-from kbroker.drills.troubles.definitions.inputs import UNREADABLE_BYTES
 from tests.kbroker.drills.samples import lines, record
 
 

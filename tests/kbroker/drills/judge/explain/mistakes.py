@@ -3,8 +3,8 @@
 from dataclasses import fields
 
 from kbroker.drills.events.observations import Observations, ServiceRound
+from kbroker.drills.faults.profile import Profile
 from kbroker.drills.judge.attribute.evidence import Evidence
-from kbroker.drills.troubles.profile import Profile
 from tests.kbroker.drills.samples import checked, profile, round_with, scenario
 from tests.kbroker.drills.traces import trace
 

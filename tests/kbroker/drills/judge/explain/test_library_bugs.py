@@ -4,13 +4,13 @@ import pytest
 
 from kbroker.drills.catalogue import NAMED
 from kbroker.drills.events.summary import RoundSummary
+from kbroker.drills.faults.scenarios import why_illegal
 from kbroker.drills.judge.compare.differences import Differences
 from kbroker.drills.judge.explain.diagnosis.libraries import FACTS
 from kbroker.drills.judge.explain.diagnosis.losses import why_lost
 from kbroker.drills.judge.explain.diagnosis.repeats import why_repeated
 from kbroker.drills.judge.explain.diagnosis.stalls import why_stuck
 from kbroker.drills.report_types import Accepted
-from kbroker.drills.troubles.scenarios import why_illegal
 from kbroker.harness.check.libraries import FRAMEWORKS, LIBRARIES
 from kbroker.harness.check.libraries.known_bugs import KNOWN_BUGS
 from kbroker.harness.check.libraries.rows import Fact
@@ -77,7 +77,7 @@ PLATFORMATIC = using("", "platformatic-kafka 2.15.0", "commit+sigkill")
         (why_stuck, "kill exit", PLATFORMATIC | FENCED, "cannot restart a transactional"),
     ],
 )
-def test_a_known_bug_is_named_if_library_trouble_and_symptom_fit(why, words, facts, text):
+def test_a_known_bug_is_named_if_library_fault_and_symptom_fit(why, words, facts, text):
     found = mistake(why, words, facts)
     assert found.is_of_library
     assert text in f"{found.cause} {found.fix}"
@@ -91,7 +91,7 @@ def test_a_known_bug_is_named_if_library_trouble_and_symptom_fit(why, words, fac
         (why_lost, "fetch duplicate commit", FRANZ | {"software": {"kgo v1.22.3"}}),
         (why_lost, "fetch duplicate commit", FRANZ | {"software": {"kgo v1.20.70"}}),
         (why_stuck, "kill exit", PLATFORMATIC | FENCED | {"software": frozenset()}),
-        # Another trouble, or one that did not happen.
+        # Another fault, or one that did not happen.
         (why_stuck, "fetch exit", KAFKA_GO | PANIC | at("idle+tombstone")),
         (why_stuck, "fetch void", HANGING | at("heartbeat+no-coordinator")),
         (why_stuck, "join term start", KAFKAJS | {"unreached": "it never came"}),

@@ -13,9 +13,9 @@ def told(words, **fields):
     return [each.text for each in story_of(trace(words, **fields), 0)]
 
 
-def test_a_story_has_the_steps_of_its_record_with_their_times_and_marks_the_trouble():
+def test_a_story_has_the_steps_of_its_record_with_their_times_and_marks_the_fault():
     story = story_of(trace("other-fetch fetch other-call reset short-commit commit"), 1.0, ["end"])
-    assert [(each.time, each.text, each.is_trouble) for each in story] == [
+    assert [(each.time, each.text, each.is_fault) for each in story] == [
         (1.0, FETCHED, False),
         (3.0, "its call to db was reset", True),
         (5.0, COMMITTED, False),

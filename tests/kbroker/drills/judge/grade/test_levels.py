@@ -14,21 +14,21 @@ from tests.kbroker.drills.samples import checked, options
 LOST_OR_WRONG = """
 A result is missing, and nothing excuses that.
     lost -> error
-A result is missing after a trouble that allows a stop and may cost some other records.
+A result is missing after a fault that allows a stop and may cost some other records.
     lost MAY_STOP MAY_DROP -> error
-The missing result is that of the very record which the trouble has destroyed.
-    lost HIT_BY_TROUBLE -> excused
+The missing result is that of the very record which the fault has destroyed.
+    lost HIT_BY_FAULT -> excused
 The service has rejected a record of its share group.
     lost GIVEN_UP -> warning
-A rejected record is a plain warning, although the trouble has hit it.
-    lost GIVEN_UP HIT_BY_TROUBLE -> warning
+A rejected record is a plain warning, although the fault has hit it.
+    lost GIVEN_UP HIT_BY_FAULT -> warning
 The service has written a record to a topic for dead letters.
     set-aside -> note
 A total has changed after a crash.
     wrong MAY_REPEAT -> error
-A total has changed after a trouble that changes what the right results are.
+A total has changed after a fault that changes what the right results are.
     wrong MAY_CHANGE_RESULTS -> excused
-The trouble has added offsets, and the results depend on offsets.
+The fault has added offsets, and the results depend on offsets.
     wrong MAY_SHIFT -> excused
 A total is too low, and a service without commits may rightly have stopped on the way.
     wrong MAY_STOP_UNSEEN -> excused
@@ -36,11 +36,11 @@ A total is too low, and a service without commits may rightly have stopped on th
 OUT_OF_ORDER = """
 Results are out of order, and no order was promised.
     reordered -> unreported
-Disorder without a promise stays unreported, although the trouble would excuse it.
+Disorder without a promise stays unreported, although the fault would excuse it.
     reordered MAY_REORDER -> unreported
 Results are out of order against a promise.
     reordered ORDERED -> error
-Results are out of order against a promise, after a trouble that reorders them.
+Results are out of order against a promise, after a fault that reorders them.
     reordered ORDERED MAY_REORDER -> excused
 """
 REPEATED = """
@@ -52,16 +52,16 @@ A service with exactly-once repeats a result.
     repeated EXACTLY_ONCE -> error
 Exactly-once forbids a repeat, although a crash explains it.
     repeated EXACTLY_ONCE MAY_REPEAT UNAVOIDABLE -> error
-A service with exactly-once repeats the very record that the trouble has delivered twice.
-    repeated EXACTLY_ONCE HIT_BY_TROUBLE -> excused
+A service with exactly-once repeats the very record that the fault has delivered twice.
+    repeated EXACTLY_ONCE HIT_BY_FAULT -> excused
 A service with exactly-once repeats a result in a topic for which it has promised nothing.
     repeated EXACTLY_ONCE NO_PROMISE_THERE -> note
 There is one further result, which may be that of the bad record.
     repeated BAD_RECORD ADDITIONAL -> unreported
 The bad record's own result stays unreported, although exactly-once was promised.
     repeated BAD_RECORD ADDITIONAL EXACTLY_ONCE -> unreported
-It also stays unreported, although a record that the trouble has hit would be excused.
-    repeated BAD_RECORD ADDITIONAL EXACTLY_ONCE HIT_BY_TROUBLE -> unreported
+It also stays unreported, although a record that the fault has hit would be excused.
+    repeated BAD_RECORD ADDITIONAL EXACTLY_ONCE HIT_BY_FAULT -> unreported
 A further result in a topic without a promise is listed, although it may be the bad record's.
     repeated BAD_RECORD ADDITIONAL NO_PROMISE_THERE -> note
 A repeat in a topic without a promise is listed, although without ids it may be the bad record's.
@@ -88,11 +88,11 @@ The service makes no progress.
     stuck -> error
 The results have come, but their commits have not.
     uncommitted -> error
-The service stops after a trouble that needs an operator.
+The service stops after a fault that needs an operator.
     stuck MAY_STOP -> excused
-The service commits no more after a trouble that needs an operator.
+The service commits no more after a fault that needs an operator.
     uncommitted MAY_STOP -> excused
-The service keeps exiting, and the trouble makes each new start fail.
+The service keeps exiting, and the fault makes each new start fail.
     stuck MAY_KEEP_EXITING KEEPS_EXITING -> excused
 The service may keep exiting, but it hangs.
     stuck MAY_KEEP_EXITING -> error
@@ -102,11 +102,11 @@ The service may wait as long as a stock client does, but it keeps exiting.
     stuck MAY_STALL KEEPS_EXITING -> error
 The service waits for a quiet topic, with which it may join its other input.
     stuck HELD_BACK -> note
-Such a wait stays a note, although the trouble would excuse a stop.
+Such a wait stays a note, although the fault would excuse a stop.
     stuck HELD_BACK MAY_STOP -> note
-Such a wait stays a note, although the trouble would excuse a stall.
+Such a wait stays a note, although the fault would excuse a stall.
     stuck HELD_BACK MAY_STALL -> note
-Such a wait stays a note, although the trouble would excuse the service's exits.
+Such a wait stays a note, although the fault would excuse the service's exits.
     stuck HELD_BACK MAY_KEEP_EXITING KEEPS_EXITING -> note
 The service waits for a quiet topic, but no result joins records of two topics.
     uncommitted HELD_BACK SEPARATE_TOPICS -> excused
@@ -124,11 +124,11 @@ The checker warns.
     risky-setting CHECKER_WARNS -> warning
 The checker only notes something.
     producer-per-record CHECKER_NOTES -> note
-The checker has found an error after a trouble that allows the service to stop.
+The checker has found an error after a fault that allows the service to stop.
     commit-past-end MAY_STOP -> excused
-The checker has found an error after a trouble that may cost records.
+The checker has found an error after a fault that may cost records.
     commit-before-output MAY_DROP -> excused
-A warning of the checker stays a plain one, although the trouble would excuse an error.
+A warning of the checker stays a plain one, although the fault would excuse an error.
     risky-setting CHECKER_WARNS MAY_STOP MAY_DROP -> warning
 A retry has overtaken another write, and no order was promised.
     retry-overtaken -> unreported
@@ -136,9 +136,9 @@ A key lies in two partitions, and no order was promised.
     key-in-two-partitions -> unreported
 A retry has overtaken another write against a promise of order.
     retry-overtaken ORDERED -> error
-A key lies in two partitions against a promise of order, after a trouble that moves keys.
+A key lies in two partitions against a promise of order, after a fault that moves keys.
     key-in-two-partitions ORDERED MAY_REORDER -> excused
-A warning on moved keys stays a plain one, although the trouble would excuse an error.
+A warning on moved keys stays a plain one, although the fault would excuse an error.
     key-in-two-partitions ORDERED MAY_REORDER CHECKER_WARNS -> warning
 A service with exactly-once has stored a batch twice.
     stored-twice EXACTLY_ONCE -> error
@@ -172,15 +172,15 @@ Those commits stay unreported, although the checker has a note on them.
     commit-one-short COMMITS_ALL CHECKER_NOTES -> unreported
 The service restarts again and again.
     restart-loop FINISHED -> error
-The service restarts until the trouble is over, and then finishes.
+The service restarts until the fault is over, and then finishes.
     restart-loop MAY_RESTART FINISHED -> unreported
 Those restarts stay unreported, although the checker has a note on them.
     restart-loop MAY_RESTART FINISHED CHECKER_NOTES -> unreported
-The service may restart until the trouble is over, but it never finishes.
+The service may restart until the fault is over, but it never finishes.
     restart-loop MAY_RESTART KEEPS_EXITING -> error
-The service restarts again and again, and the trouble makes each new start fail.
+The service restarts again and again, and the fault makes each new start fail.
     restart-loop MAY_KEEP_EXITING KEEPS_EXITING -> excused
-A warning on such restarts stays a plain one, although the trouble would excuse an error.
+A warning on such restarts stays a plain one, although the fault would excuse an error.
     restart-loop MAY_KEEP_EXITING KEEPS_EXITING CHECKER_WARNS -> warning
 A failed write was not retried, and results are missing.
     write-abandoned CHECKER_WARNS -> warning
@@ -196,7 +196,7 @@ A commit goes back without a reason.
     commit-goes-back CHECKER_WARNS -> warning
 A commit goes back after a request has failed.
     commit-goes-back CHECKER_WARNS REQUEST_FAILED -> unreported
-A commit goes back after a trouble that can swallow commits.
+A commit goes back after a fault that can swallow commits.
     commit-goes-back CHECKER_WARNS MAY_COMMIT_BACKWARDS -> unreported
 """
 OUTSIDE_A_ROUND = """
@@ -208,18 +208,18 @@ The team has accepted a loss.
     lost ACCEPTED -> note
 The team has accepted an error of the checker.
     commit-past-end ACCEPTED -> note
-An accepted loss is a note, although it needs no trouble.
-    lost ACCEPTED NEEDS_NO_TROUBLE -> note
+An accepted loss is a note, although it needs no fault.
+    lost ACCEPTED NEEDS_NO_FAULT -> note
 A loss has not come again on a fresh service.
     lost NOT_CONFIRMED -> warning
 An unconfirmed loss is a plain warning, although it was only excused before.
-    lost NOT_CONFIRMED HIT_BY_TROUBLE -> warning
+    lost NOT_CONFIRMED HIT_BY_FAULT -> warning
 Any unconfirmed finding is a warning, although its rule alone would make it a note.
     set-aside NOT_CONFIRMED -> warning
-A repeat has also come in rounds without any trouble.
-    repeated NEEDS_NO_TROUBLE -> error
-A loss without any trouble is an error, although it has not come again in its own scenario.
-    lost NEEDS_NO_TROUBLE NOT_CONFIRMED -> error
+A repeat has also come in rounds without any fault.
+    repeated NEEDS_NO_FAULT -> error
+A loss without any fault is an error, although it has not come again in its own scenario.
+    lost NEEDS_NO_FAULT NOT_CONFIRMED -> error
 """
 
 

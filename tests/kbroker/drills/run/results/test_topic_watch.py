@@ -4,8 +4,8 @@ import pytest
 import trio
 
 from kbroker.client.record_json.forms import GivenRecord
+from kbroker.drills.faults.events import Truncated
 from kbroker.drills.run.results.topic_watch import is_internal
-from kbroker.drills.troubles.events import Truncated
 from kbroker.harness.control.operations import perform
 from tests.kbroker.drills.run.live_systems import live_system_of
 from tests.kbroker.drills.run.watching import watching

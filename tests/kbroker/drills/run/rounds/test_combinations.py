@@ -1,4 +1,4 @@
-"""A correct service passes every legal combination of troubles and loads, on a virtual clock."""
+"""A correct service passes every legal combination of faults and loads, on a virtual clock."""
 
 from collections import Counter, defaultdict
 from functools import cache
@@ -7,51 +7,51 @@ from itertools import filterfalse, pairwise
 import pytest
 import trio
 
+from kbroker.drills.faults.definitions import FAULTS
+from kbroker.drills.faults.fault import Target
+from kbroker.drills.faults.moments import Phase
+from kbroker.drills.faults.scenarios import Scenario, why_illegal
 from kbroker.drills.run.context.feed import BAD_KEY
 from kbroker.drills.seed.inputs import visible
-from kbroker.drills.troubles.definitions import TROUBLES
-from kbroker.drills.troubles.moments import Phase
-from kbroker.drills.troubles.scenarios import Scenario, why_illegal
-from kbroker.drills.troubles.trouble import Target
 from tests.kbroker.drills.run import stored_worlds
 from tests.kbroker.drills.run.scripted import ORDERS
 from tests.kbroker.drills.run.stored_worlds import StoredWorld
 from tests.kbroker.drills.samples import has_opposite_needs, legal_scenarios, scenario
 
 # The smallest backlog takes the same ways as the others. The longest gap outlasts most timeouts.
-LOADS = [(), *(scenario(f"idle+{e}").troubles for e in ("backlog:copies=3", "trickle", "large"))]
-SLOWEST = scenario("idle+trickle:gap=47s").troubles
+LOADS = [(), *(scenario(f"idle+{e}").faults for e in ("backlog:copies=3", "trickle", "large"))]
+SLOWEST = scenario("idle+trickle:gap=47s").faults
 SHARES = 13  # as one test, all combinations would outlast pytest's watchdog on a busy machine
 
 
 @cache
 def combinations():
-    """Return each list of troubles with each load. Its moments take turns.
+    """Return each list of faults with each load. Its moments take turns.
 
-    Troubles without a fault come twice, since some differ before the first commit.
+    Faults without a fault come twice, since some differ before the first commit.
     """
     moments = defaultdict(list)
     for each in filterfalse(has_opposite_needs, legal_scenarios()):
         if not each.of(Target.LOAD):
             is_first = each.moment.phase is Phase.FIRST and not each.call_fault
-            moments[each.troubles, is_first].append(each.moment)
+            moments[each.faults, is_first].append(each.moment)
     found = []
-    for turn, ((troubles, _), at) in enumerate(moments.items()):
-        loads = [*LOADS, *[SLOWEST] * (troubles[-1].target is Target.INPUT)]
-        loads = loads[troubles[0].target is Target.CALL :]  # test_every_scenario.py has those alone
-        found += [Scenario(at[n % len(at)], troubles + each) for n, each in enumerate(loads, turn)]
-    # This load goes with few troubles, so taking turns would miss its moment.
+    for turn, ((faults, _), at) in enumerate(moments.items()):
+        loads = [*LOADS, *[SLOWEST] * (faults[-1].target is Target.INPUT)]
+        loads = loads[faults[0].target is Target.CALL :]  # test_every_scenario.py has those alone
+        found += [Scenario(at[n % len(at)], faults + each) for n, each in enumerate(loads, turn)]
+    # This load goes with few faults, so taking turns would miss its moment.
     found += [each for each in legal_scenarios() if each.load.is_quiet]
     return [each for each in found if why_illegal(each) is None]
 
 
 def sample():
-    """Return each load, and each trouble of the system or the input with a backlog."""
+    """Return each load, and each fault of the system or the input with a backlog."""
     found = {}
-    for each in sorted(combinations(), key=lambda e: (not e.backlog_copies, -len(e.troubles))):
-        for trouble in (e for e in each.troubles if e.target is not Target.CALL):
-            found.setdefault(trouble.plain, each)
-    assert found.keys() == {each for each in TROUBLES.values() if each.target is not Target.CALL}
+    for each in sorted(combinations(), key=lambda e: (not e.backlog_copies, -len(e.faults))):
+        for fault in (e for e in each.faults if e.target is not Target.CALL):
+            found.setdefault(fault.plain, each)
+    assert found.keys() == {each for each in FAULTS.values() if each.target is not Target.CALL}
     return list(dict.fromkeys(found.values()))
 
 

@@ -1,4 +1,4 @@
-"""A scenario is ok only if its troubles happened and the service worked afterwards: for every
+"""A scenario is ok only if its faults happened and the service worked afterwards: for every
 scenario.
 
 The rounds are those of the product, on a virtual clock. Only processes and brokers are scripted.
@@ -12,11 +12,8 @@ from itertools import chain, count, filterfalse
 import pytest
 
 from kbroker.drills.events.summary import RoundSummary
-from kbroker.drills.plan.planning import plan, why_impossible
-from kbroker.drills.report_building.drills import drill_result
-from kbroker.drills.run.rounds import round_runner
-from kbroker.drills.troubles.definitions import TROUBLES, calls
-from kbroker.drills.troubles.events import (
+from kbroker.drills.faults.definitions import FAULTS, calls
+from kbroker.drills.faults.events import (
     Called,
     FaultInjected,
     LinkEffect,
@@ -24,8 +21,11 @@ from kbroker.drills.troubles.events import (
     ProcessChanged,
     Remarked,
 )
-from kbroker.drills.troubles.moments import Site
-from kbroker.drills.troubles.trouble import Target, Trouble, performed
+from kbroker.drills.faults.fault import Fault, Target, performed
+from kbroker.drills.faults.moments import Site
+from kbroker.drills.plan.planning import plan, why_impossible
+from kbroker.drills.report_building.drills import drill_result
+from kbroker.drills.run.rounds import round_runner
 from tests.kbroker.drills.readers import FIRST
 from tests.kbroker.drills.run.scripted import ORDERS
 from tests.kbroker.drills.run.worlds import World, ended_with, nothing
@@ -49,7 +49,7 @@ def new_world(monkeypatch):
 
 
 @pytest.mark.parametrize("is_transactional", [False, True])
-def test_a_scenario_whose_troubles_have_opposite_needs_is_planned_for_no_service(is_transactional):
+def test_a_scenario_whose_faults_have_opposite_needs_is_planned_for_no_service(is_transactional):
     seen = profile(has_transactions=is_transactional, has_transactional_offsets=is_transactional)
     scenarios = list(filter(has_opposite_needs, legal_scenarios()))
     assert scenario("write+reset+fencing") in scenarios
@@ -57,29 +57,29 @@ def test_a_scenario_whose_troubles_have_opposite_needs_is_planned_for_no_service
 
 
 @cache
-def scenarios_by_last_trouble():
+def scenarios_by_last_fault():
     found = defaultdict(list)
     for each in filterfalse(has_opposite_needs, legal_scenarios()):
-        found[each.troubles[-1].name].append(each)
+        found[each.faults[-1].name].append(each)
     return found
 
 
 def scenarios_of(share):
-    """Return the simplest scenario that ends with the named trouble, or a numbered share of all."""
-    found = scenarios_by_last_trouble()
-    if share in TROUBLES:
-        return [min(found[share], key=lambda each: len(each.troubles))]
+    """Return the simplest scenario that ends with the named fault, or a numbered share of all."""
+    found = scenarios_by_last_fault()
+    if share in FAULTS:
+        return [min(found[share], key=lambda each: len(each.faults))]
     return [*chain(*found.values())][share::SHARES]
 
 
-SHARES = 23  # all scenarios of one trouble can outlast pytest's watchdog on a busy machine
+SHARES = 23  # all scenarios of one fault can outlast pytest's watchdog on a busy machine
 ONE_OR_ALL = pytest.mark.parametrize(
-    "share", [*TROUBLES, *(pytest.param(n, marks=pytest.mark.full) for n in range(SHARES))]
+    "share", [*FAULTS, *(pytest.param(n, marks=pytest.mark.full) for n in range(SHARES))]
 )
 
 
 @ONE_OR_ALL
-async def test_a_scenario_is_run_and_leaves_the_evidence_of_each_trouble(
+async def test_a_scenario_is_run_and_leaves_the_evidence_of_each_fault(
     autojump_clock, new_world, share
 ):
     scenarios = scenarios_of(share)
@@ -125,16 +125,16 @@ def test_no_scenario_is_ok_without_any_one_of_its_proofs_or_without_work_afterwa
 @pytest.mark.parametrize(
     ("name", "event"),
     [
-        ("write+reset", FaultInjected(1, TROUBLES["rejection"])),
+        ("write+reset", FaultInjected(1, FAULTS["rejection"])),
         ("db.1+reset", Called(1, DB, ())),
-        ("db.1+reset", Called(1, DB, (), LinkEffect(), TROUBLES["reset"])),
+        ("db.1+reset", Called(1, DB, (), LinkEffect(), FAULTS["reset"])),
         ("idle+sigterm", ProcessChanged(1, 2, ProcessChange.SIGTERM)),
         ("idle+sigkill", ProcessChanged(1, 1, ProcessChange.EXIT)),
         ("idle+blackout", Remarked(1, "all brokers were gone for 16 s")),
     ],
 )
-def test_an_event_that_only_resembles_a_trouble_is_no_evidence(name, event):
-    summary = RoundSummary((), scenario(name).troubles)
+def test_an_event_that_only_resembles_a_fault_is_no_evidence(name, event):
+    summary = RoundSummary((), scenario(name).faults)
     summary.feed(event)
     assert summary.proved == {}
 
@@ -144,12 +144,12 @@ async def test_a_service_is_killed_while_its_backlog_waits(autojump_clock, new_w
     world.works = lambda: world.live.instances.running and len(world.live.log.steps()) > 1
     verdict = await world.verdict_on(scenario("idle+sigkill+backlog"))
     assert (ended_with(verdict), len(world.orders)) == ((None, []), 100 * ORDERS)
-    assert verdict.observed.transcript.troubles == ["instance 1 got SIGKILL"]
+    assert verdict.observed.transcript.faults == ["instance 1 got SIGKILL"]
     assert verdict.observed.transcript.records_per_second is None
 
 
 @pytest.mark.parametrize("recovers", [True, False])
-async def test_a_service_that_had_all_its_input_before_the_trouble_gets_more(
+async def test_a_service_that_had_all_its_input_before_the_fault_gets_more(
     autojump_clock, new_world, recovers
 ):
     async def stop(number, which):
@@ -173,7 +173,7 @@ async def test_a_new_definition_is_planned_chosen_run_and_reported(
         context.remark("the leaders were elected")
         await context.release()
 
-    new = Trouble(
+    new = Fault(
         name="election",
         target=Target.SYSTEM,
         clause="the leaders are elected",
@@ -183,24 +183,24 @@ async def test_a_new_definition_is_planned_chosen_run_and_reported(
         evidence=(performed("nobody was elected", "elect"),),
     )
     world = new_world()
-    monkeypatch.setitem(TROUBLES, new.name, new)
+    monkeypatch.setitem(FAULTS, new.name, new)
     assert "write+election" in [e.drill.name for e in plan(profile(), [], [], has_cluster=False)]
     (planned,) = plan(profile(), ["write+election"], [], has_cluster=False)
     verdicts = {each: await world.verdict_on(each) for each in planned.drill.scenarios}
     system = world.live.system
     result = drill_result(system.options, system.reference, planned, verdicts, ())
     assert (result.result, result.scenarios[0].incident) == ("ok", "election")
-    assert result.trouble == "A write is under way, and the leaders are elected."
-    assert result.troubles == ["the leaders were elected"]
+    assert result.fault == "A write is under way, and the leaders are elected."
+    assert result.faults == ["the leaders were elected"]
 
 
-async def test_the_example_of_the_recipe_is_a_trouble_that_works(
+async def test_the_example_of_the_recipe_is_a_fault_that_works(
     autojump_clock, new_world, monkeypatch
 ):
-    (code,) = (e for e in blocks((DOCS / "extending.md").read_text(), "python") if "Trouble(" in e)
+    (code,) = (e for e in blocks((DOCS / "extending.md").read_text(), "python") if "Fault(" in e)
     names = dict(vars(calls))
     exec(code, names)
-    monkeypatch.setitem(TROUBLES, "not-found", names["NOT_FOUND"])
+    monkeypatch.setitem(FAULTS, "not-found", names["NOT_FOUND"])
     world = new_world()
     assert ended_with(await world.verdict_on(scenario("db.1+not-found"))) == (None, [])
     statuses = [each.effect.status for each in world.live.log.steps() if isinstance(each, Called)]
@@ -224,7 +224,7 @@ async def test_a_round_stays_ok_if_only_a_later_one_never_gets_its_results(
     ]
 
 
-async def test_a_round_notes_the_records_that_its_trouble_concerns(autojump_clock, new_world):
+async def test_a_round_notes_the_records_that_its_fault_concerns(autojump_clock, new_world):
     world = new_world()
     ended = (await world.verdict_on(scenario("idle+upstream-duplicates"))).observed
     number = min(ended.doubled)

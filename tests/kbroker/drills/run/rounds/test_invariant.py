@@ -3,9 +3,9 @@
 import pytest
 import trio
 
+from kbroker.drills.faults.profile import Pace
 from kbroker.drills.plan.waiting import limits_of
 from kbroker.drills.run.rounds import invariant
-from kbroker.drills.troubles.profile import Pace
 from tests.kbroker.drills.run.live_systems import live_system_of
 from tests.kbroker.drills.samples import given
 

@@ -1,4 +1,4 @@
-"""The end of a start: what the last round's trouble does to later input counts against it."""
+"""The end of a start: what the last round's fault does to later input counts against it."""
 
 import pytest
 import trio
@@ -94,7 +94,7 @@ async def test_no_further_copy_comes_if_its_results_could_not_be_told_apart(auto
     assert len(system.orders) == ORDERS
 
 
-async def test_the_final_sigterm_does_not_count_as_the_last_rounds_trouble(autojump_clock):
+async def test_the_final_sigterm_does_not_count_as_the_last_rounds_fault(autojump_clock):
     async def stop_in_vain(number, which):
         await stop(number, which)
         return False

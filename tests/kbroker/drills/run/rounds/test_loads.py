@@ -6,13 +6,13 @@ from itertools import count, pairwise
 import pytest
 import trio
 
+from kbroker.drills.faults.definitions import FAULTS
+from kbroker.drills.faults.fault import Load
+from kbroker.drills.faults.sizes import LASTS
 from kbroker.drills.plan.planning import why_impossible
 from kbroker.drills.run.context import brokers, load
 from kbroker.drills.run.rounds import round_runner
 from kbroker.drills.seed.inputs import visible
-from kbroker.drills.troubles.definitions import TROUBLES
-from kbroker.drills.troubles.sizes import LASTS
-from kbroker.drills.troubles.trouble import Load
 from tests.kbroker.drills.run.scripted import ORDERS
 from tests.kbroker.drills.run.worlds import World, ended_with, nothing
 from tests.kbroker.drills.samples import legal_scenarios, profile, scenario
@@ -44,24 +44,24 @@ async def world(monkeypatch):
         *("write+node-crash:lasts=32s", "write+rejection:lasts=32s", "busy+flaky:lasts=16s"),
     ],
 )
-async def test_a_trouble_lasts_as_long_as_its_name_says(autojump_clock, world, name):
+async def test_a_fault_lasts_as_long_as_its_name_says(autojump_clock, world, name):
     assert ended_with(await world.verdict_on(scenario(name))) == (None, [])
     assert scenario(name).lasts_s <= trio.current_time() <= scenario(name).lasts_s + 15
 
 
-def lasting_troubles():
-    """Return the troubles whose time is a wait, unlike a limit or a setting of a relay."""
+def lasting_faults():
+    """Return the faults whose time is a wait, unlike a limit or a setting of a relay."""
     others = ("more-partitions", "slow-response", "heartbeat-interval")
-    sized = (e for e in TROUBLES.values() if any(size.name == LASTS for size in e.sizes))
+    sized = (e for e in FAULTS.values() if any(size.name == LASTS for size in e.sizes))
     return [each for each in sized if each.name not in others]
 
 
-@pytest.mark.parametrize("trouble", lasting_troubles(), ids=str)
-async def test_a_round_waits_for_a_longer_size_of_each_trouble(autojump_clock, world, trouble):
-    (size,) = (each for each in trouble.sizes if each.name == LASTS)
+@pytest.mark.parametrize("fault", lasting_faults(), ids=str)
+async def test_a_round_waits_for_a_longer_size_of_each_fault(autojump_clock, world, fault):
+    (size,) = (each for each in fault.sizes if each.name == LASTS)
     lasts_s = min(size.steps[-1], size.default + 12)
-    alone = next(each for each in legal_scenarios() if each.troubles == (trouble,))
-    assert ended_with(await world.verdict_on(alone.resized(trouble, size, lasts_s))) == (None, [])
+    alone = next(each for each in legal_scenarios() if each.faults == (fault,))
+    assert ended_with(await world.verdict_on(alone.resized(fault, size, lasts_s))) == (None, [])
     assert trio.current_time() >= lasts_s
 
 
@@ -71,7 +71,7 @@ async def test_a_service_that_misses_a_new_partition_is_restarted_unless_it_had_
 ):
     monkeypatch.setattr(brokers, "has_request", nothing)
     verdict = await world.verdict_on(scenario(f"idle+more-partitions:lasts={lasts_s}s"))
-    assert any("SIGTERM" in each for each in verdict.observed.transcript.troubles) == is_restarted
+    assert any("SIGTERM" in each for each in verdict.observed.transcript.faults) == is_restarted
     assert trio.current_time() >= lasts_s
 
 
@@ -85,15 +85,13 @@ async def test_the_timeout_of_a_round_grows_with_its_sizes(autojump_clock, world
 @pytest.mark.parametrize(
     "name", ["write+down", "commit+sigkill", "start.join+refused", "idle+tombstone", "busy+flaky"]
 )
-async def test_any_trouble_can_meet_a_backlog(autojump_clock, world, name):
+async def test_any_fault_can_meet_a_backlog(autojump_clock, world, name):
     assert ended_with(await world.verdict_on(scenario(f"{name}+backlog:copies=30"))) == (None, [])
     size = ORDERS + ("tombstone" in name)  # each copy has one
     assert max(len(records) for _, records in world.writes) == 30 * size
 
 
-async def test_a_record_that_is_lost_amid_the_backlog_of_a_trouble_is_reported(
-    autojump_clock, world
-):
+async def test_a_record_that_is_lost_amid_the_backlog_of_a_fault_is_reported(autojump_clock, world):
     numbers, add = count(), world.live.ledger.add
     world.live.ledger.add = lambda each: next(numbers) != 150 and add(each)
     (lost,) = (await world.verdict_on(scenario("write+down+backlog:copies=30"))).findings
@@ -162,7 +160,7 @@ async def test_large_records_keep_their_values_and_have_a_limit(autojump_clock, 
     )
 
 
-def test_a_pair_with_a_load_has_the_trouble_and_the_load_as_its_parts():
+def test_a_pair_with_a_load_has_the_fault_and_the_load_as_its_parts():
     found = scenario("db.2+reset+sigkill+backlog:copies=400")
     assert found.parts == [scenario("db.2+reset+sigkill"), scenario("idle+backlog:copies=400")]
     assert (found.load, found.parts[0].load) == (Load(copies=400), Load())

@@ -1,24 +1,24 @@
-"""The entries that the troubles of logs make of a round's input."""
+"""The entries that the faults of logs make of a round's input."""
 
 import pytest
 
+from kbroker.drills.faults.context import Unreached
+from kbroker.drills.faults.definitions import FAULTS, log_transactions, logs
+from kbroker.drills.faults.fault import Fault
+from kbroker.drills.faults.scenarios import Scenario
 from kbroker.drills.plan.planning import plan
 from kbroker.drills.run.context.feed import RoundFeed
 from kbroker.drills.run.context.load import RoundLoad
 from kbroker.drills.run.context.round_context import RoundContext
 from kbroker.drills.seed.ids import ID_MARK
 from kbroker.drills.seed.inputs import NO_POSITION, portions_of, visible
-from kbroker.drills.troubles.context import Unreached
-from kbroker.drills.troubles.definitions import TROUBLES, log_transactions, logs
-from kbroker.drills.troubles.scenarios import Scenario
-from kbroker.drills.troubles.trouble import Trouble
 from kbroker.harness.control.batches import Batch, encode
 from kbroker.harness.control.entries import Transaction
 from kbroker.storage.record import any_format
 from tests.kbroker.drills.run.live_systems import live_system_of
 from tests.kbroker.drills.samples import given, profile, scenario
 
-DEFINED = [e for m in (logs, log_transactions) for e in vars(m).values() if isinstance(e, Trouble)]
+DEFINED = [e for m in (logs, log_transactions) for e in vars(m).values() if isinstance(e, Fault)]
 SHAPES = [each for each in DEFINED if each is not logs.DAMAGED_BATCH]  # that one changes a fetch
 
 
@@ -26,20 +26,20 @@ def orders(count, padding=b""):
     return [given(value=b"%d" % ID_MARK + padding, partition=each % 2) for each in range(count)]
 
 
-async def inputs_with(trouble, seed):
+async def inputs_with(fault, seed):
     """Return the inputs of a round in their order, and the records of its copy."""
     live = live_system_of(seed)
     page = live.open_page()
     portions = portions_of(page.copy.inputs)
     feed = RoundFeed(live, page, portions)
-    await trouble.prepare(RoundContext(live, Scenario(troubles=(trouble,)), feed))
+    await fault.prepare(RoundContext(live, Scenario(faults=(fault,)), feed))
     return [*portions.before, *feed.during, *feed.meanwhile, *feed.after], page.copy.records
 
 
-@pytest.mark.parametrize("trouble", SHAPES, ids=str)
-async def test_a_shape_keeps_each_record_in_its_place_and_ends_its_transactions(trouble):
+@pytest.mark.parametrize("fault", SHAPES, ids=str)
+async def test_a_shape_keeps_each_record_in_its_place_and_ends_its_transactions(fault):
     for seed in ({"in": orders(1)}, {"in": orders(20)}, {"a": orders(9), "b": orders(3)}):
-        inputs, records = await inputs_with(trouble, seed)
+        inputs, records = await inputs_with(fault, seed)
         own = [each for each in inputs if each.first != NO_POSITION]
         assert [at for each in own for at in each.positions] == list(range(len(records)))
         found = visible(each.entry for each in own)
@@ -67,9 +67,7 @@ async def test_a_shape_keeps_each_record_in_its_place_and_ends_its_transactions(
     ],
 )
 async def test_compaction_removes_the_offsets_that_its_name_says(name, field):
-    inputs, _ = await inputs_with(
-        scenario(f"idle+{name}:offsets=7").troubles[0], {"in": orders(20)}
-    )
+    inputs, _ = await inputs_with(scenario(f"idle+{name}:offsets=7").faults[0], {"in": orders(20)})
     batches = [each.entry for each in inputs if isinstance(each.entry, Batch)]
     assert {each.compression for each in batches} == {"none", "gzip"}
     for each in batches:
@@ -77,13 +75,13 @@ async def test_compaction_removes_the_offsets_that_its_name_says(name, field):
 
 
 async def test_high_offsets_put_the_next_record_just_below_the_boundary():
-    trouble = scenario("idle+high-offsets:offset=2147483648").troubles[0]
-    inputs, _ = await inputs_with(trouble, {"in": orders(20)})
+    fault = scenario("idle+high-offsets:offset=2147483648").faults[0]
+    inputs, _ = await inputs_with(fault, {"in": orders(20)})
     assert [e.entry.skipped for e in inputs if isinstance(e.entry, Batch)] == [2**31 - 1]
 
 
 async def test_large_records_are_not_put_into_a_batch_beyond_the_limit_of_a_topic():
-    inputs, _ = await inputs_with(TROUBLES["high-offsets"], {"in": orders(20, b" " * 200_000)})
+    inputs, _ = await inputs_with(FAULTS["high-offsets"], {"in": orders(20, b" " * 200_000)})
     assert [len(e.entry.records) for e in inputs if isinstance(e.entry, Batch)] == [1]
 
 
@@ -101,7 +99,7 @@ async def test_a_load_of_large_records_pads_each_batch_within_the_limit_of_a_top
 
 async def test_a_seed_of_transactions_cannot_get_another_shape():
     with pytest.raises(Unreached, match="too few records outside"):
-        await inputs_with(TROUBLES["gzip"], {"in": [Transaction(True, orders(5), 0)]})
+        await inputs_with(FAULTS["gzip"], {"in": [Transaction(True, orders(5), 0)]})
 
 
 def test_a_default_run_plans_the_shapes_and_aborts_only_for_a_reader_of_committed_records():

@@ -5,9 +5,9 @@ import time
 import pytest
 
 from kbroker.client.connection import CLIENT_ID
+from kbroker.drills.faults.context import Unreached
 from kbroker.drills.run.context import brokers
 from kbroker.drills.run.context.brokers import RoundBrokers
-from kbroker.drills.troubles.context import Unreached
 from tests.kbroker.drills.run.scripted import Scripted
 
 LATE, BEFORE_CHANGE, BEFORE_ROUND = 300, 150, 50

@@ -6,6 +6,8 @@ from itertools import count
 import pytest
 import trio
 
+from kbroker.drills.faults.events import Joined
+from kbroker.drills.faults.fault import LONG_OUTAGE_S, OUTAGE_S
 from kbroker.drills.plan.waiting import LOST_S, SUSPECT_LOST_S, Limits, limits_of
 from kbroker.drills.run.context import brokers
 from kbroker.drills.run.context.feed import RoundFeed
@@ -17,8 +19,6 @@ from kbroker.drills.run.services.interceptor import Call
 from kbroker.drills.run.services.supervisor import Exit
 from kbroker.drills.run.system.feeding import TopicFeeder
 from kbroker.drills.seed.inputs import portions_of
-from kbroker.drills.troubles.events import Joined
-from kbroker.drills.troubles.trouble import LONG_OUTAGE_S, OUTAGE_S
 from kbroker.harness.check.events import Listed, Place
 from kbroker.harness.check.incidents import EVICTION, NEW_START, Incident
 from kbroker.harness.control.chaos.facts import Facts
@@ -143,7 +143,7 @@ async def test_a_stall_that_would_only_be_a_warning_is_awaited_longer(
     assert system.live.progress.stuck_s == stuck_s
 
 
-async def test_only_input_before_and_after_the_trouble_must_be_acknowledged(
+async def test_only_input_before_and_after_the_fault_must_be_acknowledged(
     autojump_clock, monkeypatch
 ):
     async def send(self, page, inputs, *, insists):
@@ -267,7 +267,7 @@ async def test_a_service_that_never_reads_is_stuck_only_if_it_hangs_in_a_cold_st
 @pytest.mark.parametrize(
     ("recovers_s", "found"), [(5, ["set-aside"]), (999, ["stuck", "set-aside"])]
 )
-async def test_dead_letters_are_no_failure_unless_they_go_on_after_the_trouble(
+async def test_dead_letters_are_no_failure_unless_they_go_on_after_the_fault(
     autojump_clock, recovers_s, found
 ):
     system = Scripted()

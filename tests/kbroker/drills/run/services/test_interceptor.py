@@ -4,10 +4,10 @@ import trio.testing
 
 from kbroker.client.connection import CLIENT_ID
 from kbroker.drills.events.log import EventLog
+from kbroker.drills.faults.definitions import FAULTS
+from kbroker.drills.faults.events import CallArrived, LinkEffect
+from kbroker.drills.faults.moments import SITE_OF_API, Site
 from kbroker.drills.run.services.interceptor import Call, Interceptor
-from kbroker.drills.troubles.definitions import TROUBLES
-from kbroker.drills.troubles.events import CallArrived, LinkEffect
-from kbroker.drills.troubles.moments import SITE_OF_API, Site
 from kbroker.harness.control.chaos.facts import Facts
 from kbroker.harness.control.chaos.scout import Scout
 from kbroker.harness.control.rules import Effect
@@ -55,7 +55,7 @@ async def test_a_trap_holds_only_its_call_until_that_is_released_with_a_fault(nu
             [],
             None,
         )
-        trap.call.release(TROUBLES["reset"])
+        trap.call.release(FAULTS["reset"])
     await trio.testing.wait_all_tasks_blocked()
     assert [(each.filter.api, each.effect) for each in rules] == [
         ("OffsetCommit", Effect(disconnect="before"))
@@ -111,7 +111,7 @@ async def errors(interceptor, *requests):
 
 async def test_an_outage_refuses_all_calls_of_its_kind_until_it_ends():
     interceptor = Interceptor(EventLog())
-    interceptor.begin_fault(Call(Site.COMMIT, COMMIT), TROUBLES["down"])
+    interceptor.begin_fault(Call(Site.COMMIT, COMMIT), FAULTS["down"])
     loading = "COORDINATOR_LOAD_IN_PROGRESS"
     assert await errors(interceptor, COMMIT, write(), COMMIT) == [loading, None, loading]
     interceptor.end_fault()
@@ -120,7 +120,7 @@ async def test_an_outage_refuses_all_calls_of_its_kind_until_it_ends():
 
 async def test_an_outage_of_one_partition_spares_the_others_even_in_the_same_request():
     interceptor = Interceptor(EventLog())
-    interceptor.begin_fault(Call(Site.WRITE, write(1)), TROUBLES["partition-down"])
+    interceptor.begin_fault(Call(Site.WRITE, write(1)), FAULTS["partition-down"])
     assert await errors(interceptor, write(0), write(1)) == [None, "NOT_ENOUGH_REPLICAS"]
     rule = await interceptor.on_request(write(places=(("out", 0), ("out", 1))))
     assert (rule.filter.topic, rule.filter.partition) == ("out", 1)
@@ -131,7 +131,7 @@ async def test_the_stored_batches_of_other_partitions_do_not_prolong_the_outage_
         return write(1, batches=(("out", 1, 7, 0, 5), ("out", 2, 7, 0, sequence)))
 
     interceptor = Interceptor(EventLog())
-    interceptor.begin_fault(Call(Site.WRITE, both(0)), TROUBLES["partition-down"])
+    interceptor.begin_fault(Call(Site.WRITE, both(0)), FAULTS["partition-down"])
     assert await errors(interceptor, both(0)) == ["NOT_ENOUGH_REPLICAS"]
     interceptor.end_fault()
     assert await errors(interceptor, both(1)) == [None]
@@ -143,7 +143,7 @@ def test_the_agents_report_each_request_that_can_be_a_moment():
 
 async def test_after_an_outage_no_batch_overtakes_one_that_was_refused():
     interceptor = Interceptor(EventLog())
-    interceptor.begin_fault(Call(Site.WRITE, write()), TROUBLES["down"])
+    interceptor.begin_fault(Call(Site.WRITE, write()), FAULTS["down"])
     assert all(await errors(interceptor, write(sequence=5)))
     interceptor.end_fault()
     found = await errors(interceptor, *(write(sequence=each) for each in (6, 5, 6)))
@@ -155,8 +155,8 @@ async def test_a_split_stores_one_write_and_fails_its_partition_and_each_other_o
     with interceptor.trap(lambda _: True) as trap:
         rules = start(nursery, interceptor.on_request, write(0))
         await trap.sprung.wait()
-        interceptor.begin_fault(trap.call, TROUBLES["split"])
-        trap.call.release(TROUBLES["split"])
+        interceptor.begin_fault(trap.call, FAULTS["split"])
+        trap.call.release(FAULTS["split"])
     await trio.testing.wait_all_tasks_blocked()
     assert (rules[0].effect.after, rules[0].filter.partition) == (True, 0)
     found = await errors(interceptor, write(0), write(1), write(1), write(2, has_first_batch=True))
@@ -170,8 +170,8 @@ async def test_a_long_outage_stores_the_write_that_is_under_way_and_refuses_the_
     with interceptor.trap(lambda _: True) as trap:
         rules = start(nursery, interceptor.on_request, write())
         await trap.sprung.wait()
-        interceptor.begin_fault(trap.call, TROUBLES["long-down"])
-        trap.call.release(TROUBLES["long-down"])
+        interceptor.begin_fault(trap.call, FAULTS["long-down"])
+        trap.call.release(FAULTS["long-down"])
     await trio.testing.wait_all_tasks_blocked()
     assert rules[0].effect == Effect("NOT_ENOUGH_REPLICAS_AFTER_APPEND", after=True)
     assert (await interceptor.on_request(write())).effect == Effect("NOT_ENOUGH_REPLICAS")
@@ -179,7 +179,7 @@ async def test_a_long_outage_stores_the_write_that_is_under_way_and_refuses_the_
 
 async def test_a_rejection_hits_only_writes_that_get_a_response_and_only_until_it_ends():
     interceptor = Interceptor(EventLog())
-    interceptor.begin_filter(TROUBLES["rejection"])
+    interceptor.begin_filter(FAULTS["rejection"])
     found = await errors(
         interceptor, write(), COMMIT, write(acks=0), write()._replace(client_id=CLIENT_ID)
     )
@@ -190,7 +190,7 @@ async def test_a_rejection_hits_only_writes_that_get_a_response_and_only_until_i
 
 async def test_flakiness_also_hits_requests_that_are_no_moments_until_it_ends():
     interceptor, sync = Interceptor(EventLog()), COMMIT._replace(api="SyncGroup")
-    interceptor.begin_filter(TROUBLES["flaky"])
+    interceptor.begin_filter(FAULTS["flaky"])
     assert await errors(interceptor, COMMIT, sync) == ["NOT_COORDINATOR"] * 2
     interceptor.end_filters()
     assert await interceptor.on_request(sync) is None
@@ -216,7 +216,7 @@ async def test_flakiness_also_hits_requests_that_are_no_moments_until_it_ends():
 def test_a_fault_gets_an_effect_that_apache_kafka_can_have_on_that_request(
     call_fault, facts, effect
 ):
-    assert TROUBLES[call_fault].call_fault.effect(facts) == effect
+    assert FAULTS[call_fault].call_fault.effect(facts) == effect
 
 
 def test_a_write_with_acks_1_can_meet_an_isolated_node():
@@ -243,7 +243,7 @@ def test_no_call_is_chosen_that_even_a_correct_client_would_not_survive(name, fa
 
 async def test_a_condition_hits_other_apis_in_its_partition_until_it_ends():
     interceptor = Interceptor(EventLog())
-    interceptor.begin_fault(Call(Site.WRITE, write(1)), TROUBLES["no-leader"])
+    interceptor.begin_fault(Call(Site.WRITE, write(1)), FAULTS["no-leader"])
     epochs = Facts("OffsetForLeaderEpoch", "app", ["out"], [], places=(("out", 0), ("out", 1)))
     rule = await interceptor.on_request(epochs)
     assert (rule.filter.partition, rule.effect.error) == (1, "NOT_LEADER_OR_FOLLOWER")
@@ -253,7 +253,7 @@ async def test_a_condition_hits_other_apis_in_its_partition_until_it_ends():
 
 async def test_a_condition_that_waits_for_a_lookup_ends_at_the_latest_with_its_round():
     interceptor = Interceptor(EventLog())
-    interceptor.begin_fault(Call(Site.COMMIT, COMMIT), TROUBLES["old-coordinator"])
+    interceptor.begin_fault(Call(Site.COMMIT, COMMIT), FAULTS["old-coordinator"])
     interceptor.end_fault()
     assert await errors(interceptor, COMMIT) == ["NOT_COORDINATOR"]
     interceptor.forget_fault()

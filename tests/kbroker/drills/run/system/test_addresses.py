@@ -5,10 +5,10 @@ from dataclasses import replace
 import pytest
 import trio
 
+from kbroker.drills.faults.context import Unreached
 from kbroker.drills.run.context.brokers import RoundBrokers
 from kbroker.drills.run.services.environment import ServiceEnvironment
 from kbroker.drills.run.system.service_start import begin
-from kbroker.drills.troubles.context import Unreached
 from tests.kbroker.drills.readers import FIRST, group
 from tests.kbroker.drills.run.scripted import Instances, Scripted
 from tests.kbroker.drills.samples import options

@@ -6,11 +6,11 @@ import pytest
 import trio
 
 from kbroker.client.records.producer import BATCH_BYTES
+from kbroker.drills.faults.profile import Pace
 from kbroker.drills.judge.compare.ledger import Ledger
 from kbroker.drills.plan.waiting import Limits
 from kbroker.drills.run.system import backlog, counting
 from kbroker.drills.run.system.backlog import records_per_second, wait_drained, write_backlog
-from kbroker.drills.troubles.profile import Pace
 from tests.kbroker.drills.readers import FIRST, group
 from tests.kbroker.drills.run.live_systems import live_system_of
 from tests.kbroker.drills.run.scripted import ORDERS, Scripted

@@ -8,12 +8,12 @@ import trio
 
 from kbroker.drills.events.reading import Reading
 from kbroker.drills.events.readings import Readings
+from kbroker.drills.faults.events import CallArrived, Fetched
+from kbroker.drills.faults.moments import Site
+from kbroker.drills.faults.profile import Pace
 from kbroker.drills.judge.compare.ledger import Ledger
 from kbroker.drills.run.services import leftovers
 from kbroker.drills.run.system.progress import LOOK_S_MIN, Progress, ResultCount
-from kbroker.drills.troubles.events import CallArrived, Fetched
-from kbroker.drills.troubles.moments import Site
-from kbroker.drills.troubles.profile import Pace
 from kbroker.harness.check.events import Heard, Polled
 from tests.kbroker.drills.readers import BY, FIRST, OTHER, SECOND, group, serve
 from tests.kbroker.drills.run.sandboxes import empty_sandbox

@@ -2,9 +2,9 @@
 
 import trio
 
+from kbroker.drills.faults.profile import Profile
 from kbroker.drills.plan.waiting import AUTO_COMMIT_S, EXITS_MAX
 from kbroker.drills.run.system.service_start import begin
-from kbroker.drills.troubles.profile import Profile
 from kbroker.harness.check.events import Fetching, Place
 from tests.kbroker.drills.readers import BY, FIRST
 from tests.kbroker.drills.run.live_systems import live_system_of

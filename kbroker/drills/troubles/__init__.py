@@ -1,8 +1,0 @@
-"""The troubles that drills cause, for services and for test suites. Nothing here does I/O.
-
-`definitions/` has each trouble once, as a `Trouble` (`trouble.py`). A definition is written in the
-terms of the other modules: where it applies (`moments.py`), what it needs of a service
-(`profile.py`), what its action can do (`context.py`), and what shows that it happened
-(`events.py`). `sizes.py` says how large it can be. `scenarios.py` puts troubles together, and says
-which lists of them are legal. `names.py` finds a scenario by its name.
-"""
