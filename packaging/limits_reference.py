@@ -183,8 +183,8 @@ def _control() -> dict[str, str]:
 def _drills() -> dict[str, str]:
     return {
         "the wait for a service to start or make progress": (
-            f"`--patience` ({_time(waiting.PATIENCE_S)} by default), plus twice the calm run's "
-            f"time. After the calm run, the limit for a start is {progress.STARTING_FACTOR:g} "
+            f"`--patience` ({_time(waiting.PATIENCE_S)} by default), plus twice the baseline run's "
+            f"time. After the baseline run, the limit for a start is {progress.STARTING_FACTOR:g} "
             "times as high."
         ),
         "the wait for a missing result": (
@@ -197,7 +197,7 @@ def _drills() -> dict[str, str]:
             "longer."
         ),
         "one run of a test suite": (
-            f"`--timeout`: by default {runs.LIMIT_FACTOR:g} times the calm run's time, plus "
+            f"`--timeout`: by default {runs.LIMIT_FACTOR:g} times the baseline run's time, plus "
             f"{_time(runs.LIMIT_SLACK_S)}, plus {_time(runs.HIT_S)} for each injected fault"
         ),
         "`--setup`": _time(system_start.SETUP_S),

@@ -1,7 +1,7 @@
 """`kbroker drill -- COMMAND`: runs a test suite or a service through one fault after another.
 
-The exit status is 65 if a drill or the calm run has failed, 1 if the budget ended before any drill
-was reached, and 128 + n after signal n.
+The exit status is 65 if a drill or the baseline run has failed, 1 if the budget ended before any
+drill was reached, and 128 + n after signal n.
 """
 
 from __future__ import annotations
@@ -27,6 +27,7 @@ from kbroker.drills.clock import MachineClock
 from kbroker.drills.example.client import put_python_on_path
 from kbroker.drills.interruption import Interruption
 from kbroker.drills.logs import silencer
+from kbroker.drills.old_words import drill_names
 from kbroker.drills.options import DECLARED, Options
 from kbroker.drills.options.declaring import Choice, Count, Option, Seconds, option_words
 from kbroker.drills.options.reading import names_in, read_options
@@ -153,7 +154,7 @@ def run(arguments: argparse.Namespace) -> int:
     with ExitStack() as until_reported:
         with ExitStack() as stack:
             secure = stack.enter_context(temporary_secure_setting(arguments))
-            bar = stack.enter_context(steps("calm run"))
+            bar = stack.enter_context(steps("baseline run"))
             silence = stack.enter_context(silencer())
             options = options_of(arguments, command, secure, repeat)
             screen = Screen(bar, options, is_brief=is_brief)
@@ -265,7 +266,7 @@ def _repeating(arguments: argparse.Namespace) -> list[str]:
 
 def _chosen(arguments: argparse.Namespace) -> dict[str, str]:
     """Return the faults of the chosen drills by their names. Raises UserError."""
-    only, skip = arguments.only, arguments.skip
+    only, skip = drill_names(arguments.only), drill_names(arguments.skip)
     if not arguments.service:
         return {each.name: each.fault for each in chosen_drills(only, skip)}
     from kbroker.drills.plan import planning

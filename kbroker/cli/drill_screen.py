@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 class Screen:
     def __init__(self, bar: Steps, options: Options, *, is_brief: bool) -> None:
         self._bar, self._options, self._is_brief = bar, options, is_brief
-        self._calm: DrillResult | None = None
+        self._baseline: DrillResult | None = None
         self._failed: set[str] = set()
         self._sentence = ""
 
@@ -30,15 +30,17 @@ class Screen:
         if not self._is_brief and not is_summed_up:
             with self._bar.hidden():
                 width = SCENARIO_WIDTH if is_service else NAME_WIDTH
-                print(line(result, self._calm, width), flush=True)
-        self._calm = self._calm or result
+                print(line(result, self._baseline, width), flush=True)
+        self._baseline = self._baseline or result
         if result.result == "failed":
             self._failed.add(result.name)
         self._remark()
 
     def tell(self, sentence: str) -> None:
-        """Show a sentence on the run. Those of the calm run and those on a suspected bug stay."""
-        stays = self._calm is None or sentence.startswith(SUSPECTED)
+        """Show a sentence on the run. Those of the baseline run and those on a suspected bug
+        stay.
+        """
+        stays = self._baseline is None or sentence.startswith(SUSPECTED)
         if self._is_brief and self._bar.is_shown and not stays:
             self._sentence = sentence
             self._remark()

@@ -5,8 +5,9 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Final, get_args
 
+from .old_words import BASELINE
 from .report_types import DrillBug, Harm
-from .wording import CALM, COMMAND_FAILED, OWN_RULES, errors_in, mistake_of
+from .wording import COMMAND_FAILED, OWN_RULES, errors_in, mistake_of
 
 if TYPE_CHECKING:
     from collections.abc import Hashable, Iterable, Iterator, Sequence
@@ -50,12 +51,14 @@ def harm_of(finding: DrillFinding | None) -> Harm:
 
 
 def bugs_in(drills: Iterable[DrillResult]) -> list[DrillBug]:
-    """Return the bugs in drills that ran only once each: a test suite's drills, or the calm run."""
+    """Return the bugs in drills that ran only once each: a test suite's drills, or the baseline
+    run.
+    """
     return [bug_from(each) for each in grouped(list(occurrences_in(drills)))]
 
 
 def setup_problem(report: DrillReport) -> DrillBug | None:
-    """Return the errors of commands that could not start in the calm run, or None without any.
+    """Return the errors of commands that could not start in the baseline run, or None without any.
 
     They have the form of a bug so that reports can print them alike, but they do not count as one.
     """
@@ -116,13 +119,17 @@ def bug_from(group: Sequence[Occurrence]) -> DrillBug:
 
 
 def _rank(occurrence: Occurrence) -> tuple[bool, int, bool]:
-    """Return a sort key: errors of the calm run first, and then the worst harm.
+    """Return a sort key: errors of the baseline run first, and then the worst harm.
 
-    No other result means much until the calm run passes.
+    No other result means much until the baseline run passes.
     """
     finding = occurrence.finding
     is_of_results = finding is not None and finding.rule in OWN_RULES
-    return CALM not in occurrence.drills, get_args(Harm).index(harm_of(finding)), not is_of_results
+    return (
+        BASELINE not in occurrence.drills,
+        get_args(Harm).index(harm_of(finding)),
+        not is_of_results,
+    )
 
 
 def _is_symptom(one: Occurrence, other: Occurrence) -> bool:

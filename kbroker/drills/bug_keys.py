@@ -24,6 +24,7 @@ from typing import TYPE_CHECKING, Final, TypeAlias
 from .events.proof import why_not_recovered
 from .faults.fault import Target
 from .faults.moments import Site
+from .old_words import BASELINE
 from .wording import OWN_HARMS
 
 if TYPE_CHECKING:
@@ -116,7 +117,7 @@ def _kind_of(scenario: Scenario) -> str:
         f"fault-at-{scenario.moment.callee}" if each.target is Target.CALL else each.name
         for each in unloaded or scenario.faults
     )
-    return "+".join(names) or "calm"
+    return "+".join(names) or BASELINE
 
 
 def _part_hit(scenario: Scenario) -> str:

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from .catalogue import CALM
+from .catalogue import BASELINE
 from .commands import repeat_command
 from .report_types import DrillResult
 
@@ -58,17 +58,17 @@ class Interruption:
         """A clause on why something was not done, or an empty string without an interruption."""
         return "" if self.by is None else f"the run was interrupted by {self.by}"
 
-    def calm_result(self, options: Options) -> DrillResult:
-        """Return the result of a calm run that has not ended."""
+    def baseline_result(self, options: Options) -> DrillResult:
+        """Return the result of a baseline run that has not ended."""
         return DrillResult(
-            name=CALM.name,
+            name=BASELINE.name,
             result="not reached",
             reason=self.reason,
-            trouble=CALM.fault,
+            trouble=BASELINE.fault,
             questions=[],
             findings=[],
             troubles=[],
             unchecked=[],
-            repeat=repeat_command(options, CALM.name),
+            repeat=repeat_command(options, BASELINE.name),
             seconds=0.0,
         )

@@ -14,8 +14,8 @@ if TYPE_CHECKING:
 def silencer() -> Iterator[Callable[[], None]]:
     """Yield a function after whose call only errors are logged, until the block ends.
 
-    Call it after the calm run, which shows the warnings about the settings. The errors of a disk
-    that is only said to be full are left out too.
+    Call it after the baseline run, which shows the warnings about the settings. The errors of a
+    disk that is only said to be full are left out too.
     """
     log, of_disks = logging.getLogger("kbroker"), logging.getLogger("kbroker.logs")
     level = log.level

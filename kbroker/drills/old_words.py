@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Final
 from kbroker.harness.control.errors import InvalidArgument
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Iterable, Mapping
 
 BASELINE: Final = "calm"  # the name of the baseline run
 DUPLICATED: Final = "repeated"  # a finding's rule, and a bug's harm
@@ -27,9 +27,9 @@ def printed(value: str) -> str:
     return _PRINTED.get(value, value)
 
 
-def stored(word: str, value: str) -> str:
-    """Return `value`, one of the constants, if a user's `word` stands for it, or else `word`."""
-    return value if word == _PRINTED[value] else word
+def drill_names(words: Iterable[str]) -> list[str]:
+    """Convert the names after --only or --skip to those of the report."""
+    return [BASELINE if each == _PRINTED[BASELINE] else each for each in words]
 
 
 def with_new_keys(table: Mapping[str, object]) -> dict[str, object]:

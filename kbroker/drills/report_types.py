@@ -60,8 +60,8 @@ class DrillFinding(Finding):
     `cause` is the likely mistake, or empty if the trace shows none.
 
     `is_of_setup` marks a service that exits before it has done any work, a test suite that fails
-    before any client has produced, fetched or committed, a --results that fails in the calm run,
-    an --invariant whose program or module is missing, and an option that cannot be checked.
+    before any client has produced, fetched or committed, a --results that fails in the baseline
+    run, an --invariant whose program or module is missing, and an option that cannot be checked.
     """
 
     results: list[str] = field(default_factory=list)
@@ -79,7 +79,9 @@ class DrillFinding(Finding):
     service: str = ""  # in a system, the service that is to blame
     # The topics between two services in which its record was duplicated, as it may be.
     repeated_in: list[str] = field(default_factory=list)
-    is_of_setup: bool = False  # a command or an option has failed the calm run, and shows no bug
+    is_of_setup: bool = (
+        False  # a command or an option has failed the baseline run, and shows no bug
+    )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -202,7 +204,7 @@ class PromiseResult:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ServiceResult:
-    """A service of a system, as the calm run has seen it."""
+    """A service of a system, as the baseline run has seen it."""
 
     name: str
     reads: list[str]  # topics
@@ -227,12 +229,12 @@ class DrillResult:
     unchecked: list[str]
     repeat: str  # the shell command that runs this drill alone
     seconds: float
-    records_per_second: float | None = None  # of a service, in the calm run and the backlog
+    records_per_second: float | None = None  # of a service, in the baseline run and the backlog
     output: str = ""  # the end of what the application has printed
     timeline: list[Moment] = field(default_factory=list)
     moments_left_out: int = 0
     # The rest is only for a service.
-    has_warning: bool = False  # it is "ok", but has a warning that the calm run had not
+    has_warning: bool = False  # it is "ok", but has a warning that the baseline run had not
     cells: list[ScenarioResult] = field(default_factory=list)
     failures: int = 0  # among the `repeats` on a fresh service
     repeats: int = 0
@@ -246,7 +248,7 @@ class DrillResult:
     to_keep: str = ""
     # Sentences on entries that nearly accept it, and on what no entry can accept.
     on_accepting: list[str] = field(default_factory=list)
-    # Of the calm run: all fields that differ between its rounds, such as "the field at of out".
+    # Of the baseline run: all fields that differ between its rounds, such as "the field at of out".
     masked: list[str] = field(default_factory=list)
 
     @property
@@ -298,9 +300,9 @@ class DrillBug:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DrillReport:
-    """The calm run and the drills after it, in the order of their definitions."""
+    """The baseline run and the drills after it, in the order of their definitions."""
 
-    # Those of the calm run come first, and then the worst harm.
+    # Those of the baseline run come first, and then the worst harm.
     bugs: list[DrillBug] = field(default_factory=list)
     command: list[str]  # empty for a system, whose `services` have one each
     is_service: bool
@@ -309,7 +311,7 @@ class DrillReport:
         default_factory=list
     )  # the scenarios for which the budget had no time
     promised: list[PromiseName] = field(default_factory=list)  # by the options of a service
-    # The rest is only for a service whose calm run has passed.
+    # The rest is only for a service whose baseline run has passed.
     essential: list[EssentialResult] = field(default_factory=list)
     accepted: list[AcceptedResult] = field(default_factory=list)
     parts: list[PartResult] = field(default_factory=list)

@@ -1,4 +1,4 @@
-"""Runs the drills: a test suite once calmly and once for each drill, or a service's search."""
+"""Runs a test suite once without a fault and once for each drill, or searches a service."""
 
 from __future__ import annotations
 
@@ -12,14 +12,14 @@ from kbroker.harness.control.errors import InvalidArgument
 from kbroker.harness.control.link import plain_nursery
 
 from .bug_grouping import bugs_in
-from .catalogue import CALM, NAMED
+from .catalogue import BASELINE, NAMED
 from .interruption import Interruption
 from .report_types import DrillReport
 from .reports.passwords import Passwords
 from .suite.outcome import not_run, why_impossible
 from .suite.plans import DRILLS, find_drill
 from .suite.runs import Suite
-from .wording import CALM_IS_NEEDED
+from .wording import BASELINE_IS_NEEDED
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -34,13 +34,13 @@ if TYPE_CHECKING:
 def chosen_drills(only: Sequence[str], skip: Sequence[str]) -> list[SuiteDrill]:
     """Return the drills of a test suite to run, in their order. Raises InvalidArgument."""
     for name in (*only, *skip):
-        if name not in DRILLS and name != CALM.name and (name in NAMED or "+" in name):
+        if name not in DRILLS and name != BASELINE.name and (name in NAMED or "+" in name):
             if name in only:
                 raise InvalidArgument(f"The drill {name} is only for a service. Add --service.")
         else:
             find_drill(name)
-    if CALM.name in skip:
-        raise InvalidArgument(CALM_IS_NEEDED)
+    if BASELINE.name in skip:
+        raise InvalidArgument(BASELINE_IS_NEEDED)
     return [e for e in DRILLS.values() if e.name not in skip and (e.name in only or not only)]
 
 
@@ -89,7 +89,7 @@ async def _drill_suite(
 ) -> DrillReport:
     drills = chosen_drills(options.only, options.skip)
     subject = subject or Suite(options)
-    calm: DrillResult | None = None
+    baseline: DrillResult | None = None
     results: dict[str, DrillResult] = {}
     waiting = iter(drills)
 
@@ -103,17 +103,17 @@ async def _drill_suite(
             await trio.lowlevel.checkpoint()
 
     with interruption.scope():
-        calm, accounts = await subject.calm()
-        on_result(calm)
-        if calm.result != "failed":
+        baseline, accounts = await subject.baseline()
+        on_result(baseline)
+        if baseline.result != "failed":
             on_progress("drills", 0, len(drills))
             async with plain_nursery() as nursery:
                 for _ in range(min(options.jobs, len(drills))):
                     nursery.start_soon(work, accounts)
-    if calm is not None and interruption.by is not None:
+    if baseline is not None and interruption.by is not None:
         results = {e.name: not_run(options, e, interruption.reason) for e in drills} | results
     ordered = [results[each.name] for each in drills if each.name in results]
-    ordered.insert(0, calm or interruption.calm_result(options))
+    ordered.insert(0, baseline or interruption.baseline_result(options))
     return DrillReport(
         bugs=bugs_in(ordered),
         command=options.command,

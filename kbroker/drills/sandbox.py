@@ -25,7 +25,7 @@ from kbroker.testing.process import Processes, pass_on_logs
 from kbroker.testing.settings import settings_of
 from kbroker.wire.uuids import random_uuid, uuid_text
 
-from .catalogue import CALM
+from .catalogue import BASELINE
 from .monitor import Monitor
 from .options import DIRECTORY_KEYS
 
@@ -82,7 +82,7 @@ async def open_sandbox(
     defaults: Mapping[str, str] | None = None,
     *,
     seed: Seed | None = None,
-    name: str = CALM.name,
+    name: str = BASELINE.name,
     make_monitor: Callable[[Hub], Monitor] = Monitor,
 ) -> AsyncIterator[Sandbox]:
     """Serve clients during the block, with `seed` in place of the user's. Raises UserError.

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.common.text import count_text, cut, printable
 
+from .old_words import BASELINE, printed
 from .printed import without_colours
 
 if TYPE_CHECKING:
@@ -15,12 +16,11 @@ if TYPE_CHECKING:
 
     from .report_types import DrillBug, DrillFinding, DrillReport, DrillResult
 
-CALM: Final = "calm"
 COMMAND_FAILED: Final = "command-failed"
 INVARIANT: Final = "--invariant"  # the source of a failed invariant
 OWN_HARMS: Final = ("lost", "wrong", "repeated", "reordered", "stuck", "uncommitted")
 OWN_RULES: Final = (COMMAND_FAILED, *OWN_HARMS, "set-aside")
-CALM_IS_NEEDED: Final = "The calm run cannot be skipped: the drills are compared with it."
+BASELINE_IS_NEEDED: Final = "The baseline run cannot be skipped: the drills are compared with it."
 NO_ACTION: Final = "No action is needed."  # ends an item of "Not tested"
 FAULTS_MAX: Final = 50  # that the result of a drill lists
 SENTENCE_CHARACTERS_MAX: Final = 600
@@ -35,8 +35,9 @@ TO_ACCEPT_UNCONFIRMED: Final = (
 TO_KEEP: Final = "To try it in every run, append these lines to the options file:"
 SETUP_TITLE: Final = "A problem of the set-up: nothing can be tested until it is fixed"
 UNVERIFIED: Final = (
-    "could not be checked for any record of a place: they had other results than in the calm run. "
-    "Name all fields that must not differ with --identify, or leave that promise to --invariant."
+    "could not be checked for any record of a place: they had other results than in the baseline "
+    "run. Name all fields that must not differ with --identify, or leave that promise to "
+    "--invariant."
 )
 SUSPECTED: Final = "Suspected in"  # begins the sentences that stay on the terminal during a search
 _HARMS: Final = {
@@ -53,7 +54,7 @@ class Remark:
     """The first of the warnings or notes about one mistake, and the drills that had them."""
 
     finding: DrillFinding
-    drills: list[str]
+    drills: list[str]  # their names as they are printed
 
 
 def one_line(text: str, characters_max: int = SENTENCE_CHARACTERS_MAX) -> str:
@@ -105,11 +106,11 @@ def of_service(service: str, text: str) -> str:
     return prefix + text.removeprefix(prefix)
 
 
-def without_remarks_of(calm: DrillResult, result: DrillResult) -> DrillResult:
-    """Return a result that is "ok" without the warnings and notes that the calm run had too."""
+def without_remarks_of(baseline: DrillResult, result: DrillResult) -> DrillResult:
+    """Return a result that is "ok" without the warnings and notes that the baseline run had too."""
     if result.result != "ok":
         return result
-    known = {mistake_of(each) for each in calm.findings}
+    known = {mistake_of(each) for each in baseline.findings}
     new = [each for each in result.findings if mistake_of(each) not in known or each.accepted_by]
     reason = result.reason
     if not result.has_warning and any(_is_about(reason, each) for each in result.findings):
@@ -167,8 +168,8 @@ def remarks_in(drills: Sequence[DrillResult]) -> list[Remark]:
         for finding in drill.findings:
             if finding.level != "error" and not finding.accepted_by:
                 names = remarks.setdefault(mistake_of(finding), Remark(finding, [])).drills
-                if drill.name not in names:
-                    names.append(drill.name)
+                if printed(drill.name) not in names:
+                    names.append(printed(drill.name))
     return sorted(remarks.values(), key=lambda each: each.finding.level == "note")
 
 
@@ -178,7 +179,9 @@ def unchecked_in(drills: Sequence[DrillResult]) -> list[str]:
 
 def is_success(report: DrillReport) -> bool:
     """Return True if a drill has passed, none has failed, and nothing essential is missing."""
-    passed = any(each.outcome in ("ok", "warning") and each.name != CALM for each in report.drills)
+    passed = any(
+        each.outcome in ("ok", "warning") and each.name != BASELINE for each in report.drills
+    )
     is_missing = report.missing_essentials or report.never_hit
     return passed and not (report.has_failed or is_missing or report.interrupted_by)
 
@@ -217,10 +220,10 @@ def _tolerated_text(report: DrillReport) -> str:
 
 
 def _tally(report: DrillReport) -> str:
-    """Count the drills by their result. The calm run is no drill, since it has no fault."""
-    counts = Counter(each.result for each in report.drills if each.name != CALM)
+    """Count the drills by their result. The baseline run is no drill, since it has no fault."""
+    counts = Counter(each.result for each in report.drills if each.name != BASELINE)
     total = count_text(counts.total(), "drill")
-    warned = sum(each.has_warning for each in report.drills if each.name != CALM)
+    warned = sum(each.has_warning for each in report.drills if each.name != BASELINE)
     accepted = sum(each.outcome == "accepted" for each in report.drills)
     tally = f"{counts['ok'] - warned - accepted} ok, "
     tally += f"{warned} with a warning, " if warned else ""
@@ -228,12 +231,12 @@ def _tally(report: DrillReport) -> str:
     untried = sum(each.is_untried for each in report.drills)
     tally += f"{counts['failed']} failed, {counts['not reached'] - untried} not reached"
     tally += f", {untried} untried" if untried else ""
-    if any(each.name == CALM and each.result == "failed" for each in report.drills):
+    if any(each.name == BASELINE and each.result == "failed" for each in report.drills):
         if counts:
-            return f"The calm run failed. {total}: {tally}."
-        return "The calm run failed, so no drill was run."
+            return f"The baseline run failed. {total}: {tally}."
+        return "The baseline run failed, so no drill was run."
     if not counts and any(each.result == "ok" for each in report.drills):
-        return "The calm run works, but no drill was run."
+        return "The baseline run works, but no drill was run."
     if not counts:
         return "Nothing was tested: no drill was run."
     if counts["not reached"] == counts.total():
@@ -266,7 +269,7 @@ def bug_title(report: DrillReport, number: int) -> str:
         seen = bug.example.findings[0].headline.lower().removesuffix(".")
         harm = (seen or own) if is_command else one_line(rules[0])
     count = f"Bug {number} of {total}" + (f", in {one_line(service)}" if service else "")
-    if bug.example.name != CALM:
+    if bug.example.name != BASELINE:
         return f"{count}: {harm}"
     if bug.harm in ("other", "stuck"):
         count += ", or a problem of the set-up"
@@ -286,7 +289,7 @@ def service_to_blame(bug: DrillBug) -> str:
 
 def places_of(bug: DrillBug) -> list[str]:
     """Return the scenarios of a service's bug, or the drills of a test suite's."""
-    return bug.scenarios or bug.drills
+    return bug.scenarios or [printed(each) for each in bug.drills]
 
 
 def _search_text(report: DrillReport) -> str:

@@ -309,10 +309,11 @@ OTHER_ERRORS = [
             "ApiVersions Produce Fetch ListOffsets OffsetCommit OffsetFetch", "UNSUPPORTED_VERSION"
         ),
         "It follows from the service's own request and the brokers' settings, and not from an "
-        "event. So it comes in the calm run, or never.",
+        "event. So it comes in the baseline run, or never.",
     ),
     ruled_out(
-        pairs("JoinGroup", "MEMBER_ID_REQUIRED"), "Each first join gets it, also in the calm run."
+        pairs("JoinGroup", "MEMBER_ID_REQUIRED"),
+        "Each first join gets it, also in the baseline run.",
     ),
     ruled_out(
         pairs("Produce", "DUPLICATE_SEQUENCE_NUMBER"),
@@ -466,7 +467,7 @@ FIELDS = [
             "protocol_name mechanisms auth_bytes ongoing_txn_producer_id "
             "ongoing_txn_producer_epoch topic_authorized_operations cluster_authorized_operations"
         ),
-        "It is plain data, to which a client reacts as it does in the calm run.",
+        "It is plain data, to which a client reacts as it does in the baseline run.",
     ),
     ruled_out(
         fields(
@@ -486,7 +487,7 @@ FIELDS = [
     ruled_out(
         fields("next_cursor topic_config_error_code unknown_state_filters"),
         "It follows from the service's own request, its rights and the size of its topics. So it "
-        "comes in the calm run, or never.",
+        "comes in the baseline run, or never.",
     ),
     ruled_out(fields("snapshot_id zk_migration_ready"), "Only nodes read it."),
     ruled_out(

@@ -13,7 +13,7 @@ import pytest
 from kbroker.drills.judge.compare.expected_results import ExpectedResults
 from kbroker.drills.judge.compare.ledger import Ledger
 from kbroker.drills.options import Options
-from kbroker.drills.search import calm_run, drilled, scenario_runner
+from kbroker.drills.search import baseline_run, drilled, scenario_runner
 from kbroker.drills.search.confirmer import Confirmer
 from kbroker.testing import drill
 
@@ -48,7 +48,7 @@ def recording_of(options, run, starts):
 
 def record(arguments):
     """Run a drill without confirming its failures, and return what its judge was given."""
-    calm_runs, starts, learned = [], [], []
+    baseline_runs, starts, learned = [], [], []
 
     def spy(owner, name, note):
         real = getattr(owner, name)
@@ -60,26 +60,26 @@ def record(arguments):
         patch.setattr(owner, name, noting)
 
     def note_start(_options, _reference, start):
-        calm_pages = [each.page for each in calm_runs[-1][1].rounds]
-        starts.append(([each for each in learned if each not in calm_pages], start))
+        baseline_pages = [each.page for each in baseline_runs[-1][1].rounds]
+        starts.append(([each for each in learned if each not in baseline_pages], start))
         learned.clear()
 
-    def note_calm(options, run):
-        calm_runs.append((options, run))
+    def note_baseline(options, run):
+        baseline_runs.append((options, run))
         learned.clear()
 
     async def no_further_rounds(*_):
         return None
 
     with pytest.MonkeyPatch.context() as patch:
-        spy(calm_run, "failed_round", note_calm)
-        spy(calm_run, "judge_calm", note_calm)
+        spy(baseline_run, "failed_round", note_baseline)
+        spy(baseline_run, "judge_baseline", note_baseline)
         spy(ExpectedResults, "learn", lambda _, page: learned.append(page))
         spy(scenario_runner, "judge_start", note_start)
         patch.setattr(Confirmer, "time_s", lambda *_: 0.0)
         patch.setattr(drilled, "try_without_fault", no_further_rounds)
         drill(**arguments)
-    return recording_of(*calm_runs[-1], starts)
+    return recording_of(*baseline_runs[-1], starts)
 
 
 def main():

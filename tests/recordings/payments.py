@@ -1,4 +1,4 @@
-"""Charges each order, in one of several ways that a comparison with the calm run can miss."""
+"""Charges each order, in one of several ways that a comparison with the baseline run can miss."""
 
 import json
 import os

@@ -301,18 +301,20 @@ RECIPES: dict[str, Recipe] = {
     "saga-promises-in-circle": system(
         "saga", f"orders:{CRASH}", exactly_once=["payment-requests", "shipping-requests", "replies"]
     ),
-    # Calm runs that fail
-    "calm-exits-at-start": service(EXITS, "calm"),
-    "calm-no-results": service("billing file", "calm"),
-    "calm-results-differ": shop("full-queue", "calm", seed=MORE_THAN_A_QUEUE),
-    "calm-buffer-reused": service([*PAYMENTS, "reuses-a-buffer"], "calm"),
-    "calm-three-threads": service([*PAYMENTS, "charges-in-each-thread"], "calm", **ONCE),
-    "calm-skips-polls": service([*PAYMENTS, "skips-while-reloading"], "calm", seed=WITH_A_RELOAD),
-    "calm-declines-at-random": service([*PAYMENTS, "declines-at-random"], "calm"),
-    "calm-key-missing": mistake("key-missing", "calm"),
-    "calm-audit-exits-at-start": beside_billing(EXITS, "calm"),
-    "calm-audit-exits-at-record": beside_billing(
+    # Baseline runs that fail
+    "baseline-exits-at-start": service(EXITS, "calm"),
+    "baseline-no-results": service("billing file", "calm"),
+    "baseline-results-differ": shop("full-queue", "calm", seed=MORE_THAN_A_QUEUE),
+    "baseline-buffer-reused": service([*PAYMENTS, "reuses-a-buffer"], "calm"),
+    "baseline-three-threads": service([*PAYMENTS, "charges-in-each-thread"], "calm", **ONCE),
+    "baseline-skips-polls": service(
+        [*PAYMENTS, "skips-while-reloading"], "calm", seed=WITH_A_RELOAD
+    ),
+    "baseline-declines-at-random": service([*PAYMENTS, "declines-at-random"], "calm"),
+    "baseline-key-missing": mistake("key-missing", "calm"),
+    "baseline-audit-exits-at-start": beside_billing(EXITS, "calm"),
+    "baseline-audit-exits-at-record": beside_billing(
         [sys.executable, "-c", AUDIT, "last words"], "calm"
     ),
-    "calm-audit-without-kafka": beside_billing(SLEEPS, "calm"),
+    "baseline-audit-without-kafka": beside_billing(SLEEPS, "calm"),
 }

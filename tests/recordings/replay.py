@@ -10,14 +10,14 @@ from typing import NamedTuple
 from kbroker.drills.accepting.suggesting import with_advice
 from kbroker.drills.bug_grouping import bugs_in
 from kbroker.drills.catalogue import drill_of
-from kbroker.drills.judge.calm.run import judge_calm
-from kbroker.drills.judge.inputs import CalmRun, Reference
+from kbroker.drills.judge.baseline.run import judge_baseline
+from kbroker.drills.judge.inputs import BaselineRun, Reference
 from kbroker.drills.judge.rounds import judge_start
 from kbroker.drills.options import Options
 from kbroker.drills.plan.planning import Planned
 from kbroker.drills.report_building.bugs import with_bugs
 from kbroker.drills.report_building.coverage import promise_results, promised_by, service_results
-from kbroker.drills.report_building.drills import calm_result, drill_result
+from kbroker.drills.report_building.drills import baseline_result, drill_result
 from kbroker.drills.report_types import DrillReport
 from kbroker.drills.round_verdicts import FinalVerdicts, Verdict
 
@@ -29,8 +29,8 @@ SUFFIX = ".json.gz"
 
 class Recording(NamedTuple):
     options: Options
-    calm: CalmRun
-    # Each start follows the pages of the further calm rounds that were run just before it.
+    baseline: BaselineRun
+    # Each start follows the pages of the further baseline rounds that were run just before it.
     starts: list
 
     def with_options(self, **changes):
@@ -41,19 +41,22 @@ class Replay(NamedTuple):
     """The verdicts on a recording. No error is confirmed, since that would take further rounds."""
 
     options: Options
-    calm: Verdict
+    baseline: Verdict
     reference: Reference | None
     verdicts: list[Verdict]
 
     def report(self):
         """Return the report of a run in which each error counts as confirmed."""
         options, reference = self.options, self.reference
-        calm = with_advice(calm_result(options, reference, self.calm))
+        baseline = with_advice(baseline_result(options, reference, self.baseline))
         report = DrillReport(
-            command=options.command, is_service=True, drills=[calm], promised=promised_by(options)
+            command=options.command,
+            is_service=True,
+            drills=[baseline],
+            promised=promised_by(options),
         )
-        if self.calm.errors:
-            return replace(report, bugs=bugs_in([calm]))
+        if self.baseline.errors:
+            return replace(report, bugs=bugs_in([baseline]))
         final = FinalVerdicts()
         for each in self.verdicts:
             final.add(
@@ -63,12 +66,14 @@ class Replay(NamedTuple):
                 each.observed.transcript.seconds,
             )
         drills = [
-            drill_result(options, reference, Planned(drill_of(scenario)), final, self.calm.findings)
+            drill_result(
+                options, reference, Planned(drill_of(scenario)), final, self.baseline.findings
+            )
             for scenario in final
         ]
         report = replace(
             report,
-            drills=[calm, *drills],
+            drills=[baseline, *drills],
             services=service_results(options, reference.profile),
             promises=promise_results(final),
         )
@@ -96,13 +101,13 @@ def load(name):
 
 def replay(recording):
     options = recording.options
-    calm, reference = judge_calm(options, recording.calm)
+    baseline, reference = judge_baseline(options, recording.baseline)
     verdicts = []
-    for pages, start in [] if calm.errors else recording.starts:
+    for pages, start in [] if baseline.errors else recording.starts:
         for page in pages:
             reference.expected_results.learn(page)
         verdicts += judge_start(options, reference, start)
-    return Replay(options, calm, reference, verdicts)
+    return Replay(options, baseline, reference, verdicts)
 
 
 def report_of(name, **options):

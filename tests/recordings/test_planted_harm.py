@@ -7,7 +7,7 @@ import pytest
 
 from kbroker.drills.accepting.suggesting import Error, entries_to_accept
 from kbroker.drills.judge.account import promised_places
-from kbroker.drills.judge.calm.planting import planted
+from kbroker.drills.judge.baseline.planting import planted
 from kbroker.drills.judge.compare.outputs import fields_of, short_name
 from kbroker.drills.judge.rounds import judge_start
 from kbroker.drills.round_verdicts import HELD
@@ -21,12 +21,12 @@ PROMISES = {
     "swap": "ordered",
 }
 DRAWS = 1
-WITH_ROUNDS = [each for each in names() if not each.startswith("calm-")]
+WITH_ROUNDS = [each for each in names() if not each.startswith("baseline-")]
 
 
 def with_drawn_options(recording, rng):
     """Return a recording with other legal options, which may accept all its own failures."""
-    fields = sorted({short_name(e) for e in fields_of(recording.calm.rounds[0].outputs[0])})
+    fields = sorted({short_name(e) for e in fields_of(recording.baseline.rounds[0].outputs[0])})
     changed = recording.with_options(
         expect=rng.choice(["at-least-once", "exactly-once", "exactly-once"]),
         fail_on=rng.choice(["error", "warning"]),
@@ -41,13 +41,13 @@ def with_drawn_options(recording, rng):
 
 def with_right_results(recording, page):
     """Return a page as it would be if the service had done no harm to its copy of the seed."""
-    calm, ids = recording.calm.rounds[0].page, recording.calm.ids
+    baseline, ids = recording.baseline.rounds[0].page, recording.baseline.ids
 
     def translated(outputs):
-        source, target = calm.copy.number, page.copy.number
+        source, target = baseline.copy.number, page.copy.number
         return [each.changed(lambda text: ids.translate(text, source, target)) for each in outputs]
 
-    right = replace(page, records=translated(calm.records), lines=translated(calm.lines))
+    right = replace(page, records=translated(baseline.records), lines=translated(baseline.lines))
     return replace(right, history={min(page.history): right.outputs})
 
 
@@ -77,7 +77,7 @@ def plantings(recording, reference, rng):
 def test_a_promise_does_not_count_as_held_for_a_record_with_planted_harm(name):
     rng, tried = random.Random(name), 0
     for recording in [load(name), *(with_drawn_options(load(name), rng) for _ in range(DRAWS))]:
-        if (found := replay(recording)).calm.errors:
+        if (found := replay(recording)).baseline.errors:
             continue  # the run fails before any round, and so is not silent
         for harm, place, before, after in plantings(recording, found.reference, rng):
             tried += 1

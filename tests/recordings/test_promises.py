@@ -35,12 +35,12 @@ def promises_of(recording):
     return {each.name: (each.held, each.broken, each.not_checked) for each in promises}
 
 
-def without_further_calm_rounds(recording):
+def without_further_baseline_rounds(recording):
     return recording._replace(starts=[([], start) for _, start in recording.starts])
 
 
-def calm_of(name, **options):
-    return replay(load(name).with_options(**options)).calm
+def baseline_of(name, **options):
+    return replay(load(name).with_options(**options)).baseline
 
 
 # A copy of the seed has 12 records, and a start that passes ends with one more copy.
@@ -81,7 +81,7 @@ def test_no_promise_holds_in_a_round_that_was_void():
 
 
 def test_a_repeat_that_looks_like_another_outcome_is_listed_as_not_checked():
-    report = replay(without_further_calm_rounds(load("pod-name-with-invariant"))).report()
+    report = replay(without_further_baseline_rounds(load("pod-name-with-invariant"))).report()
 
     assert (report.bugs, report.unverified_promises) == ([], ["exactly-once"])
     sentence = (
@@ -152,55 +152,61 @@ def test_the_page_gives_the_counts_in_one_sentence():
 
 def test_a_correct_service_without_an_invariant_has_no_blind_spot():
     found = replay(load("billing-crashes").with_options(expect="exactly-once"))
-    assert (found.calm.errors, found.reference.blind_spots) == ([], [])
+    assert (found.baseline.errors, found.reference.blind_spots) == ([], [])
 
 
-def test_with_an_invariant_the_calm_run_says_that_a_changed_value_would_pass():
-    calm = calm_of("transactions", invariant="true")
-    assert not calm.errors
-    (said,) = (each for each in calm.observed.transcript.unchecked if each.startswith("A "))
+def test_with_an_invariant_the_baseline_run_says_that_a_changed_value_would_pass():
+    baseline = baseline_of("transactions", invariant="true")
+    assert not baseline.errors
+    (said,) = (each for each in baseline.observed.transcript.unchecked if each.startswith("A "))
     assert said.startswith("A changed value in invoices. With --invariant")
 
 
-def test_a_repeat_in_a_compacted_topic_fails_the_calm_run_only_if_no_value_would_show_it():
+def test_a_repeat_in_a_compacted_topic_fails_the_baseline_run_only_if_no_value_would_show_it():
     recording = load("counts-in-memory").with_options(expect="exactly-once")
-    recording = recording._replace(calm=replace(recording.calm, compacted_topics={"invoices"}))
+    recording = recording._replace(
+        baseline=replace(recording.baseline, compacted_topics={"invoices"})
+    )
 
     found = replay(recording)
-    assert not found.calm.errors
+    assert not found.baseline.errors
     assert "only the last record of each key counts" in found.reference.blind_spots[0]
-    (error,) = replay(recording.with_options(invariant="true")).calm.errors
+    (error,) = replay(recording.with_options(invariant="true")).baseline.errors
     assert error.message == (
         "exactly-once cannot be checked: a duplicate in invoices would not be noticed."
     )
 
 
 @pytest.mark.parametrize(("tables", "errors"), [({"retries"}, 0), ({"retries", "invoices"}, 1)])
-def test_exactly_once_fails_the_calm_run_only_if_none_of_its_places_would_show_a_repeat(
+def test_exactly_once_fails_the_baseline_run_only_if_none_of_its_places_would_show_a_repeat(
     tables, errors
 ):
     def with_key(output, order):
         return output._replace(key=order.encode())
 
-    recording = with_calm_values("one-group-finds-partition", with_key)
-    recording = recording._replace(calm=replace(recording.calm, compacted_topics=tables))
+    recording = with_baseline_values("one-group-finds-partition", with_key)
+    recording = recording._replace(baseline=replace(recording.baseline, compacted_topics=tables))
 
     found = replay(recording.with_options(expect="exactly-once", invariant="true"))
 
-    assert len(found.calm.errors) == errors
+    assert len(found.baseline.errors) == errors
     assert any(re.match("A duplicate in .*retries", each) for each in found.reference.blind_spots)
 
 
 @pytest.mark.parametrize("invariant", [None, "true"])
-def test_exactly_once_fails_the_calm_run_if_it_applies_only_to_topics_between_services(invariant):
+def test_exactly_once_fails_the_baseline_run_if_it_applies_only_to_topics_between_services(
+    invariant,
+):
     recording = load("example-system-fixed")
-    rounds = [replace(each, page=replace(each.page, lines=[])) for each in recording.calm.rounds]
+    rounds = [
+        replace(each, page=replace(each.page, lines=[])) for each in recording.baseline.rounds
+    ]
     services = [replace(each, results=None) for each in recording.options.named_services]
-    recording = recording._replace(calm=replace(recording.calm, rounds=rounds))
+    recording = recording._replace(baseline=replace(recording.baseline, rounds=rounds))
 
     changed = recording.with_options(named_services=services, invariant=invariant)
 
-    (error,) = replay(changed).calm.errors
+    (error,) = replay(changed).baseline.errors
     assert error.message.endswith("checked: another service reads each topic with results.")
 
 
@@ -212,14 +218,14 @@ def test_exactly_once_fails_the_calm_run_if_it_applies_only_to_topics_between_se
         (["key", "id"], ["the field number of invoices. Add any that matter."]),
     ],
 )
-def test_the_calm_run_lists_the_fields_that_identify_leaves_out(identify, omitted):
-    unchecked = calm_of("counts-in-memory", identify=identify).observed.transcript.unchecked
+def test_the_baseline_run_lists_the_fields_that_identify_leaves_out(identify, omitted):
+    unchecked = baseline_of("counts-in-memory", identify=identify).observed.transcript.unchecked
     said = (each.partition("What --identify leaves out: ")[2] for each in unchecked)
     assert [*filter(None, said)] == omitted
 
 
-def test_an_order_that_no_two_results_show_fails_the_calm_run():
-    (error,) = calm_of("failed-insert-fixed", is_ordered=True).errors
+def test_an_order_that_no_two_results_show_fails_the_baseline_run():
+    (error,) = baseline_of("failed-insert-fixed", is_ordered=True).errors
     assert error.message.startswith("--ordered cannot be checked")
 
 
@@ -242,9 +248,11 @@ def with_changed_cents(name, change, **options):
     """Return a recording whose round has right results, except for the cents of the first key."""
     recording = load(name).with_options(**options)
     ((_, start),) = recording.starts
-    page, calm = next(iter(start.ledger.pages.values())), recording.calm.rounds[0].page
-    translate = partial(recording.calm.ids.translate, source=calm.copy.number)
-    first, *others = (e.changed(partial(translate, target=page.copy.number)) for e in calm.lines)
+    page, baseline = next(iter(start.ledger.pages.values())), recording.baseline.rounds[0].page
+    translate = partial(recording.baseline.ids.translate, source=baseline.copy.number)
+    first, *others = (
+        e.changed(partial(translate, target=page.copy.number)) for e in baseline.lines
+    )
     key, cents = first.value.split(b",")
     page.lines = [first._replace(value=b"%s,%d" % (key, int(cents) + change)), *others]
     page.history.update(dict.fromkeys(page.history, page.outputs))
@@ -279,29 +287,33 @@ def test_a_wrong_upsert_gets_no_advice_that_would_hide_it(change, fix):
 
 def test_the_last_values_of_a_compacted_topic_show_the_order():
     recording = load("billing-crashes")._replace(starts=[])
-    recording = recording._replace(calm=replace(recording.calm, compacted_topics={"invoices"}))
+    recording = recording._replace(
+        baseline=replace(recording.baseline, compacted_topics={"invoices"})
+    )
     found = replay(recording)
-    assert (found.calm.errors, found.reference.blind_spots) == ([], [])
+    assert (found.baseline.errors, found.reference.blind_spots) == ([], [])
 
 
 def test_a_system_is_told_that_no_bad_input_reaches_the_topics_between_its_services():
-    unchecked = calm_of("example-system-fixed").observed.transcript.unchecked
+    unchecked = baseline_of("example-system-fixed").observed.transcript.unchecked
     assert any(each.startswith("Bad input in paid and placed.") for each in unchecked)
 
 
 def test_a_service_whose_outcomes_are_random_is_pointed_to_an_invariant_which_lets_it_pass():
-    (error,) = calm_of("calm-declines-at-random").errors
+    (error,) = baseline_of("baseline-declines-at-random").errors
     assert "--invariant" in error.fix
-    assert not calm_of("calm-declines-at-random", invariant="true").errors
+    assert not baseline_of("baseline-declines-at-random", invariant="true").errors
 
 
 @pytest.mark.parametrize("harmed", [0, 1])
-def test_a_buffer_that_is_reused_in_either_calm_round_is_reported_as_a_loss_and_a_repeat(harmed):
+def test_a_buffer_that_is_reused_in_either_baseline_round_is_reported_as_a_loss_and_a_repeat(
+    harmed,
+):
     recording = load("transactions")
-    records = recording.calm.rounds[harmed].page.records
+    records = recording.baseline.rounds[harmed].page.records
     records[0] = records[1]
 
-    errors = replay(recording).calm.errors
+    errors = replay(recording).baseline.errors
 
     assert [(each.rule, each.count) for each in errors] == [("lost", 1), ("repeated", 1)]
 
@@ -310,7 +322,7 @@ def test_another_outcome_in_an_earlier_service_does_not_count_as_a_repeat_there(
     recording = load("example-system-fixed")
     ((_, start),) = recording.starts
     blame = Blame(recording.options, replay(recording).reference, start)
-    placed = [next(e for e in recording.calm.rounds[0].outputs if e.source == "placed")]
+    placed = [next(e for e in recording.baseline.rounds[0].outputs if e.source == "placed")]
 
     def repeated_in(whole):
         return blame.part_with(start.rounds[0], whole, "payments", Differences()).repeated_in
@@ -323,7 +335,7 @@ def test_the_same_unusual_result_twice_is_a_repeat_although_an_invariant_allows_
     recording = load("transactions").with_options(invariant="true")
     expected_results, page = (
         replay(recording).reference.expected_results,
-        recording.calm.rounds[0].page,
+        recording.baseline.rounds[0].page,
     )
     usual, *others = page.outputs
     unusual = usual._replace(value=usual.value + b" declined")
@@ -334,8 +346,10 @@ def test_the_same_unusual_result_twice_is_a_repeat_although_an_invariant_allows_
     assert (twice.repeated, twice.missing, twice.other_extra) == ([unusual], [], [unusual])
 
 
-def with_calm_values(name, change, **options):
-    """Return a recording whose calm results are made by `change` from each result and its id."""
+def with_baseline_values(name, change, **options):
+    """Return a recording whose baseline results are made by `change` from each result and its
+    id.
+    """
     recording = load(name).with_options(**options)
 
     def changed(output):
@@ -343,9 +357,9 @@ def with_calm_values(name, change, **options):
 
     rounds = [
         replace(each, page=replace(each.page, records=[*map(changed, each.page.records)]))
-        for each in recording.calm.rounds
+        for each in recording.baseline.rounds
     ]
-    return recording._replace(calm=replace(recording.calm, rounds=rounds), starts=[])
+    return recording._replace(baseline=replace(recording.baseline, rounds=rounds), starts=[])
 
 
 @pytest.mark.parametrize("invariant", [None, "true"])
@@ -367,9 +381,9 @@ def test_a_changed_value_can_be_planted_in_any_kind_of_value(value, decoded, inv
         text = decoded and decoded.replace("ID", order)
         return output._replace(key=order.encode(), value=content, value_json=text)
 
-    found = replay(with_calm_values("transactions", change, invariant=invariant))
+    found = replay(with_baseline_values("transactions", change, invariant=invariant))
 
-    assert (found.calm.errors, len(found.reference.blind_spots)) == ([], bool(invariant))
+    assert (found.baseline.errors, len(found.reference.blind_spots)) == ([], bool(invariant))
 
 
 @pytest.mark.parametrize("promising", ["orders", "payments"])
@@ -379,10 +393,10 @@ def test_exactly_once_can_be_checked_for_either_of_two_services_that_write_one_t
     def shared(output):
         return output._replace(source="audit") if output.source in ("placed", "paid") else output
 
-    calm, topology = recording.calm, recording.calm.topology
+    baseline, topology = recording.baseline, recording.baseline.topology
     rounds = [
         replace(each, page=replace(each.page, records=[*map(shared, each.page.records)], lines=[]))
-        for each in calm.rounds
+        for each in baseline.rounds
     ]
     writing = {name: Connections(writes={"audit"}) for name in ("orders", "payments")}
     writes = {shared(output): write for output, write in topology.writes.items()}
@@ -391,26 +405,30 @@ def test_exactly_once_can_be_checked_for_either_of_two_services_that_write_one_t
         replace(each, results=None, expect="exactly-once" if each.name == promising else None)
         for each in recording.options.named_services
     ]
-    recording = recording._replace(calm=replace(calm, rounds=rounds, topology=topology), starts=[])
+    recording = recording._replace(
+        baseline=replace(baseline, rounds=rounds, topology=topology), starts=[]
+    )
 
     found = replay(recording.with_options(named_services=services, expect="at-least-once"))
 
-    assert (found.calm.errors, found.reference.blind_spots) == ([], [])
+    assert (found.baseline.errors, found.reference.blind_spots) == ([], [])
 
 
 def test_an_accepted_failure_does_not_blind_the_self_test():
-    entry = Accepted(reason="known", harm="repeated", id="harm-after:calm", cells=["idle+sigkill"])
-    assert not calm_of("transactions", accepted=[entry]).errors
+    entry = Accepted(
+        reason="known", harm="repeated", id="harm-after:baseline", cells=["idle+sigkill"]
+    )
+    assert not baseline_of("transactions", accepted=[entry]).errors
 
 
-def test_another_outcome_with_two_equal_results_does_not_fail_the_calm_run():
+def test_another_outcome_with_two_equal_results_does_not_fail_the_baseline_run():
     recording = load("failed-insert-fixed").with_options(invariant="true")
-    first, second = recording.calm.rounds
+    first, second = recording.baseline.rounds
     line, *others = second.page.lines
     lines = [*[line._replace(value=line.value + b" failed")] * 2, *others]
     second = replace(second, page=replace(second.page, lines=lines))
-    calm = replace(recording.calm, rounds=[first, second])
-    assert not replay(recording._replace(calm=calm, starts=[])).calm.errors
+    baseline = replace(recording.baseline, rounds=[first, second])
+    assert not replay(recording._replace(baseline=baseline, starts=[])).baseline.errors
 
 
 def test_another_outcome_may_have_as_many_equal_results_as_the_usual_one():
@@ -429,7 +447,7 @@ def test_another_outcome_may_have_as_many_equal_results_as_the_usual_one():
 
 def test_a_topic_that_no_service_writes_is_in_the_account_if_it_is_named_as_exactly_once():
     recording = load("example-system-fixed").with_options(exactly_once=["paid"])
-    topology = recording.calm.topology
+    topology = recording.baseline.topology
     services = {**topology.services, "payments": topology.services["payments"]._replace(writes=())}
     reference = replace(replay(recording).reference, topology=replace(topology, services=services))
     assert "paid" in promised_places(recording.options, reference)["exactly-once"]

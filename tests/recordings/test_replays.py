@@ -21,9 +21,9 @@ REPEATS = "note repeated: allowed-repeat"  # which at-least-once delivery allows
 SET_ASIDE = "note set-aside: gives-up"
 NOT_IDEMPOTENT = "note risky-setting"  # of the producer that writes to the topic `retries`
 
-# All findings of each scenario of each recording, as "LEVEL HARM[ in SERVICE][: ID]". The calm run
-# has none unless it is listed. An error is one that the search would go on to confirm. An id that
-# begins with "harm-after" means that the judge cannot name the mistake.
+# All findings of each scenario of each recording, as "LEVEL HARM[ in SERVICE][: ID]". The baseline
+# run has none unless it is listed. An error is one that the search would go on to confirm. An id
+# that begins with "harm-after" means that the judge cannot name the mistake.
 VERDICTS = {
     # The examples
     "example": {
@@ -232,21 +232,21 @@ VERDICTS = {
             "error repeated in shipping: handles-repeated-record:shipping-requests",
         ]
     },
-    # Calm runs that fail
-    "calm-exits-at-start": {"calm": ["error command-failed"]},
-    "calm-no-results": {"calm": ["error command-failed"]},
-    "calm-results-differ": {"calm": ["error lost"]},
-    "calm-buffer-reused": {"calm": ["error lost", "error repeated"]},
-    "calm-three-threads": {"calm": ["error repeated"]},
-    "calm-skips-polls": {"calm": ["error lost"]},
-    "calm-declines-at-random": {"calm": ["error command-failed"]},
-    "calm-key-missing": {"calm": ["error reordered: no-key"]},
-    "calm-audit-exits-at-start": {"calm": ["error command-failed in audit"]},
+    # Baseline runs that fail
+    "baseline-exits-at-start": {"calm": ["error command-failed"]},
+    "baseline-no-results": {"calm": ["error command-failed"]},
+    "baseline-results-differ": {"calm": ["error lost"]},
+    "baseline-buffer-reused": {"calm": ["error lost", "error repeated"]},
+    "baseline-three-threads": {"calm": ["error repeated"]},
+    "baseline-skips-polls": {"calm": ["error lost"]},
+    "baseline-declines-at-random": {"calm": ["error command-failed"]},
+    "baseline-key-missing": {"calm": ["error reordered: no-key"]},
+    "baseline-audit-exits-at-start": {"calm": ["error command-failed in audit"]},
     # The checker only warns, since a group that never commits may start over on purpose.
-    "calm-audit-exits-at-record": {
+    "baseline-audit-exits-at-record": {
         "calm": ["error command-failed in audit", "warning restart-loop in audit"]
     },
-    "calm-audit-without-kafka": {"calm": ["error command-failed in audit"]},
+    "baseline-audit-without-kafka": {"calm": ["error command-failed in audit"]},
 }
 
 
@@ -265,7 +265,7 @@ def verdicts_of(name, **options):
     replayed = replay(load(name).with_options(**options))
     rounds = [(str(each.observed.scenario), described(each)) for each in replayed.verdicts]
     assert len(dict(rounds)) == len(rounds), "a scenario was played twice, so record it again"
-    return {"calm": described(replayed.calm), **dict(rounds)}
+    return {"calm": described(replayed.baseline), **dict(rounds)}
 
 
 def drill_in(report, name):
@@ -462,18 +462,20 @@ def test_the_story_and_the_timeline_of_a_system_follow_a_record_through_its_serv
 @pytest.mark.parametrize(
     ("name", "reason", "output"),
     [
-        ("calm-exits-at-start", "never read orders. It exited with status 3", "no database"),
-        ("calm-no-results", "read and committed 12 records of orders but had no result", ""),
-        ("calm-results-differ", "12 results are missing", ""),
-        ("calm-declines-at-random", "calm runs had different results", ""),
-        ("calm-audit-exits-at-start", "audit does not start", "no database"),
-        ("calm-audit-exits-at-record", "audit does not keep running", "last words"),
-        ("calm-audit-without-kafka", "audit never used Kafka", "last words"),
+        ("baseline-exits-at-start", "never read orders. It exited with status 3", "no database"),
+        ("baseline-no-results", "read and committed 12 records of orders but had no result", ""),
+        ("baseline-results-differ", "12 results are missing", ""),
+        ("baseline-declines-at-random", "baseline runs had different results", ""),
+        ("baseline-audit-exits-at-start", "audit does not start", "no database"),
+        ("baseline-audit-exits-at-record", "audit does not keep running", "last words"),
+        ("baseline-audit-without-kafka", "audit never used Kafka", "last words"),
     ],
 )
-def test_a_failed_calm_run_gives_its_reason_and_the_failed_services_output(name, reason, output):
-    (calm,) = report_of(name).drills
-    assert calm.result == "failed"
-    assert reason in calm.reason
-    assert "billing" not in calm.reason  # the correct service beside audit
-    assert output in calm.output
+def test_a_failed_baseline_run_gives_its_reason_and_the_failed_services_output(
+    name, reason, output
+):
+    (baseline,) = report_of(name).drills
+    assert baseline.result == "failed"
+    assert reason in baseline.reason
+    assert "billing" not in baseline.reason  # the correct service beside audit
+    assert output in baseline.output

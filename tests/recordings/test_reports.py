@@ -19,8 +19,8 @@ def test_the_summary_of_each_recording_agrees_with_the_exit_status(name):
     check_summary(report_of(name))
 
 
-def test_a_failed_calm_run_has_a_line_for_each_promise_of_the_options():
-    report = report_of("calm-key-missing", expect="exactly-once")
+def test_a_failed_baseline_run_has_a_line_for_each_promise_of_the_options():
+    report = report_of("baseline-key-missing", expect="exactly-once")
     assert report.promised == ["at-least-once", "exactly-once", "ordered"]
     assert "  exactly-once   not checked: no scenario was tried\n" in brief(report)
     assert "  ordered        BROKEN by 1 bug: reordered records\n" in brief(report)
@@ -72,43 +72,51 @@ def test_many_masked_fields_are_summed_up_and_the_files_list_them_all():
     assert "column 39 of topic39" in words(page_of(report).find("body"))
 
 
-def test_a_field_that_only_a_further_calm_round_has_masked_is_listed_as_not_checked():
+def test_a_field_that_only_a_further_baseline_round_has_masked_is_listed_as_not_checked():
     assert "What differs even when nothing fails" in details(report_of("pod-name-with-invariant"))
 
 
 @pytest.mark.parametrize(
     ("name", "texts"),
     [
-        ("calm-three-threads", ["1: records are duplicated", "24 results", "a result too many."]),
-        ("calm-three-threads", ["a column of --results", "A generated id would only hide"]),
-        ("calm-skips-polls", ["1: records are lost", "was lost.", "fetched from", "was committed"]),
-        ("calm-no-results", ["set-up: records are read and committed, but have no result"]),
+        (
+            "baseline-three-threads",
+            ["1: records are duplicated", "24 results", "a result too many."],
+        ),
+        ("baseline-three-threads", ["a column of --results", "A generated id would only hide"]),
+        (
+            "baseline-skips-polls",
+            ["1: records are lost", "was lost.", "fetched from", "was committed"],
+        ),
+        ("baseline-no-results", ["set-up: records are read and committed, but have no result"]),
     ],
 )
-def test_the_report_of_a_failed_calm_run_names_the_harm_and_its_evidence(name, texts):
+def test_the_report_of_a_failed_baseline_run_names_the_harm_and_its_evidence(name, texts):
     shown = details(report_of(name))
     assert [each for each in texts if each not in shown] == []
     assert "--setup" not in shown
 
 
-def test_copies_in_the_calm_run_are_a_warning_unless_exactly_once_is_expected():
-    calm = replay(load("calm-three-threads").with_options(expect="at-least-once")).calm
-    assert [(each.level, each.rule) for each in calm.findings] == [("warning", "repeated")]
+def test_copies_in_the_baseline_run_are_a_warning_unless_exactly_once_is_expected():
+    baseline = replay(load("baseline-three-threads").with_options(expect="at-least-once")).baseline
+    assert [(each.level, each.rule) for each in baseline.findings] == [("warning", "repeated")]
 
 
-def test_a_calm_run_lists_each_lost_result_once_although_the_other_round_repeats_it():
-    lost, _ = replay(load("calm-buffer-reused")).calm.errors
+def test_a_baseline_run_lists_each_lost_result_once_although_the_other_round_repeats_it():
+    lost, _ = replay(load("baseline-buffer-reused")).baseline.errors
     assert len(lost.results) == len({*lost.results})
 
 
 @pytest.mark.parametrize("is_stored", [False, True])
 def test_an_early_commit_gets_advice_on_an_outbox_if_the_results_show_the_lost_record(is_stored):
     recording = load("example")
-    calm, ids = recording.calm.rounds[0].page, recording.calm.ids
-    pages = [each.page for each in recording.calm.rounds]
+    baseline, ids = recording.baseline.rounds[0].page, recording.baseline.ids
+    pages = [each.page for each in recording.baseline.rounds]
     pages += [each for _, start in recording.starts for each in start.ledger.pages.values()]
     for page in pages if is_stored else ():
-        values = (ids.translate(e.value, calm.copy.number, page.copy.number) for e in calm.records)
+        values = (
+            ids.translate(e.value, baseline.copy.number, page.copy.number) for e in baseline.records
+        )
         page.lines = [Output(LINES, None, each) for each in values]
         page.history.update(dict.fromkeys(page.history, page.outputs))
 

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Final
 from kbroker.config.parsers.allowances import RULE_NAMES
 from kbroker.drills.faults.definitions import FAULTS
 from kbroker.drills.faults.moments import Site
+from kbroker.drills.old_words import BASELINE
 from kbroker.harness.check.libraries.known_bugs import KNOWN_BUGS
 from kbroker.harness.control.errors import InvalidArgument, unknown
 
@@ -47,7 +48,7 @@ def check_id(bug_id: str, links: Collection[str]) -> None:
         kind, names = "bad record", [name for name, each in FAULTS.items() if each.bad_record]
     elif stem.startswith(_OF_FAULTS):
         faults = (f"fault-at-{each}" for each in (*Site, *links))
-        kind, names = "fault", [*FAULTS, *faults, "calm", "cluster", "consumer", "producer"]
+        kind, names = "fault", [*FAULTS, *faults, BASELINE, "cluster", "consumer", "producer"]
     else:
         return
     for each in (each for each in part.split("+") if each not in names):

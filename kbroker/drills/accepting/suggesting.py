@@ -24,8 +24,8 @@ _WITHOUT_RESULTS: Final = (
     "A failure of --results cannot be accepted, since it would hide every harm. Fix that command, "
     "or leave out the scenario with --skip {}."
 )
-_OF_CALM: Final = (
-    "A failure of the calm run cannot be accepted, since the drills are compared with that run."
+_OF_BASELINE: Final = (
+    "A failure of the baseline run cannot be accepted, since the drills are compared with that run."
 )
 
 
@@ -38,14 +38,14 @@ class Error(NamedTuple):
     frequency: str = ""
 
 
-def with_advice(calm: DrillResult) -> DrillResult:
-    """Add advice to the result of a failed calm run, which `[[accept]]` cannot cover."""
-    if calm.result != "failed" or any(each.is_of_setup for each in calm.findings):
-        return calm
-    rules = dict.fromkeys(each.rule for each in wording.errors_in(calm))
+def with_advice(baseline: DrillResult) -> DrillResult:
+    """Add advice to the result of a failed baseline run, which `[[accept]]` cannot cover."""
+    if baseline.result != "failed" or any(each.is_of_setup for each in baseline.findings):
+        return baseline
+    rules = dict.fromkeys(each.rule for each in wording.errors_in(baseline))
     allowed = " ".join(f"--allow {each}" for each in rules if each not in wording.OWN_RULES)
     advice = f"Fix it, or pass {allowed}." if allowed else "Fix it first."
-    return replace(calm, on_accepting=[f"{_OF_CALM} {advice}"])
+    return replace(baseline, on_accepting=[f"{_OF_BASELINE} {advice}"])
 
 
 def confirmed_error(verdict: Verdict, finding: DrillFinding) -> Error:

@@ -53,7 +53,7 @@ class ServiceRound:
 
     has_caught_up: bool = True  # with its own input; only a system's services are judged by it
     behind: Sequence[tuple[str, TopicPartition, int]] = ()  # group, partition and committed offset
-    has_group: bool = True  # it was a member of a group in the calm run
+    has_group: bool = True  # it was a member of a group in the baseline run
     has_members: bool = True  # its group still has a member
     is_polling: bool = True  # it still sent fetch requests at the end
     has_skipped: bool = False  # it has resumed at the end of its input, beyond any commit

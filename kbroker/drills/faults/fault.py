@@ -198,7 +198,7 @@ class ScenarioView(Protocol):
 
 
 class Need(NamedTuple):
-    """A requirement that a service's calm run must meet for a fault to be planned."""
+    """A requirement that a service's baseline run must meet for a fault to be planned."""
 
     missing: str  # a clause
     is_met: Callable[[ScenarioView, Profile], object]

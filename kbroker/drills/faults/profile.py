@@ -1,4 +1,6 @@
-"""Defines `Profile`: how a service behaved in the calm run. Plans, waits and verdicts use it."""
+"""Defines `Profile`: how a service behaved in the baseline run. Plans, waits and verdicts use
+it.
+"""
 
 from __future__ import annotations
 
@@ -55,7 +57,7 @@ class Pace:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Profile:
-    """How one service, or a whole system, behaved in the calm run.
+    """How one service, or a whole system, behaved in the baseline run.
 
     A system's profile is used for the faults that hit all its services. It has the pace of the
     whole system, and otherwise describes the service that takes the input.
@@ -70,7 +72,7 @@ class Profile:
     groups: tuple[str, ...] = ()  # such patterns for all its groups
     producers: tuple[str, ...] = ()  # and for all its transactional ids
     memberless_groups: frozenset[str] = frozenset()  # those of `groups` that only store offsets
-    group_ids: frozenset[str] = frozenset()  # of the calm run; a random one never comes again
+    group_ids: frozenset[str] = frozenset()  # of the baseline run; a random one never comes again
     reads: frozenset[str] = frozenset()  # topics, without those inside a framework
     writes: frozenset[str] = frozenset()
     # In a system, the partition counts of the input topics that it can read from its start on.
@@ -115,8 +117,8 @@ class Profile:
     writer: str = ""
     software: frozenset[str] = frozenset()  # as in `RoundSummary`
     ignores_sigterm: bool = False
-    has_slow_timer: bool = False  # only one calm round lasted until a commit
-    is_parallel: bool = False  # two calm rounds had the results of a key in different orders
+    has_slow_timer: bool = False  # only one baseline round lasted until a commit
+    is_parallel: bool = False  # two baseline rounds had the results of a key in different orders
     promises_exactly_once: bool = False  # by the options, for any of its results
     has_lasting_results: bool = False  # --results reads data that no setup removes
     has_lasting_invariant: bool = False  # and so does --invariant
@@ -132,10 +134,10 @@ class Profile:
 
     @property
     def never_commits(self) -> bool:
-        """True if the calm run shows that the service never commits offsets.
+        """True if the baseline run shows that the service never commits offsets.
 
-        The calm run is too short to wait for a slow commit timer. But a group member with such a
-        timer commits when it is stopped, so a member that left its group without a commit has no
+        The baseline run is too short to wait for a slow commit timer. But a group member with such
+        a timer commits when it is stopped, so a member that left its group without a commit has no
         timer.
         """
         if self.commits_all or self.has_slow_timer:

@@ -1,6 +1,6 @@
 """Accounts for every promise of a round, for each record and place: held, broken or not checked.
 
-The account starts from all differences between the round and the calm run, and not from the
+The account starts from all differences between the round and the baseline run, and not from the
 findings. A difference that no error reports therefore counts as not checked, even if a later step
 of the judge has dropped it without giving a reason.
 """
@@ -40,7 +40,7 @@ NO_NEIGHBOUR: Final = "no result of the same key and partition can be told apart
 EXCUSED: Final = "the harm is only a warning after that fault"
 NOT_ITS_REPEAT: Final = "the repeat is due to an earlier service, or to one without that promise"
 BAD_RECORD: Final = "a further result may be that of the bad record"
-OTHER_VALUES: Final = "they have a further result whose values the calm run did not have"
+OTHER_VALUES: Final = "they have a further result whose values the baseline run did not have"
 HIDDEN: Final = "another harm in the same round hides what became of them"
 # The reasons are keys in the JSON. The summary has these plainer words, which say what to do.
 EXPLANATIONS: Final[dict[str, str]] = {

@@ -1,4 +1,4 @@
-"""Judges the results of awkward but valid records, which have no equal in the calm run.
+"""Judges the results of awkward but valid records, which have no equal in the baseline run.
 
 A service may reject such a record, and may hash, lower-case, transliterate or strip its text. So
 an error needs damage that nobody intends: the traces of a wrong charset, or JSON that an unescaped
@@ -83,15 +83,15 @@ def uncompared_in(observed: Observations, awkward: Sequence[Page]) -> list[str]:
     ]
 
 
-def garbled_without_fault(calm: Page) -> list[DrillFinding]:
-    """Return a warning if results of the calm run have U+FFFD, and its input has none."""
+def garbled_without_fault(baseline: Page) -> list[DrillFinding]:
+    """Return a warning if results of the baseline run have U+FFFD, and its input has none."""
 
     def has_replacement(*contents: bytes | None) -> bool:
         joined = b" ".join(filter(None, contents))
         return REPLACEMENT.encode() in joined or b"\\ufffd" in joined.lower()
 
-    outputs = [each for each in calm.outputs if has_replacement(*each.contents)]
-    if not outputs or any(has_replacement(each.key, each.value) for each in calm.copy.records):
+    outputs = [each for each in baseline.outputs if has_replacement(*each.contents)]
+    if not outputs or any(has_replacement(each.key, each.value) for each in baseline.copy.records):
         return []
     message = (
         f"U+FFFD, the replacement for undecodable bytes, is in {count_text(len(outputs), 'result')}"

@@ -23,8 +23,8 @@ if TYPE_CHECKING:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class CalmRound:
-    """One round of the calm run, with the facts that tell why a service may not have worked."""
+class BaselineRound:
+    """One round of the baseline run, with the facts that tell why a service may not have worked."""
 
     observed: Observations
     page: Page
@@ -52,10 +52,10 @@ class CalmRound:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class CalmRun:
-    """The observations of the calm run. The second round is missing if the first has failed."""
+class BaselineRun:
+    """The observations of the baseline run. The second round is missing if the first has failed."""
 
-    rounds: Sequence[CalmRound]
+    rounds: Sequence[BaselineRound]
     is_on_one_start: bool
     profile: Profile
     topology: Topology
@@ -66,7 +66,7 @@ class CalmRun:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Reference:
-    """The expected results and the service's behaviour, as learned from the calm run.
+    """The expected results and the service's behaviour, as learned from the baseline run.
 
     Every round with faults is judged against this reference.
     """

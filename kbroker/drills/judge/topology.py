@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 
 class Connections(NamedTuple):
-    """The topics and links that one service used in the calm run."""
+    """The topics and links that one service used in the baseline run."""
 
     reads: Collection[str] = ()
     writes: Collection[str] = ()
@@ -45,10 +45,10 @@ class Promise(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Topology:
-    """The topics and links that connect the services, as observed in the calm run."""
+    """The topics and links that connect the services, as observed in the baseline run."""
 
     services: Mapping[str, Connections] = field(default_factory=lambda: {UNNAMED: Connections()})
-    # Who wrote each calm result, and when.
+    # Who wrote each baseline result, and when.
     writes: Mapping[Output, Write] = field(default_factory=dict)
 
     @property
@@ -56,7 +56,7 @@ class Topology:
         return UNNAMED not in self.services
 
     def writers_of(self, source: str) -> list[str]:
-        """Return the services that wrote results to a topic or printed them in the calm run."""
+        """Return the services that wrote results to a topic or printed them in the baseline run."""
         if not self.is_system:
             return [UNNAMED]
         if is_of_lines(source):
@@ -64,7 +64,7 @@ class Topology:
         return [name for name, each in self.services.items() if source in each.writes]
 
     def sources_of(self, service: str, sources: Iterable[str]) -> set[str]:
-        """Filter `sources` down to those in which the service had results in the calm run."""
+        """Filter `sources` down to those in which the service had results in the baseline run."""
         return {each for each in {*sources} if service in self.writers_of(each)}
 
     def callers_of(self, service: str) -> list[str]:

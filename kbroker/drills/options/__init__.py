@@ -12,6 +12,7 @@ from dataclasses import dataclass, field, fields, replace
 from typing import TYPE_CHECKING, Final, Literal
 
 from kbroker.drills.catalogue import drill_named
+from kbroker.drills.old_words import drill_names
 from kbroker.harness.control.errors import InvalidArgument
 from kbroker.harness.control.seed import Seed
 from kbroker.harness.control.triggers.steps import CLUSTER_NODES_MIN
@@ -48,10 +49,10 @@ class Options:
 
     command: list[str]  # empty if there are `named_services`
     only: Sequence[str] = option(
-        "--only DRILL,...", "names", "run only these drills", **_OF_THE_WHOLE_RUN
+        "--only DRILL,...", "names", "run only these drills", read=drill_names, **_OF_THE_WHOLE_RUN
     )
     skip: Sequence[str] = option(
-        "--skip DRILL,...", "names", "leave out these drills", **_OF_THE_WHOLE_RUN
+        "--skip DRILL,...", "names", "leave out these drills", read=drill_names, **_OF_THE_WHOLE_RUN
     )
     jobs: int = option(
         "--jobs N",
@@ -68,7 +69,7 @@ class Options:
         "which has no fault; for a service, no limit)",
         is_for_service=False,
     )
-    chooses_jobs: bool = False  # the calm run of a service may raise `jobs`
+    chooses_jobs: bool = False  # the baseline run of a service may raise `jobs`
     # The words of the command line, up to `--`, that a drill needs to be repeated.
     repeat: Sequence[str] = ("kbroker", "drill")
     is_command_in_file: bool = False  # of --options, which `repeat` names
@@ -188,7 +189,7 @@ class Options:
         "--invariant SHELL",
         "text",
         "a command that must succeed whenever a round has settled; with it, other results than "
-        "those of the calm run are no failure",
+        "those of the baseline run are no failure",
     )
     identify: Sequence[str] = option(
         "--identify FIELD,...", "names", "compare only these fields of the results"

@@ -1,6 +1,6 @@
 """Plans the part of a run that no budget limits: essential faults and kept failures.
 
-This part depends on which calls the calm run has made, and not on how long they took.
+This part depends on which calls the baseline run has made, and not on how long they took.
 """
 
 from __future__ import annotations

@@ -1,11 +1,11 @@
-"""Decides which scenarios are possible for a service, given the calls of its calm run."""
+"""Decides which scenarios are possible for a service, given the calls of its baseline run."""
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.drills.catalogue import (
-    CALM,
+    BASELINE,
     NAMED,
     common_faults,
     drill_named,
@@ -22,7 +22,7 @@ from kbroker.drills.faults.names import (
     why_unknown_service,
 )
 from kbroker.drills.faults.scenarios import Scenario, why_illegal
-from kbroker.drills.wording import CALM_IS_NEEDED
+from kbroker.drills.wording import BASELINE_IS_NEEDED
 from kbroker.harness.control.errors import InvalidArgument, unknown
 from kbroker.harness.control.triggers.steps import CLUSTER_NODES_MIN
 
@@ -89,10 +89,11 @@ def chosen_drills(
 ) -> list[NamedDrill]:
     """Return the drills that --only and --skip select. Raises InvalidArgument.
 
-    This needs no calm run, so it leaves out the drills that are derived from the service's calls.
+    This needs no baseline run, so it leaves out the drills that are derived from the service's
+    calls.
     """
-    if CALM.name in skip:
-        raise InvalidArgument(CALM_IS_NEEDED)
+    if BASELINE.name in skip:
+        raise InvalidArgument(BASELINE_IS_NEEDED)
     # A scenario has several spellings, such as lasts=2m and lasts=120s.
     scenarios = dict.fromkeys(scenario_named(name, links, services) for name in only)
     skipped = Skipped(skip, links, services)
@@ -215,7 +216,7 @@ def _why_no_moment(moment: CallMoment, profile: Profile) -> str | None:
         return None
     if phase is Phase.WORKING and callee in _NOT_CALLED:
         return _NOT_CALLED[callee]
-    return "the calm run made no such call"
+    return "the baseline run made no such call"
 
 
 def _why_no_fit_call(scenario: Scenario, profile: Profile) -> str | None:
@@ -249,7 +250,7 @@ def scenario_named(
         raise InvalidArgument(f"{name} needs a drill or a scenario, as in {name}deployment.")
     if service and rest in NAMED and all(each.hits_all for each in NAMED[rest].scenarios):
         raise InvalidArgument(f"The drill {rest} hits all services, and so names none.")
-    if rest in NAMED or name == CALM.name:
+    if rest in NAMED or name == BASELINE.name:
         return None
     if (scenario := parse_scenario(name, links)) is None:
         reason = why_misspelled(name, links)
@@ -327,7 +328,7 @@ def _fitted(drill: NamedDrill, profile: Profile) -> NamedDrill:
 
 
 def _scenarios(profile: Profile) -> Iterator[Scenario]:
-    """Yield the legal scenarios that the faults' definitions plan at the calm run's calls.
+    """Yield the legal scenarios that the faults' definitions plan at the baseline run's calls.
 
     The caller must still check which of the scenarios are possible for this service.
     """
@@ -365,7 +366,7 @@ def _moments(profile: Profile, phase: Phase) -> Iterator[CallMoment]:
 
 
 def _comes_again(callee: Callee, phase: Phase, profile: Profile) -> bool:
-    """Return True if a call that the calm run made in a phase will recur in later rounds."""
+    """Return True if a call that the baseline run made in a phase will recur in later rounds."""
     if callee is Site.LIST_OFFSETS:  # a later start has committed offsets, unless it never commits
         return phase is Phase.START and profile.pace.commit_s is None
     if callee in OF_ADMINS:  # a later start may find its topics, and create none

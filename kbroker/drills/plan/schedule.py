@@ -111,8 +111,8 @@ def _varied(
 def _is_in_shard(scenario: Scenario, shard: Shard | None) -> bool:
     """Return True if a scenario belongs to the shard, by a hash of the scenario's name.
 
-    Each job of a CI matrix has its own calm run, which may count a link's calls differently or find
-    other patterns for aims. So the number and the aim of the moment are left out of the hash.
+    Each job of a CI matrix has its own baseline run, which may count a link's calls differently or
+    find other patterns for aims. So the number and the aim of the moment are left out of the hash.
     Otherwise two jobs could each leave a scenario to the other.
     """
     if shard is None:

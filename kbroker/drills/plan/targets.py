@@ -42,7 +42,7 @@ def at_each_aim(scenario: Scenario, profile: Profile) -> list[Scenario]:
 
 
 def why_no_aim(moment: CallMoment, profile: Profile) -> str | None:
-    """Return a reason if the calm run never saw what the moment aims at, or else None."""
+    """Return a reason if the baseline run never saw what the moment aims at, or else None."""
     if not moment.aim:
         return None
     seen = _aims(moment, profile) or {
@@ -53,7 +53,7 @@ def why_no_aim(moment: CallMoment, profile: Profile) -> str | None:
     if moment.aim in seen:
         return None
     only = f", but only of {names_text(seen)}" if seen else ""
-    return f"the calm run saw no such call of the {moment.party} {moment.aim}{only}"
+    return f"the baseline run saw no such call of the {moment.party} {moment.aim}{only}"
 
 
 def _aims(moment: CallMoment, profile: Profile) -> tuple[str, ...]:

@@ -1,9 +1,9 @@
 """Decides when a round is over, or the service is stuck.
 
 A round that has all its results ends at once. A service counts as stuck or as having lost results
-only after a silence, whose length grows with the times of the calm run. The search waits only long
-enough for a suspicion, and a confirmation then waits as long as the user allows. So a busy machine
-fails no service.
+only after a silence, whose length grows with the times of the baseline run. The search waits only
+long enough for a suspicion, and a confirmation then waits as long as the user allows. So a busy
+machine fails no service.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from kbroker.drills.faults.scenarios import Scenario
 
 EXITS_MAX: Final = 4  # in a row without progress
-GAPS: Final = 4  # a silence counts once it is so many times what the calm run took
+GAPS: Final = 4  # a silence counts once it is so many times what the baseline run took
 PAUSE_S: Final = 0.05  # for results to appear behind a fetch
 SETTLE_S: Final = 0.3  # for repeats to appear behind the last result
 AUTO_COMMIT_S: Final = 6.5  # stock clients commit every 5 s
@@ -78,8 +78,8 @@ def timeout_of(timeout_s: float | None, scenario: Scenario) -> float | None:
     return share * timeout_s + 2 * max(scenario.lasts_s - usual.lasts_s, 0.0) + scenario.load.wait_s
 
 
-def calm_end(state: State, pace: Pace, stuck_s: float, silence_s: float) -> End | None:
-    """Return how a calm round has ended, or None if the drill should keep waiting.
+def baseline_end(state: State, pace: Pace, stuck_s: float, silence_s: float) -> End | None:
+    """Return how a baseline round has ended, or None if the drill should keep waiting.
 
     `pace` is that of the round so far. Results may come for `silence_s` after the last commit.
     """

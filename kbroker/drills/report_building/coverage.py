@@ -204,7 +204,7 @@ def _is_unverified(promise: PromiseName, account: Account) -> bool:
     """Return True if other outcomes have kept a promise from being checked, in any whole place."""
     checked = {at for name, state, at in account if name == promise and state in (HELD, BROKEN)}
     hidden = {(name, at) for name, state, at in account if state == Exemption.INVARIANT}
-    if promise == "ordered":  # a place may have no order to check, even in the calm run
+    if promise == "ordered":  # a place may have no order to check, even in the baseline run
         return bool(hidden) and not checked
     # The invariant itself takes the place of at-least-once.
     return promise != "at-least-once" and any(

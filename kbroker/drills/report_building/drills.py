@@ -7,11 +7,11 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
 from kbroker.common.text import count_text
-from kbroker.drills.catalogue import CALM, NamedDrill
+from kbroker.drills.catalogue import BASELINE, NamedDrill
 from kbroker.drills.commands import history_command, repeat_command
 from kbroker.drills.events.proof import why_not_happened, why_not_recovered
 from kbroker.drills.faults.fault import Target
-from kbroker.drills.judge.calm.unchecked import masked_fields, masked_text
+from kbroker.drills.judge.baseline.unchecked import masked_fields, masked_text
 from kbroker.drills.judge.compare.outputs import LINES, is_of_lines
 from kbroker.drills.judge.compare.varying import field_text
 from kbroker.drills.judge.explain.story import after_rounds
@@ -38,11 +38,12 @@ BACKLOG_RESULTS: Final = (
 _WORST_FIRST: Final = ("failed", "warning", "ok", "not reached", "untried")
 
 
-def calm_result(options: Options, reference: Reference | None, verdict: Verdict) -> DrillResult:
-    result = _result(options, CALM, [verdict], known=())
+def baseline_result(options: Options, reference: Reference | None, verdict: Verdict) -> DrillResult:
+    result = _result(options, BASELINE, [verdict], known=())
     if reference is None:
         return result
-    # Further calm rounds during the search can add fields, so the verdict does not have them all.
+    # Further baseline rounds during the search can add fields, so the verdict does not have them
+    # all.
     if masked := masked_fields(reference.expected_results.expected):
         unchecked = [*result.unchecked, masked_text(masked)]
         result = replace(result, masked=[field_text(*e) for e in masked], unchecked=unchecked)
@@ -73,7 +74,7 @@ def drill_result(
 ) -> DrillResult:
     """Combine the verdicts on a drill's scenarios into the drill's result.
 
-    `known` are the findings of the calm run, whose warnings are not held against the drill.
+    `known` are the findings of the baseline run, whose warnings are not held against the drill.
     `interrupted` says why scenarios were not tried, and is empty if the budget ran out.
     """
     drill, expected_results = planned.drill, reference.expected_results

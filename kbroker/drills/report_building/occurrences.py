@@ -27,7 +27,7 @@ def occurrences_of(
 
     `rounds` has the verdicts on all rounds of each scenario, by the scenario's name.
     """
-    calm = report.drills[0]
+    baseline = report.drills[0]
     failed = [each for each in report.drills if each.result == "failed"]
     drills_of: dict[str, list[DrillResult]] = {}
     for drill in failed:
@@ -63,11 +63,14 @@ def occurrences_of(
 
     found: dict[Occurrence, Verdict | None] = {}
     for scenario, verdict in verdicts:
-        findings = [*verdict.errors, *failing_warnings(options, verdict.findings, calm.findings)]
+        findings = [
+            *verdict.errors,
+            *failing_warnings(options, verdict.findings, baseline.findings),
+        ]
         if not findings:
             continue
         drills = sorted(drills_of[scenario], key=lambda each: each.confirmed_in != scenario)
-        run = round_result(options, drills[0], verdict, calm.findings)
+        run = round_result(options, drills[0], verdict, baseline.findings)
         # The result's stories also tell of the earlier rounds of a history.
         stories = {(each.rule, each.message): each.story for each in run.findings}
         for each in findings:

@@ -5,7 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from kbroker.common.text import count_text
-from kbroker.drills.wording import CALM, names_text, of_service, one_line, subject_of
+from kbroker.drills.old_words import BASELINE
+from kbroker.drills.wording import names_text, of_service, one_line, subject_of
 
 if TYPE_CHECKING:
     from kbroker.drills.report_types import (
@@ -23,7 +24,7 @@ def scenarios_tried(report: DrillReport) -> int:
     """Count the scenarios that have passed or failed. Each drill of a test suite is one."""
     names: set[str] = set()
     for drill in report.drills:
-        if drill.name != CALM and drill.result != "not reached":
+        if drill.name != BASELINE and drill.result != "not reached":
             scenarios = [
                 each.name for each in drill.scenarios if each.result in (*_PASSED, "failed")
             ]
@@ -32,8 +33,8 @@ def scenarios_tried(report: DrillReport) -> int:
 
 
 def is_unplanned(drill: DrillResult) -> bool:
-    """Return True for a service's drill that the calm run has shown to be impossible."""
-    return drill.result == "not reached" and not drill.scenarios and drill.name != CALM
+    """Return True for a service's drill that the baseline run has shown to be impossible."""
+    return drill.result == "not reached" and not drill.scenarios and drill.name != BASELINE
 
 
 def services_without_own(report: DrillReport) -> list[str]:

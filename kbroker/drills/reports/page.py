@@ -10,6 +10,7 @@ from kbroker.common.markup import element
 from kbroker.common.text import printable, printable_lines
 from kbroker.drills import wording
 from kbroker.drills.bug_grouping import setup_problem
+from kbroker.drills.old_words import BASELINE, printed
 from kbroker.drills.wording import first_of, one_line
 from kbroker.system import commands
 
@@ -144,7 +145,7 @@ def _index(bugs: Sequence[DrillBug], titles: Sequence[str]) -> Element | None:
 def _bug(bug: DrillBug, title: str, number: int, services: Sequence[ServiceResult]) -> Element:
     drill = bug.example
     errors = sorted(wording.errors_in(drill), key=lambda each: not (each.story or each.headline))
-    fault = element("small", f"{one_line(drill.name)}: {one_line(drill.fault)}")
+    fault = element("small", f"{one_line(printed(drill.name))}: {one_line(drill.fault)}")
     output = "\n".join(wording.output_lines(drill, OUTPUT_LINES_MAX))
     folded = element("details", element("summary", "The end of its output"), element("pre", output))
     if wording.needs_output(drill):
@@ -286,7 +287,7 @@ def _fold_of(drill: DrillResult, told: Collection[str]) -> str:
     """Return the name of the fold for a drill's row, or an empty string if it stays in view."""
     if drill.result == "failed":
         return "" if drill.name in told else _SAME_CAUSE
-    if drill.outcome in ("warning", "accepted") or drill.name == wording.CALM:
+    if drill.outcome in ("warning", "accepted") or drill.name == BASELINE:
         return ""
     return drill.outcome
 
@@ -296,7 +297,7 @@ def _rows(drills: Sequence[DrillResult], targets: Mapping[str, str]) -> Element:
 
 
 def _row(drill: DrillResult, targets: Mapping[str, str]) -> Element:
-    name, reason = one_line(drill.name), one_line(wording.reason_of(drill))
+    name, reason = one_line(printed(drill.name)), one_line(wording.reason_of(drill))
     fault = element("span", one_line(drill.fault), class_="muted")
     return element(
         "li",
@@ -331,7 +332,9 @@ def _untested(report: DrillReport) -> Iterator[Element]:
 
 def _limits(report: DrillReport) -> str:
     if report.is_service:
-        judges = f"compares the {wording.subject_of(report)}'s results with those of the calm run"
+        judges = (
+            f"compares the {wording.subject_of(report)}'s results with those of the baseline run"
+        )
     else:
         judges = "relies on the suite's own assertions"
     return (

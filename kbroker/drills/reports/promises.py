@@ -7,8 +7,9 @@ from typing import TYPE_CHECKING, Final, Literal, NamedTuple, TypeAlias, get_arg
 from kbroker.common.text import count_text
 from kbroker.drills.bug_grouping import harm_of, setup_problem
 from kbroker.drills.judge.account import PROMISES
+from kbroker.drills.old_words import BASELINE
 from kbroker.drills.report_types import Harm, PromiseName
-from kbroker.drills.wording import CALM, OWN_RULES, errors_in, names_text
+from kbroker.drills.wording import OWN_RULES, errors_in, names_text
 
 from .coverage import scenarios_tried
 
@@ -135,7 +136,7 @@ def _of_suite(report: DrillReport) -> list[PromiseLine]:
 def _of_runs(
     report: DrillReport, name: str, failed: Sequence[DrillResult], meaning: str
 ) -> PromiseLine:
-    if any(each.name == CALM for each in failed):
+    if any(each.name == BASELINE for each in failed):
         return _line(name, "BROKEN", " even when nothing goes wrong")
     if failed:
         return _line(name, "BROKEN", f" in {count_text(len(failed), 'scenario')}")

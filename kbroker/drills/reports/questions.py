@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING, Final, Literal, TypeAlias
 
 from kbroker.common.text import count_text
 from kbroker.drills.bug_grouping import RULES
-from kbroker.drills.wording import CALM, OWN_RULES, errors_in, names_text
+from kbroker.drills.old_words import BASELINE, printed
+from kbroker.drills.wording import OWN_RULES, errors_in, names_text
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -63,7 +64,7 @@ def answers(report: DrillReport) -> list[Answer]:
 def _answer(question: Question, drills: Sequence[DrillResult]) -> Answer:
     wording, good, bad = QUESTIONS[question]
     # A finding counts in any drill, but a pass counts only in a drill that asks the question.
-    asked = [each for each in drills if question in each.questions and each.name != CALM]
+    asked = [each for each in drills if question in each.questions and each.name != BASELINE]
     failed = [each.name for each in drills if shows_harm(each, question)]
     lossy = [each.name for each in drills if question == "loss" and _has_loss(each)]
     passed = [e for e in asked if e.outcome in ("ok", "warning") and e.name not in lossy]
@@ -109,7 +110,7 @@ def _answer(question: Question, drills: Sequence[DrillResult]) -> Answer:
         _naming("Accepted in {}.", accepted),
         _naming("Happened in {}, where it is allowed.", [name for name, _ in allowed]),
         _naming("See {} below.", [rule for _, rule in warned]),
-        *(f"{_rate_text(rate)} in {name}." for name, rate in rates.items()),
+        *(f"{_rate_text(rate)} in {printed(name)}." for name, rate in rates.items()),
         f"{count_text(len(passed), 'drill')} passed." if passed else "",
         _naming("Not reached: {}.", missed),
         _naming("Untried: {}.", untried),
@@ -181,4 +182,4 @@ def _rates(drills: Sequence[DrillResult]) -> dict[str, float]:
 
 
 def _naming(sentence: str, names: Sequence[str]) -> str:
-    return sentence.format(names_text(list(dict.fromkeys(names)))) if names else ""
+    return sentence.format(names_text(list(dict.fromkeys(map(printed, names))))) if names else ""

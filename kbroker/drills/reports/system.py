@@ -100,7 +100,7 @@ def drawing(services: Sequence[ServiceResult], bug: DrillBug | None = None) -> E
         told.append("The fault hit the whole system.")
     label = " ".join([f"{len(services)} services and their topics, which follow as text.", *told])
     picture = _picture(drawn, edges[:ARROWS_MAX], starts, one_line(label))
-    key = "The services and topics (rounded), as the calm run saw them."
+    key = "The services and topics (rounded), as the baseline run saw them."
     styles = {style for each in picture for style in each.attrib["class"].split()}
     key += " A dashed arrow is a call." * ("call" in styles)
     key += " A thick arrow leads back up." * ("back" in styles)
@@ -166,7 +166,7 @@ def _arrows(services: Sequence[ServiceResult]) -> list[tuple[_Node, _Node]]:
 def _boxes(
     services: Sequence[ServiceResult], arrows: Sequence[tuple[_Node, _Node]], marks: Sequence[_Mark]
 ) -> list[_Box]:
-    """Return all boxes. A marked topic has its own, even if the calm run has not seen it."""
+    """Return all boxes. A marked topic has its own, even if the baseline run has not seen it."""
     boxes: dict[object, _Box] = {}
     for each in services:
         notes = ["takes the input"] * each.takes_input

@@ -9,6 +9,7 @@ from kbroker.common.text import count_text, printable
 from kbroker.drills import wording
 from kbroker.drills.accepting.tables import tables_in
 from kbroker.drills.bug_grouping import setup_problem
+from kbroker.drills.old_words import BASELINE, printed
 from kbroker.drills.report_types import DrillReport
 from kbroker.drills.wording import first_of, one_line
 
@@ -48,12 +49,13 @@ class PrintableReport(DrillReport):
         return brief(self)
 
 
-def line(result: DrillResult, calm: DrillResult | None = None, width: int = NAME_WIDTH) -> str:
+def line(result: DrillResult, baseline: DrillResult | None = None, width: int = NAME_WIDTH) -> str:
     """Return a drill's name, its result and the reason, without a line feed.
 
-    The warnings that the `calm` run had already are left out, since they hide what the drill did.
+    The warnings that the `baseline` run had already are left out, since they hide what the drill
+    did.
     """
-    news = result if calm is None else wording.without_remarks_of(calm, result)
+    news = result if baseline is None else wording.without_remarks_of(baseline, result)
     reason = _short(wording.reason_of(news))
     if result.result == "not reached":
         outcome = f"{result.outcome}: {reason}" if reason else result.outcome
@@ -65,7 +67,7 @@ def line(result: DrillResult, calm: DrillResult | None = None, width: int = NAME
     else:
         word = "FAILED" if result.result == "failed" else "WARNING" if result.has_warning else "ok"
         outcome = f"{word:<8}{reason}"
-    return f"{one_line(result.name):<{width}} {outcome}".rstrip()
+    return f"{one_line(printed(result.name)):<{width}} {outcome}".rstrip()
 
 
 def details(report: DrillReport) -> str:
@@ -100,7 +102,7 @@ def bug_blocks(report: DrillReport, *, is_brief: bool = False) -> list[list[str]
         is_full = number <= FULL_FAILURES_MAX
         facts = _circumstances(bug.example, is_brief) if is_full else []
         places = wording.places_of(bug)
-        is_told = places == [bug.example.name]
+        is_told = places == [printed(bug.example.name)]
         seen = "" if is_told else f"Seen in {one_line(wording.names_text(places))}."
         lines = _failure_lines(bug.example, facts, seen, is_brief)
         pasted = [one_line(each) for each in bug.example.on_accepting]
@@ -134,10 +136,10 @@ def remark_lines(drills: Sequence[DrillResult]) -> list[str]:
 
 
 def _brief_remarks(report: DrillReport) -> list[str]:
-    """Give the calm run's results, the warnings and the accepted failures, in a line each."""
+    """Give the baseline run's results, the warnings and the accepted failures, in a line each."""
     # The user must see what the results are compared with.
-    calm = (each for each in report.drills if (each.name, each.result) == (wording.CALM, "ok"))
-    lines = [f"Calm run: {one_line(each.reason)}" for each in calm if each.reason]
+    baseline = (each for each in report.drills if (each.name, each.result) == (BASELINE, "ok"))
+    lines = [f"Baseline run: {one_line(each.reason)}" for each in baseline if each.reason]
     remarks = wording.remarks_in(report.drills)
     warnings = [each for each in remarks if each.finding.level == "warning"]
     # Harm to the results matters more than what the checker fears.
@@ -203,7 +205,7 @@ def _failure_lines(
     lines += filter(None, [*circumstances, evidence])
     # The command is never cut, since it would then be another one.
     lines.append(f"Rerun it: {printable(drill.repeat)}")
-    return [f"{one_line(drill.name)} FAILED. {one_line(drill.fault)}", *_indented(lines)]
+    return [f"{one_line(printed(drill.name))} FAILED. {one_line(drill.fault)}", *_indented(lines)]
 
 
 def _finding_lines(finding: DrillFinding, is_brief: bool = False) -> list[str]:

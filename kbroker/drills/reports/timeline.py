@@ -73,7 +73,7 @@ def timeline(
     # The lane for all kinds is the heading of a service with several.
     used = {*own, *fixed, *(_Lane(name, "") for name in detailed)}
     lanes = (_Lane(name, kind) for name in ("", *names, OTHERS) for kind in ("", *LANES))
-    picture = _picture(scale, [each for each in lanes if each in used], own, drill.name)
+    picture = _picture(scale, [each for each in lanes if each in used], own, printed(drill.name))
     keys = [
         element("li", *_words(scale.moments[at]), class_=_style(scale.moments[at]))
         for at in scale.keys

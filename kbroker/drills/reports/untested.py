@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Final
 from kbroker.common.text import count_text, printable
 from kbroker.drills import wording
 from kbroker.drills.judge.account import EXPLANATIONS
+from kbroker.drills.old_words import BASELINE
 from kbroker.drills.wording import NO_ACTION, names_text, one_line
 
 from .coverage import essential_text, is_unplanned, scenarios_tried, services_without_own
@@ -121,7 +122,7 @@ def _not_compared(report: DrillReport) -> Iterator[str]:
 
 
 def _impossible(report: DrillReport, missed: Sequence[DrillResult], most: int) -> Iterator[str]:
-    """Yield the drills of a service that the calm run has ruled out."""
+    """Yield the drills of a service that the baseline run has ruled out."""
     drills = [each for each in missed if report.is_service and is_unplanned(each)]
     advice = NO_ACTION if scenarios_tried(report) else "Choose other scenarios."
     if len(reasons := [*_by_reason(drills)]) < most:
@@ -140,7 +141,7 @@ def _by_reason(drills: Iterable[DrillResult]) -> Iterator[str]:
 def _scenarios(drills: Sequence[DrillResult]) -> str:
     """Quote what the first drill does, since its name needs the manual, and count the others."""
     sentence = one_line(drills[0].fault).partition(". ")[0].removesuffix(".")
-    first = "The calm run" if drills[0].name == wording.CALM else f'"{sentence}"'
+    first = "The baseline run" if drills[0].name == BASELINE else f'"{sentence}"'
     return f"{first} and {count_text(len(drills) - 1, 'other scenario')}" if drills[1:] else first
 
 

@@ -4,7 +4,7 @@ A *scenario* is one fault, or a few together, at one moment of the service's wor
 writes a copy of the seed records and runs one scenario. A *start* is one run of the service on
 fresh brokers, and can have many rounds. A *job* is one of the tasks that make starts side by side.
 
-`drilled.py` leads through the stages: the calm run without faults (`calm_run.py`), the search
-over the scenarios (`search.py`), and a check whether any harm also comes without a fault
+`drilled.py` leads through the stages: the baseline run without faults (`baseline_run.py`), the
+search over the scenarios (`search.py`), and a check whether any harm also comes without a fault
 (`harm_without_faults.py`).
 """

@@ -28,7 +28,9 @@ class Budget:
     """The time that --budget gives the search. It starts with the first non-essential scenario."""
 
     def __init__(self, schedule: Schedule, profile: Profile, jobs: int, slowdown: float) -> None:
-        """Create a budget. Work took `slowdown` times as long in the calm run as on a free CPU."""
+        """Create a budget. Work took `slowdown` times as long in the baseline run as on a free
+        CPU.
+        """
         self._schedule, self._profile, self._jobs = schedule, profile, jobs
         self._slowdown = slowdown
         self._total_s = schedule.search_s
@@ -121,7 +123,7 @@ class Budget:
         return f"Tried {done} of {count_text(len(schedule.scenarios), 'scenario')}.{left}"
 
     def _cost_s(self, scenario: Scenario) -> float:
-        """Estimate the seconds of a round from the calm run alone.
+        """Estimate the seconds of a round from the baseline run alone.
 
         The service's pace was measured under the machine's load, so only kbroker's own part is
         multiplied by the slowdown.

@@ -1,4 +1,4 @@
-"""Puts a service through the calm run and the search, and builds the report of its drills."""
+"""Puts a service through the baseline run and the search, and builds the report of its drills."""
 
 from __future__ import annotations
 
@@ -24,14 +24,14 @@ from kbroker.drills.report_building.coverage import (
     promised_by,
     service_results,
 )
-from kbroker.drills.report_building.drills import calm_result, drill_result
+from kbroker.drills.report_building.drills import baseline_result, drill_result
 from kbroker.drills.report_types import DrillReport
 from kbroker.drills.seed.inputs import Template
 from kbroker.harness.control.link import plain_nursery
 from kbroker.system.usage import slowdown_meter
 from kbroker.testing import launcher
 
-from .calm_run import calm_run
+from .baseline_run import baseline_run
 from .harm_without_faults import try_without_fault
 from .search import Search
 
@@ -72,17 +72,17 @@ async def drill_service(
     )
     slowdown = slowdown_meter()
     with interruption.scope() as scope:
-        verdict, system = await calm_run(options, template)
+        verdict, system = await baseline_run(options, template)
     if scope.cancelled_caught:
-        calm = interruption.calm_result(options)
-        return replace(report, drills=[calm], interrupted_by=interruption.by)
+        baseline = interruption.baseline_result(options)
+        return replace(report, drills=[baseline], interrupted_by=interruption.by)
     system = replace(system, slowdown=slowdown())
     reference = None if system.expected_results is None else system.reference
-    calm = with_advice(calm_result(system.options, reference, verdict))
-    on_result(calm)
-    report = replace(report, drills=[calm], services=service_results(options, system.profile))
+    baseline = with_advice(baseline_result(system.options, reference, verdict))
+    on_result(baseline)
+    report = replace(report, drills=[baseline], services=service_results(options, system.profile))
     if verdict.errors:
-        return replace(report, bugs=bugs_in([calm]))
+        return replace(report, bugs=bugs_in([baseline]))
     # The user's tests may have seeded the shared generator.
     drawn = random.SystemRandom().randrange(ORDERS)
     schedule = schedule_of(system.options, system.profile, drawn)
@@ -141,16 +141,16 @@ async def drill_service(
         search.verdicts.reached,
     )
     if faultless is None:
-        calm = with_advice(calm_result(system.options, reference, verdict))
+        baseline = with_advice(baseline_result(system.options, reference, verdict))
     else:
         faultless.clear(search.verdicts)
-        on_result(calm := with_advice(faultless.in_place_of(system, verdict)))
+        on_result(baseline := with_advice(faultless.in_place_of(system, verdict)))
     tried = (
         each for each in drills if each in listed or each.drill.scenarios[0] in search.verdicts
     )
     report = replace(
         report,
-        drills=[calm, *map(show, tried)],
+        drills=[baseline, *map(show, tried)],
         untried=[str(each) for each in schedule.scenarios if each not in search.verdicts],
         essential=essential,
         never_hit=[] if options.is_sequence else never_hit(system.profile, search.verdicts.reached),

@@ -1,9 +1,9 @@
 """Finds out whether a service repeats or loses records without any fault.
 
-The calm run takes only seconds, so it misses harm that a slower timer of the service does. The
+The baseline run takes only seconds, so it misses harm that a slower timer of the service does. The
 fault that happens to be run at that time then gets the blame. So if the search has seen harm
-that its fault does not explain, a fresh service gets calm rounds for as long as that harm took to
-appear.
+that its fault does not explain, a fresh service gets baseline rounds for as long as that harm took
+to appear.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from kbroker.drills.judge.explain.findings import with_cause
 from kbroker.drills.judge.grade.facts import Fact
 from kbroker.drills.judge.grade.levels import regraded
 from kbroker.drills.plan.waiting import limits_of
-from kbroker.drills.report_building.drills import calm_result
+from kbroker.drills.report_building.drills import baseline_result
 from kbroker.drills.round_verdicts import Verdict
 from kbroker.drills.run.system.system_start import start_system
 
@@ -48,13 +48,15 @@ class Faultless:
     verdict: Verdict  # on its first round with that harm, which is its only error
     repeat: str  # the shell command with which the user can see this failure again
 
-    def in_place_of(self, system: System, calm: Verdict) -> DrillResult:
-        """Return a failed result for the calm run, to replace its earlier pass in the report."""
+    def in_place_of(self, system: System, baseline: Verdict) -> DrillResult:
+        """Return a failed result for the baseline run, to replace its earlier pass in the
+        report.
+        """
         own = self.verdict.observed
-        transcript = replace(own.transcript, unchecked=calm.observed.transcript.unchecked)
+        transcript = replace(own.transcript, unchecked=baseline.observed.transcript.unchecked)
         observed = replace(own, transcript=transcript, unreached=None)
-        findings = [*self.verdict.findings, *calm.findings]
-        result = calm_result(
+        findings = [*self.verdict.findings, *baseline.findings]
+        result = baseline_result(
             system.options,
             system.reference,
             replace(self.verdict, observed=observed, findings=findings),
@@ -67,12 +69,13 @@ class Faultless:
         A scenario keeps its error if it failed in every rerun, and sooner after the service's start
         than the harm came without a fault.
         """
-        rule, calm = self.verdict.errors[0].rule, self.verdict.observed
+        rule, baseline = self.verdict.errors[0].rule, self.verdict.observed
         sure = {
             str(scenario)
             for scenario, each in verdicts.items()
             if any(error.rule == rule for error in each.errors) and each.failures
-            if not _is_doubtful(each) and each.observed.age_s < calm.began_s - calm.started_s
+            if not _is_doubtful(each)
+            and each.observed.age_s < baseline.began_s - baseline.started_s
         }
 
         def cleared(verdict: Verdict) -> Verdict:
@@ -93,7 +96,7 @@ class Faultless:
 
 
 async def try_without_fault(system: System, verdicts: FinalVerdicts) -> Faultless | None:
-    """Run calm rounds if any verdict has harm that its fault does not explain.
+    """Run baseline rounds if any verdict has harm that its fault does not explain.
 
     Returns the harm that these rounds show, or None if they pass or are not needed. Raises
     UserError.
@@ -109,7 +112,7 @@ async def try_without_fault(system: System, verdicts: FinalVerdicts) -> Faultles
     seconds = min(MARGIN * first.observed.age_s + MARGIN_S, FAULTLESS_S_MAX)
     options = system.options
     options.on_long_work(
-        f"Playing calm rounds for {seconds:.0f} s, to see whether the harm in "
+        f"Playing baseline rounds for {seconds:.0f} s, to see whether the harm in "
         f"{first.observed.scenario} needs any fault."
     )
     found = await _first_harm(system, seconds)
@@ -146,7 +149,7 @@ def _rereads(observed: Observations) -> bool:
 
 
 async def _first_harm(system: System, seconds: float) -> Verdict | None:
-    """Run calm rounds on a fresh service for `seconds`, and look for lost or repeated records.
+    """Run baseline rounds on a fresh service for `seconds`, and look for lost or repeated records.
 
     Returns the verdict on the first round with a loss, or else on the first with needless repeats,
     or else None.

@@ -1,4 +1,4 @@
-"""Explains a failed calm run by a placeholder, such as {bootstrap}, that was not replaced."""
+"""Explains a failed baseline run by a placeholder, such as {bootstrap}, that was not replaced."""
 
 from __future__ import annotations
 

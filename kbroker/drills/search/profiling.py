@@ -1,4 +1,4 @@
-"""Builds the profile of each service from its calm rounds: how it uses Kafka, and how fast."""
+"""Builds the profile of each service from its baseline rounds: how it uses Kafka, and how fast."""
 
 from __future__ import annotations
 
@@ -70,7 +70,7 @@ def _of_system(profiles: Mapping[str, Profile]) -> Profile:
 def after_first_round(
     live: LiveSystem, page: Page, early: Collection[str], service: LiveService, profile: Profile
 ) -> Profile:
-    """Return a service's profile with the facts from the first calm round.
+    """Return a service's profile with the facts from the first baseline round.
 
     `early` are the topics in which the service had a position before any input was written.
     """
@@ -141,7 +141,7 @@ def after_second_round(
     service: LiveService,
     profile: Profile,
 ) -> Profile:
-    """Return a service's profile with the facts from the second calm round.
+    """Return a service's profile with the facts from the second baseline round.
 
     `of_work` counts the calls that the service made for the middle portion of the input.
     """
@@ -193,7 +193,7 @@ def _with_aims(
 ) -> Profile:
     """Add the groups, producers and topics at which a fault can be aimed to a profile.
 
-    Only those that were active in both calm rounds count, since the run fails if an essential
+    Only those that were active in both baseline rounds count, since the run fails if an essential
     fault finds nothing to hit.
     """
     second = live.round.of(service.name).summary
@@ -233,7 +233,7 @@ def _with_aims(
 def topology_of(live: LiveSystem, page: Page) -> Topology:
     """Return which topics and links connect the services, and which service wrote each result.
 
-    `page` has the results of the first calm round.
+    `page` has the results of the first baseline round.
     """
     if not live.system.options.named_services:
         return Topology()

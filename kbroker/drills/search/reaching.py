@@ -1,4 +1,4 @@
-"""Checks that the calm run has used each service, each link and the command of --feed."""
+"""Checks that the baseline run has used each service, each link and the command of --feed."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from kbroker.common.inputs import UserError, address_text
 
 if TYPE_CHECKING:
-    from kbroker.drills.judge.inputs import CalmRound
+    from kbroker.drills.judge.inputs import BaselineRound
     from kbroker.drills.run.services.live_service import LiveService
     from kbroker.drills.run.system.live_system import LiveSystem
 
@@ -33,7 +33,7 @@ def _has_worked(live: LiveSystem, service: LiveService) -> bool:
     )
 
 
-def check_reached(live: LiveSystem, last: CalmRound) -> None:
+def check_reached(live: LiveSystem, last: BaselineRound) -> None:
     """Raise UserError if a link or --feed has not worked, or was never used."""
     options, has_worked = live.system.options, live.has_read and last.observed.end != "exits"
     for service in live.services:
@@ -63,6 +63,6 @@ def check_reached(live: LiveSystem, last: CalmRound) -> None:
                 )
 
 
-def _has_callee(live: LiveSystem, last: CalmRound) -> bool:
+def _has_callee(live: LiveSystem, last: BaselineRound) -> bool:
     """Return True if each silent service is the target of a link, which may just be unused."""
     return {*last.silent} <= {to for each in live.services for to in each.options.links.values()}

@@ -18,7 +18,7 @@ from kbroker.drills.run.rounds.round_runner import conclude, is_fit_to_go_on, ru
 from kbroker.drills.run.system.system_start import start_system
 from kbroker.harness.control.triggers.steps import CLUSTER_NODES_MIN
 
-from .calm_run import learn_varying_fields
+from .baseline_run import learn_varying_fields
 from .reproducing import Rerun
 
 if TYPE_CHECKING:
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from kbroker.drills.run.services.description import System
     from kbroker.drills.run.system.live_system import LiveSystem
 
-EXTRA_CALM_ROUNDS_MAX: Final = 3  # that show whether a wrong field only varies with time
+EXTRA_BASELINE_ROUNDS_MAX: Final = 3  # that show whether a wrong field only varies with time
 SLOW_MARGIN: Final = 1.5  # times the longest silence from which the service has recovered
 
 
@@ -138,7 +138,7 @@ class ScenarioRunner:
         pace, patience_s = system.profile.pace, system.options.patience_s
         self._limits = limits_of(pace, patience_s, is_thorough=False)
         self._thorough = limits_of(pace, patience_s, is_thorough=True)
-        self._extra_calm_rounds = 0
+        self._extra_baseline_rounds = 0
         self.has_late_results = False  # if so, a missing result is no reason to end a start early
 
     @asynccontextmanager
@@ -155,8 +155,8 @@ class ScenarioRunner:
             rounds = Rounds(system, live, self._detailed)
             yield rounds
             await rounds.conclude()
-        if self._extra_calm_rounds < EXTRA_CALM_ROUNDS_MAX and rounds.has_wrong_results():
-            self._extra_calm_rounds += 1
+        if self._extra_baseline_rounds < EXTRA_BASELINE_ROUNDS_MAX and rounds.has_wrong_results():
+            self._extra_baseline_rounds += 1
             await learn_varying_fields(system)
         rounds.judge_finally()
         self.has_late_results |= rounds.has_late_results

@@ -18,7 +18,7 @@ from kbroker.harness.control.reports import has_seen_nothing
 from kbroker.harness.control.triggers.steps import CLUSTER_NODES_MIN
 from kbroker.testing.defaults import ALLOW_KEY
 
-from .plans import CALM
+from .plans import BASELINE
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -33,7 +33,7 @@ NOTHING_SEEN: Final = (
     "KAFKA_BOOTSTRAP_SERVERS or one of kbroker's libraries?"
 )
 NOTHING_SEEN_AGAIN: Final = (
-    "no client produced, fetched or committed anything, unlike in the calm run. Were the tests "
+    "no client produced, fetched or committed anything, unlike in the baseline run. Were the tests "
     "cached? Gradle needs --rerun, and Go -count=1"
 )
 NO_LAST_ACCOUNT: Final = "WARNING: a broker was never stopped, so its last requests are unchecked"
@@ -57,15 +57,15 @@ def checker_findings(options: Options, accounts: Sequence[DrillAccount]) -> list
     return [DrillFinding(**asdict(each)) for each in tally.findings()]
 
 
-def why_impossible(drill: SuiteDrill, calm: Sequence[DrillAccount]) -> str | None:
-    """Return why the calm run shows that a drill cannot be reached, or None."""
-    seen = _seen(calm)
+def why_impossible(drill: SuiteDrill, baseline: Sequence[DrillAccount]) -> str | None:
+    """Return why the baseline run shows that a drill cannot be reached, or None."""
+    seen = _seen(baseline)
     if has_seen_nothing(seen):
-        return "the calm run used no broker"
+        return "the baseline run used no broker"
     is_met = {
-        "cluster": any(each["nodes"] >= CLUSTER_NODES_MIN for each in calm),
+        "cluster": any(each["nodes"] >= CLUSTER_NODES_MIN for each in baseline),
         "writes": seen["records_produced"],
-        "refusable-writes": any(each.get("has_refusable_writes", True) for each in calm),
+        "refusable-writes": any(each.get("has_refusable_writes", True) for each in baseline),
         "fetches": seen["records_fetched"],
         "commits": seen["commits"] or seen["transactions"],
         "transactions": seen["transactions"],
@@ -115,14 +115,14 @@ def judge(
         timeline=moments,
         moments_left_out=sum(each["moment_count"] for each in accounts) - len(moments),
     )
-    is_calm = drill.name == CALM.name
-    is_reached = is_calm or any(each["is_reached"] for each in accounts)
-    if is_calm and has_seen_nothing(_seen(accounts)):
+    is_baseline = drill.name == BASELINE.name
+    is_reached = is_baseline or any(each["is_reached"] for each in accounts)
+    if is_baseline and has_seen_nothing(_seen(accounts)):
         result = replace(result, findings=[_before_any_record(each) for each in ranked])
     if ranked and ranked[0].level == "error":
         return replace(result, result="failed", reason=_why_failed(result, is_reached=is_reached))
     if has_seen_nothing(_seen(accounts)):
-        reason = NOTHING_SEEN if is_calm else NOTHING_SEEN_AGAIN
+        reason = NOTHING_SEEN if is_baseline else NOTHING_SEEN_AGAIN
         return replace(result, result="not reached", reason=reason)
     if not is_reached:
         return replace(result, result="not reached", reason=drill.unreached)

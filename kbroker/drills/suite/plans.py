@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from kbroker.drills.faults.scenarios import Scenario
     from kbroker.harness.control.triggers.steps import Do
 
-# The calm run shows whether these are met.
+# The baseline run shows whether these are met.
 SuiteNeed: TypeAlias = Literal[
     "cluster", "writes", "refusable-writes", "fetches", "commits", "transactions"
 ]
@@ -63,10 +63,10 @@ class SuiteDrill:
 
 
 def find_drill(name: str) -> SuiteDrill:
-    """Return the drill with this name, or the calm run. Raises InvalidArgument."""
-    if name != CALM.name and name not in DRILLS:
+    """Return the drill with this name, or the baseline run. Raises InvalidArgument."""
+    if name != BASELINE.name and name not in DRILLS:
         raise unknown("drill", name, DRILLS)
-    return DRILLS.get(name, CALM)
+    return DRILLS.get(name, BASELINE)
 
 
 def _drill(
@@ -146,8 +146,8 @@ def _is_first_commit(facts: Facts) -> bool:
     return facts.committed == {} and any((facts.offered or {}).values())
 
 
-CALM: Final = SuiteDrill(
-    name=catalogue.CALM.name, fault=catalogue.CALM.fault, questions=(), unreached=""
+BASELINE: Final = SuiteDrill(
+    name=catalogue.BASELINE.name, fault=catalogue.BASELINE.fault, questions=(), unreached=""
 )
 _DRILLS: Final = (
     _drill("lost-response", ("writes",), _UNACKNOWLEDGED, (_often("Produce"),)),

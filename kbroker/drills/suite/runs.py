@@ -24,7 +24,7 @@ from kbroker.testing.defaults import DRILL_DIR_KEY, DRILL_KEY, VARIABLES
 from .command import run_command
 from .drilling import Drilling
 from .outcome import checker_findings, judge
-from .plans import CALM
+from .plans import BASELINE
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Callable, Sequence
@@ -36,7 +36,7 @@ if TYPE_CHECKING:
     from .drilling import DrillAccount
     from .plans import SuiteDrill
 
-# Without --timeout, a drill may take so many times as long as the calm run, and so much more.
+# Without --timeout, a drill may take so many times as long as the baseline run, and so much more.
 LIMIT_FACTOR: Final = 5
 LIMIT_SLACK_S: Final = 60.0
 HIT_S: Final = 10.0  # more for each hit: an outage, and the longest backoff of a client after it
@@ -50,11 +50,11 @@ class Suite:
 
     def __init__(self, options: Options) -> None:
         self._options = options
-        self._calm_s: float | None = None
+        self._baseline_s: float | None = None
 
-    async def calm(self) -> tuple[DrillResult, Sequence[DrillAccount]]:
-        result, accounts = await self._run(CALM)
-        self._calm_s = result.seconds
+    async def baseline(self) -> tuple[DrillResult, Sequence[DrillAccount]]:
+        result, accounts = await self._run(BASELINE)
+        self._baseline_s = result.seconds
         return result, accounts
 
     async def run(self, drill: SuiteDrill) -> DrillResult:
@@ -68,7 +68,7 @@ class Suite:
 
                 def limit_s() -> float:
                     hits = sum(each["hits"] for each in read_accounts(directory.path))
-                    return time_limit_s(options, self._calm_s, drilling.firing.hits + hits)
+                    return time_limit_s(options, self._baseline_s, drilling.firing.hits + hits)
 
                 keys = {**drill.settings, DRILL_KEY: drill.name, DRILL_DIR_KEY: directory.path}
                 environment = sandbox.environment | {VARIABLES[key]: keys[key] for key in keys}
@@ -107,13 +107,13 @@ async def drilled_sandbox(
         yield sandbox, sandbox.monitor
 
 
-def time_limit_s(options: Options, calm_s: float | None, hits: int) -> float:
-    """Return how long a run may take. `calm_s` is None for the calm run itself."""
+def time_limit_s(options: Options, baseline_s: float | None, hits: int) -> float:
+    """Return how long a run may take. `baseline_s` is None for the baseline run itself."""
     if options.timeout_s is not None:
         return options.timeout_s
-    if calm_s is None:
+    if baseline_s is None:
         return float("inf")
-    return LIMIT_FACTOR * calm_s + LIMIT_SLACK_S + HIT_S * min(hits, HITS_MAX)
+    return LIMIT_FACTOR * baseline_s + LIMIT_SLACK_S + HIT_S * min(hits, HITS_MAX)
 
 
 async def cancel_after(limit_s: Callable[[], float], scope: trio.CancelScope) -> None:

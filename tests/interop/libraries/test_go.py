@@ -203,7 +203,7 @@ def test_the_pages_commands_run_a_drill_with_the_built_program(tmp_path, clone):
     printed = attempt(project, *shell, script, **variables).stdout
 
     assert f"\n{clone}/dist/kbroker/kbroker\n" in printed
-    assert re.search(r"^calm +ok", printed, re.MULTILINE), printed
+    assert re.search(r"^baseline +ok", printed, re.MULTILINE), printed
 
 
 @pytest.mark.full

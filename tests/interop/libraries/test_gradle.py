@@ -50,7 +50,9 @@ def test_the_commands_of_the_page_run_a_drill_that_finds_a_mistake(user):
     done = user.run(*one_drill("java.md", "gradle-drill"), cwd=folder)
 
     assert done.returncode == 65, done.stdout
-    assert re.search(r"^calm +ok\nlost-response +FAILED +stored-twice", done.stdout, re.MULTILINE)
+    assert re.search(
+        r"^baseline +ok\nlost-response +FAILED +stored-twice", done.stdout, re.MULTILINE
+    )
 
 
 def test_a_property_or_a_variable_switches_on_the_checker_after_a_green_run(user):

@@ -93,7 +93,7 @@ def test_the_example_passes_from_built_packages_for_a_user_without_python(strang
     stranger.add_programs("node", "npm", "npx")
     assert "pass 3" in output_of(stranger.run("npm", "test", cwd=project))
     drilled = stranger.run(*one_drill("node.md"), cwd=project, env={"npm_config_offline": "true"})
-    assert re.search(r"^calm +ok", drilled.stdout, re.MULTILINE), drilled.stdout
+    assert re.search(r"^baseline +ok", drilled.stdout, re.MULTILINE), drilled.stdout
     stranger.wait_until_nothing_is_left()
 
 

@@ -1,6 +1,7 @@
 """Run the faulty applications and their twins under kbroker, and print what it has found.
 
-The exit status is 1 if a twin was blamed, or a faulty application failed its test on a calm broker.
+The exit status is 1 if a twin was blamed, or a faulty application failed its test on a baseline
+broker.
 """
 
 from __future__ import annotations

@@ -58,6 +58,6 @@ def test_a_program_with_the_suggested_fix_passes_its_drill_without_a_warning(cas
 def drill_scenario(program, scenario):
     """Drill a program in one scenario, and return the result of that scenario."""
     report = drill_program(program, only=[scenario])
-    calm, result = report.drills[0], report.drills[-1]
-    assert calm.result == "ok"
+    baseline, result = report.drills[0], report.drills[-1]
+    assert baseline.result == "ok"
     return result

@@ -28,7 +28,7 @@ def test_a_correct_system_passes_the_essential_faults(name):
 def test_the_first_bug_names_the_faulty_service_and_its_harm(bug):
     report = drill(program(bug.system, bug.service), only=[bug.scenario], patience=20).report
 
-    assert report.drills[0].result == "ok", "the calm run must not show it"
+    assert report.drills[0].result == "ok", "the baseline run must not show it"
     assert report.bugs, f"{bug.service} {bug.mistake}"
     first = report.bugs[0]
     found = first.example.findings[0]

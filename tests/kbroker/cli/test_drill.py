@@ -121,7 +121,7 @@ def test_a_command_from_the_options_file_is_not_repeated(options_of, tmp_path, g
     got = options_of("--options", str(path), *given)
     assert (
         repeat_command(got, "calm")
-        == f"kbroker drill --options {quote(str(path))} --only calm{end}"
+        == f"kbroker drill --options {quote(str(path))} --only baseline{end}"
     )
 
 
@@ -224,7 +224,7 @@ def test_only_a_shard_without_a_search_may_pass_without_reaching_a_drill(
     assert error in capsys.readouterr().out
 
 
-def test_the_brokers_warnings_end_with_the_calm_run_and_its_errors_do_not(monkeypatch, caplog):
+def test_the_brokers_warnings_end_with_the_baseline_run_and_its_errors_do_not(monkeypatch, caplog):
     async def run_drills(options, show, **_):
         log.warning("first")
         show(outcomes.drill("calm"))
@@ -247,16 +247,20 @@ def test_a_failure_has_status_65_and_is_in_all_three_files(capsys, tmp_path):
     out = capsys.readouterr().out
     assert out.split()[:2] == ["calm", "FAILED"]
     assert "thé reason" in out
-    (calm,) = json.loads((tmp_path / "json").read_bytes())["drills"]
-    assert (calm["name"], calm["result"], len(calm["findings"])) == ("calm", "failed", 1)
+    (baseline,) = json.loads((tmp_path / "json").read_bytes())["drills"]
+    assert (baseline["name"], baseline["result"], len(baseline["findings"])) == (
+        "calm",
+        "failed",
+        1,
+    )
     assert len(ElementTree.parse(tmp_path / "junit").findall(".//failure")) == 1
     assert "<html" in (tmp_path / "report").read_text("utf-8")
 
 
 def test_a_suite_that_uses_no_broker_gets_a_warning_and_no_ok(capsys):
     assert main(["drill", "--only", "eviction", *python("")]) == 0
-    calm, eviction, *_ = capsys.readouterr().out.splitlines()
-    assert "not reached: WARNING" in calm
+    baseline, eviction, *_ = capsys.readouterr().out.splitlines()
+    assert "not reached: WARNING" in baseline
     assert "not reached" in eviction
 
 
@@ -296,7 +300,7 @@ def test_a_signal_leaves_no_process_and_no_file(tmp_path, number):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("runs", [0, 1], ids=["in the calm run", "in a drill"])
+@pytest.mark.parametrize("runs", [0, 1], ids=["in the baseline run", "in a drill"])
 @needs_posix("sh")
 def test_after_a_signal_the_reports_of_a_suite_have_what_is_known(tmp_path, runs):
     pytest.importorskip("confluent_kafka")
@@ -403,7 +407,7 @@ def test_the_progress_bar_counts_the_runs_only_on_a_terminal(monkeypatch, is_ter
     screen.isatty = lambda: is_terminal
     monkeypatch.setattr(sys, "stderr", screen)
     monkeypatch.setenv("TERM", "xterm")
-    with steps("calm run") as bar:
+    with steps("baseline run") as bar:
         bar.count("drills", 1, 3)
         bar.remark("[/no markup]")
     assert ("1/3" in screen.getvalue()) == bool(screen.getvalue()) == is_terminal
@@ -433,7 +437,7 @@ def test_a_terminal_gets_the_line_of_each_drill_only_on_request(
     monkeypatch.setenv("TERM", "xterm")
     monkeypatch.setattr(drill, "run_drills", run_drills)
     assert main(["drill", *words, "true"]) == 65
-    assert out.getvalue().startswith("calm " if has_lines else "Bug 1 of 1: records are lost\n")
+    assert out.getvalue().startswith("baseline " if has_lines else "Bug 1 of 1: records are lost\n")
     assert "One job.\n" in err.getvalue()
     assert "Suspected in x: records are lost.\n" in err.getvalue()
     assert ("1 failed. Still trying." in err.getvalue()) == (not has_lines)

@@ -301,12 +301,12 @@ def test_the_example_of_a_system_is_written_whole_and_drilled(tmp_path, monkeypa
 def test_a_password_of_a_service_is_hidden_in_output_and_in_the_command(place, password):
     options = options_of(drill, **place(password))
     passwords = Passwords(options, {})
-    calm = outcomes.drill("calm", repeat=repeat_command(options, "calm"))
-    report = DrillReport(command=options.command, is_service=True, drills=[calm])
+    baseline = outcomes.drill("calm", repeat=repeat_command(options, "calm"))
+    report = DrillReport(command=options.command, is_service=True, drills=[baseline])
     hidden = passwords.with_hidden_commands(report).drills[0].repeat
     assert ("[hidden]" in hidden, "s3" in hidden, "it'" in hidden) == (True, False, False)
     assert "check" in hidden or not options.invariant
-    assert passwords.with_working_commands(report).drills[0].repeat == calm.repeat
+    assert passwords.with_working_commands(report).drills[0].repeat == baseline.repeat
     assert passwords.hide(f"got {password}") == f"got {'s3' if password == 's3' else '[hidden]'}"
 
 

@@ -7,7 +7,7 @@ from kbroker.drills.judge.rounds import _accepted
 from kbroker.drills.own_findings import own_finding
 from kbroker.drills.plan.planning import Planned
 from kbroker.drills.report_building.bugs import with_bugs
-from kbroker.drills.report_building.drills import calm_result, drill_result
+from kbroker.drills.report_building.drills import baseline_result, drill_result
 from kbroker.drills.report_types import Diagnosis, DrillReport
 from kbroker.drills.round_verdicts import FinalVerdicts, Verdict
 from tests.kbroker.drills.samples import (
@@ -44,9 +44,9 @@ def report_on(verdicts, essential=(), rounds=1, **asked):
         for _ in range(rounds - 1):
             by_scenario.add_repeat(each.observed.scenario, judged(each), 1)
     reference = reference_with(expected_results_of(records("1")))
-    calm = calm_result(given, None, Verdict(observed()))
+    baseline = baseline_result(given, None, Verdict(observed()))
     drills = [
-        calm,
+        baseline,
         *(
             drill_result(given, reference, Planned(drill_of(e)), by_scenario, [])
             for e in by_scenario

@@ -173,7 +173,7 @@ def invoice(order, **fields):
 
 
 class Books:
-    """The ledger of a seed of three orders with ids, after a calm round with these results."""
+    """The ledger of a seed of three orders with ids, after a baseline round with these results."""
 
     def __init__(self, results_of=lambda orders: map(invoice, orders), tables=()):
         self.ids = Ids(FIRST_ID, 3)

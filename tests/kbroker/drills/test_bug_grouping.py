@@ -56,7 +56,7 @@ def test_tests_that_fail_beside_an_error_of_the_checker_are_no_further_bug():
         ("repeated", ": records are duplicated"),
     ],
 )
-def test_a_failed_calm_run_comes_first(rule, title):
+def test_a_failed_baseline_run_comes_first(rule, title):
     outcome = report(drill("a", finding("lost")), drill("calm", finding(rule)), is_service=True)
     assert bug_title(outcome, 1) == f"Bug 1 of 2{title}, without any fault"
 

@@ -44,7 +44,7 @@ def test_the_command_that_repeats_a_drill_has_the_arguments_that_one_drill_needs
         drill(["x"], service=True, inputs="a")
 
 
-def test_only_the_calm_run_logs_warnings_and_the_level_is_restored(monkeypatch, caplog):
+def test_only_the_baseline_run_logs_warnings_and_the_level_is_restored(monkeypatch, caplog):
     log = logging.getLogger("kbroker.controller.active")
 
     async def run_drills(options, on_result):

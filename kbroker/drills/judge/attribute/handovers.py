@@ -92,9 +92,9 @@ class Handovers:
         return {mark for each in steps for mark in each.marks}
 
     def is_usual(self, output: Output) -> bool:
-        """Return True if the calm run has this result too."""
-        return (calm := self._in_calm_run(output)) is not None and not (
-            self.expected_results.expected.compare([calm]).unexpected
+        """Return True if the baseline run has this result too."""
+        return (baseline := self._in_baseline_run(output)) is not None and not (
+            self.expected_results.expected.compare([baseline]).unexpected
         )
 
     def write_of(self, output: Output) -> Write | None:
@@ -109,31 +109,31 @@ class Handovers:
         writers = self.topology.writers_of(output.source)
         if len(writers) == 1:
             return writers[0]
-        write = self.write_of(output) or self._calm_write(output)
+        write = self.write_of(output) or self._baseline_write(output)
         return write.service if write else next(iter(writers), observed.target)
 
     def first_writer(self, observed: Observations, outputs: Sequence[Output]) -> str:
         """Return the service that writes the earliest of these results.
 
-        The times come from the calm run if possible. Lines of --results have no time, and count as
-        the last, since a service may store them at any point.
+        The times come from the baseline run if possible. Lines of --results have no time, and count
+        as the last, since a service may store them at any point.
         """
 
         def rank(output: Output) -> tuple[float, int, bool]:
-            write = self._calm_write(output) or self.write_of(output)
+            write = self._baseline_write(output) or self.write_of(output)
             time_s, service = write or Write(EVER, self.writer_of(observed, output))
             return time_s, len(self.topology.upstream_of(service)), service != observed.target
 
         return self.writer_of(observed, min(outputs, key=rank))
 
-    def _in_calm_run(self, output: Output) -> Output | None:
-        """Return a result with the ids that it would have had in the calm run."""
+    def _in_baseline_run(self, output: Output) -> Output | None:
+        """Return a result with the ids that it would have had in the baseline run."""
         page = self._start.ledger.page_of(output)
         return None if page is None else self.expected_results.translated(page, [output])[0]
 
-    def _calm_write(self, output: Output) -> Write | None:
-        calm = self._in_calm_run(output)
-        return None if calm is None else self.topology.writes.get(calm)
+    def _baseline_write(self, output: Output) -> Write | None:
+        baseline = self._in_baseline_run(output)
+        return None if baseline is None else self.topology.writes.get(baseline)
 
     def arrivals(self, service: str, record: Record) -> list[Arrival]:
         """Return the offsets at which a record reached the input topics of a service.
@@ -167,7 +167,9 @@ class Handovers:
         return not shown.isdisjoint(self.marks_of(record)) if shown else None
 
     def upstream_repeat(self, service: str, record: Record) -> UpstreamRepeat | None:
-        """Return the service that sent a record to `service` more often than in the calm run."""
+        """Return the service that sent a record to `service` more often than in the baseline
+        run.
+        """
         usual = Counter(each.source for each in self.expected_results.results_of(record.position))
         writers: dict[str, list[str]] = {}
         for location, writer in self.arrivals(service, record):

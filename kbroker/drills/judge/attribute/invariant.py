@@ -1,7 +1,7 @@
 """Looks for the service that has broken an invariant.
 
-The invariant only says that something is wrong. The way in which the round differs from the calm
-run often tells where: a record came to a service twice, or its way ended early.
+The invariant only says that something is wrong. The way in which the round differs from the
+baseline run often tells where: a record came to a service twice, or its way ended early.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ TRIED_MAX: Final = 5  # how many input records are examined, since each takes lo
 
 
 class Suspect(NamedTuple):
-    """The service at which an input record was first handled differently from the calm run."""
+    """The service at which an input record was first handled differently from the baseline run."""
 
     service: str
     # "took another way" does not blame the service, since any later one may have failed the record.
@@ -63,7 +63,7 @@ def _suspect_for_record(
 ) -> Suspect | None:
     """Return the service that seems to have mishandled one input record, or None.
 
-    `missing` and `extra` are the results of this record that differ from the calm run.
+    `missing` and `extra` are the results of this record that differ from the baseline run.
     """
     observed, handovers = whole.observed, blame.handovers
 

@@ -1,1 +1,1 @@
-"""Finds how the results of a round differ from those of the calm run."""
+"""Finds how the results of a round differ from those of the baseline run."""

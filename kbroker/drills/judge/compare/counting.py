@@ -1,4 +1,4 @@
-"""Compares the results of one copy of the seed with those of a calm round."""
+"""Compares the results of one copy of the seed with those of a baseline round."""
 
 from __future__ import annotations
 
@@ -20,7 +20,9 @@ T = TypeVar("T")
 class Comparison:
     missing: list[Output] = field(default_factory=list)
     repeated: list[Output] = field(default_factory=list)  # occurrences beyond the expected number
-    unexpected: list[Output] = field(default_factory=list)  # results that the calm run did not have
+    unexpected: list[Output] = field(
+        default_factory=list
+    )  # results that the baseline run did not have
 
 
 @dataclass(frozen=True, slots=True)

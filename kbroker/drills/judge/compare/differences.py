@@ -1,4 +1,4 @@
-"""Defines the ways in which the results of a round can differ from those of the calm run."""
+"""Defines the ways in which the results of a round can differ from those of the baseline run."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 class Exemption(StrEnum):
     """The reasons why a difference is no harm. Each is a clause that follows "since"."""
 
-    INVARIANT = "they have other results than in the calm run, which --invariant allows"
+    INVARIANT = "they have other results than in the baseline run, which --invariant allows"
     FEED = "the command of --feed has failed for them"
     SET_ASIDE = "the service has set them aside"
 
@@ -34,7 +34,7 @@ class Differences:
     """How the results of a round differ from the expected results.
 
     All results listed here, even the missing ones, have the ids of the round and not those of the
-    calm run.
+    baseline run.
     """
 
     missing: list[Output] = field(default_factory=list)
@@ -46,8 +46,8 @@ class Differences:
     given_up: list[Output] = field(default_factory=list)
     overtakings: list[Overtaking] = field(default_factory=list)
     scattered: list[Output] = field(default_factory=list)
-    # With --invariant, an input record may rightly have other results than in the calm run. These
-    # two lists have the differences of such records, which are not reported as harm.
+    # With --invariant, an input record may rightly have other results than in the baseline run.
+    # These two lists have the differences of such records, which are not reported as harm.
     other_missing: list[Output] = field(default_factory=list)
     other_extra: list[Output] = field(default_factory=list)
     # All missing and surplus results that are not in the first four lists, for the account.

@@ -45,11 +45,11 @@ class ExpectedResults:
         *,
         may_differ: bool = False,
     ) -> None:
-        """Take the expected results from the page of a calm round.
+        """Take the expected results from the page of a baseline round.
 
         `names` are the fields given with --identify, and `tables` the topics in which only the last
         record of each key counts. With `may_differ`, an input record that has a result unknown to
-        the calm run is checked only for repeats, because the user's invariant judges the rest.
+        the baseline run is checked only for repeats, because the user's invariant judges the rest.
         """
         self.may_differ = may_differ
         self._ids = ids
@@ -96,7 +96,9 @@ class ExpectedResults:
         self._use(replace(self.expected, tables={*self.expected.tables, *topics}))
 
     def learn(self, page: Page) -> None:
-        """Ignore from now on the fields, such as times, in which a second calm round differs."""
+        """Ignore from now on the fields, such as times, in which a second baseline round
+        differs.
+        """
         expected, identify = self.expected, self.expected.identify
         runs = map(expected.judged, (expected.outputs, self.translated(page, page.outputs)))
         masks = {source: set(fields) for source, fields in identify.masks.items()}
@@ -109,11 +111,11 @@ class ExpectedResults:
         self._use(replace(expected, identify=Identifier(identify.names, masks, self._ids_in)))
 
     def translated(self, page: Page, outputs: Iterable[Output]) -> list[Output]:
-        """Rewrite the ids in a page's results to the calm round's, so both can be compared."""
+        """Rewrite the ids in a page's results to the baseline round's, so both can be compared."""
         return self._translate(outputs, page.copy.number, self.copy.number)
 
     def as_in(self, page: Page, outputs: Iterable[Output]) -> list[Output]:
-        """Rewrite the calm round's ids in results to those of a page."""
+        """Rewrite the baseline round's ids in results to those of a page."""
         return self._translate(outputs, self.copy.number, page.copy.number)
 
     def owner_in(self, page: Page, output: Output) -> int | None:
@@ -177,7 +179,7 @@ class ExpectedResults:
             return Differences(additional=[each for each in outputs if each.source in self.sources])
         translated = self.translated(page, outputs)
         found = self.expected.compare(translated)
-        # Records in a topic that the calm run left empty are dead letters or retries.
+        # Records in a topic that the baseline run left empty are dead letters or retries.
         others = (each for each in found.unexpected if each.source not in self.sources)
         dead = [e for e in others if e.source not in read or _DEAD_LETTERS.search(e.source)]
         unusual = without(found.unexpected, dead) if self.may_differ else []
@@ -230,7 +232,9 @@ class ExpectedResults:
         )
 
     def _usual_copies(self, output: Output) -> int:
-        """Return the most equal results that the calm run has for a result's record and place."""
+        """Return the most equal results that the baseline run has for a result's record and
+        place.
+        """
         usual = (e for e in self._results.get(self.owner(output), ()) if e.source == output.source)
         return max(Counter(map(self.expected.identify, usual)).values(), default=1)
 

@@ -25,7 +25,7 @@ class LastValues:
         key_of: Callable[[Output], bytes | None],
         marks_of: Callable[[Output], Marks],
     ) -> None:
-        """Find the last values among the `results` that count in the calm run.
+        """Find the last values among the `results` that count in the baseline run.
 
         `records` has the marks of each key's records in the seed's order. `key_of` returns the key
         of the seed to which a result belongs, or None.

@@ -23,14 +23,14 @@ if TYPE_CHECKING:
 
 _WORDS: Final = (re.compile(rb"[^\s,;|\"'{}\[\]()=:]+"), re.compile(rb"[A-Za-z0-9]+"))
 
-_Ranked: TypeAlias = "tuple[int, Output]"  # a result after its place in the calm run's order
+_Ranked: TypeAlias = "tuple[int, Output]"  # a result after its place in the baseline run's order
 _Sequences: TypeAlias = "dict[tuple[str, bytes | None], list[Output]]"
 
 
 class Overtaking(NamedTuple):
-    """Two results of one key that have arrived in the opposite order to the calm run's."""
+    """Two results of one key that have arrived in the opposite order to the baseline run's."""
 
-    early: Output  # it came first, but is the later one in the calm run
+    early: Output  # it came first, but is the later one in the baseline run
     late: Output
 
     def __str__(self) -> str:
@@ -51,7 +51,7 @@ class Ordering:
         keys: Collection[bytes | None],
         origin_of: Callable[[Output], Origin | None] = lambda _: None,
     ) -> None:
-        """Learn the expected order of each key's results from the calm run.
+        """Learn the expected order of each key's results from the baseline run.
 
         `keys` are the seed's keys that stay in one partition, and None if the seed is one
         partition without keys.
@@ -64,8 +64,8 @@ class Ordering:
         # totals, those match by chance.
         self._traced = self._topics - {e.source for e in expected.outputs if not origin_of(e)}
         self._sequences = self._split(expected.outputs)
-        calm = self._by_key(expected.outputs)
-        self._spread = {source for (source, _), each in calm.items() if self._is_spread(each)}
+        baseline = self._by_key(expected.outputs)
+        self._spread = {source for (source, _), each in baseline.items() if self._is_spread(each)}
 
     @property
     def has_order(self) -> bool:
@@ -77,7 +77,7 @@ class Ordering:
         return [Overtaking(a[1], b[1]) for a, b in self._ranked_pairs(outputs) if a[0] > b[0]]
 
     def neighbours(self, outputs: Iterable[Output]) -> list[tuple[Output, Output]]:
-        """Return each two successive results of one key whose order the calm run has shown."""
+        """Return each two successive results of one key whose order the baseline run has shown."""
         return [(first[1], second[1]) for first, second in self._ranked_pairs(outputs)]
 
     def _ranked_pairs(self, outputs: Iterable[Output]) -> Iterator[tuple[_Ranked, _Ranked]]:
@@ -90,7 +90,7 @@ class Ordering:
     def scattered(self, outputs: Iterable[Output]) -> list[Output]:
         """Return the results of the first key of the seed that is spread over partitions.
 
-        Output records that have a key count only in topics where the calm run spread a key too,
+        Output records that have a key count only in topics where the baseline run spread a key too,
         because adding partitions moves keys even in a correct service.
         """
         if None in self._keys:

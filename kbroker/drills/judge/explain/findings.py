@@ -127,7 +127,9 @@ def _wrong(part: Part, wrong: Sequence[Output]) -> DrillFinding:
 
 def _repeated(part: Part, case: Case, level: Level) -> DrillFinding:
     outputs, mistake, story = case.outputs, _ALLOWED_REPEAT, {}
-    what = "additional to those of the calm run" if Fact.ADDITIONAL in case.facts else "duplicated"
+    what = (
+        "additional to those of the baseline run" if Fact.ADDITIONAL in case.facts else "duplicated"
+    )
     if level != "note":
         evidence = part.evidence(outputs)
         mistake, story = why_repeated(evidence), story_fields(evidence, "has a result too many", [])
@@ -137,7 +139,9 @@ def _repeated(part: Part, case: Case, level: Level) -> DrillFinding:
 
 def _overtaken(part: Part, late: Sequence[Output]) -> DrillFinding:
     pairs, evidence = part.differences.overtakings, part.evidence(late)
-    message = f"{_are(late)} out of order within a key: {pairs[0]}, unlike in the first calm round."
+    message = (
+        f"{_are(late)} out of order within a key: {pairs[0]}, unlike in the first baseline round."
+    )
     remarks = ["a later record of its key had its result first"]
     story = story_fields(evidence, "was overtaken", remarks)
     return finding_of("reordered", message, why_reordered(evidence), pairs, **story, **_of(late))

@@ -26,7 +26,7 @@ class Kind(Enum):
     GIVEN_UP = "lost: a share group has archived records, or the service has rejected them"
     WRONG = "wrong: results have come in place of the right ones"
     VIOLATED = "wrong: the invariant does not hold"
-    REPEATED = "repeated: there are more results than in the calm run"
+    REPEATED = "repeated: there are more results than in the baseline run"
     OVERTAKEN = "reordered: later results of a key have come first"
     SCATTERED = "reordered: the results of a key lie in several partitions"
     STUCK = "stuck: input still waits for the service"

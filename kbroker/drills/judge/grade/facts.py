@@ -47,12 +47,12 @@ class Fact(Flag):
     FETCHED_AGAIN = auto()  # the service has fetched some input a second time
     BAD_RECORD = auto()  # the fault has put a record amid the input that may be unreadable
 
-    # What the calm run has shown of the service.
+    # What the baseline run has shown of the service.
     COMMITS_ALL = auto()  # it has committed its input to the very end
     MAY_RESEND = auto()  # it has a transactional producer, or one with acks but no idempotence
 
     # Facts about a repeat.
-    ADDITIONAL = auto()  # unlike any result of the calm run, such as a total that is counted on
+    ADDITIONAL = auto()  # unlike any result of the baseline run, such as a total that is counted on
     OF_ABORTED_INPUT = auto()  # additional, in a round with input in an aborted transaction
     # The repeat follows from a fault with MAY_REPEAT, even one of an earlier round, or from a
     # failed request, an exit or an earlier service. This fact does not hold if the service has
@@ -66,7 +66,7 @@ class Fact(Flag):
     HAS_STATE = auto()  # it keeps a changelog, as a stream processor does
 
     GIVEN_UP = auto()  # a share group has archived the record, or the service has rejected it
-    WORKED_AFTER_RESTART = auto()  # a service exited in the calm run, but its next start worked
+    WORKED_AFTER_RESTART = auto()  # a service exited in the baseline run, but its next start worked
 
     # The level that the checker has given to one of its own rules, unless that is an error.
     CHECKER_WARNS = auto()

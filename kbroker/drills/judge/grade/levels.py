@@ -2,7 +2,7 @@
 
 An error fails the drill, a warning marks it, and a note is only listed. An excused harm is a
 warning too. With `--fail-on warning`, an excused harm is an error that the search tries to confirm,
-and any other warning fails its drill unless the calm run had it as well.
+and any other warning fails its drill unless the baseline run had it as well.
 """
 
 from __future__ import annotations
@@ -136,16 +136,16 @@ def regraded(finding: DrillFinding, fact: Fact) -> DrillFinding:
 
 
 def new_warnings(
-    findings: Iterable[DrillFinding], calm: Sequence[DrillFinding]
+    findings: Iterable[DrillFinding], baseline: Sequence[DrillFinding]
 ) -> list[DrillFinding]:
-    """Return the warnings that the calm run did not have too, and all warnings of a loss."""
-    old = {mistake_of(each) for each in calm if each.rule != "lost"}
+    """Return the warnings that the baseline run did not have too, and all warnings of a loss."""
+    old = {mistake_of(each) for each in baseline if each.rule != "lost"}
     return [each for each in findings if each.level == "warning" and mistake_of(each) not in old]
 
 
 def failing_warnings(
-    options: Options, findings: Iterable[DrillFinding], calm: Sequence[DrillFinding]
+    options: Options, findings: Iterable[DrillFinding], baseline: Sequence[DrillFinding]
 ) -> list[DrillFinding]:
     """Return the new warnings as errors if `--fail-on warning` is set, or else an empty list."""
-    failing = new_warnings(findings, calm) if options.fail_on == "warning" else []
+    failing = new_warnings(findings, baseline) if options.fail_on == "warning" else []
     return [replace(each, level="error") for each in failing]

@@ -128,7 +128,9 @@ class AwkwardInput:
         return replace(observed, awkward=copies, has_failed_control=self._has_failed_control)
 
     def _choose(self, is_wanted: Callable[[Text], object]) -> list[Text]:
-        """Choose the first record of which the calm run has passed on a wanted text unchanged."""
+        """Choose the first record of which the baseline run has passed on a wanted text
+        unchanged.
+        """
         expected_results, template = self._live.expected_results, self._live.system.template
         positions = range(min(len(expected_results.copy.records), POSITIONS_MAX))
         wanted: list[Text] = []

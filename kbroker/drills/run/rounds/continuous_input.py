@@ -63,7 +63,7 @@ async def streamed(context: RoundContext, pages: list[Page]) -> AsyncIterator[No
 async def _stream(
     live: LiveSystem, pages: list[Page], own: Sequence[Input], load: RoundLoad
 ) -> None:
-    """Write whole copies at the pace of the calm run, until the streaming ends."""
+    """Write whole copies at the pace of the baseline run, until the streaming ends."""
     deadline, busy_s = trio.current_time() + STREAM_S, live.pace.busy_s
     has_more = live.ledger.separates_copies
     await _trickle(live, load, pages[0], own, 0.0 if has_more else ONE_COPY_S, deadline)

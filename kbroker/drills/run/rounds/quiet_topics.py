@@ -1,14 +1,14 @@
 """Runs the scenarios in which one input topic at a time gets no records, while the others do.
 
 A join may rightly wait for the quiet topic, and another order of the topics may rightly change the
-results. So these copies of the seed are not compared with the calm run like others. The service is
-compared with itself instead: if it waits after the fault, it gets the same input again without
+results. So these copies of the seed are not compared with the baseline run like others. The service
+is compared with itself instead: if it waits after the fault, it gets the same input again without
 the fault.
 
 - If it then does not wait, it fails. With a changelog, as in Kafka Streams, it gets a warning.
 - If it waits again, that is a warning when each topic has results of its own and none combines two
   records. Otherwise it may be a join, and passes.
-- If it ends with other results than in the calm run, the scenario is not reached.
+- If it ends with other results than in the baseline run, the scenario is not reached.
 
 A compacted topic gets its records before its turn, so that a table is complete when it is needed.
 """
@@ -168,7 +168,8 @@ class QuietTurns:
     async def _settle(self, page: Page) -> None:
         """Wait for the results of a whole copy of the seed.
 
-        Raises Unreached if the service does not finish, or the results differ from the calm run's.
+        Raises Unreached if the service does not finish, or the results differ from the baseline
+        run's.
         """
         live, pace, limits = self._live, self._live.pace, self._live.round.limits
 

@@ -57,7 +57,7 @@ async def wait_first_result(live: LiveSystem, limit_s: float) -> None:
 def partitions_to_await(live: LiveSystem, service: LiveService) -> frozenset[TopicPartition]:
     """Return the partitions in which a service must have a position before it gets input.
 
-    In the calm round, it skipped records there by starting at the end, or could have done so.
+    In the baseline round, it skipped records there by starting at the end, or could have done so.
     """
     reading = service.reading
     topics = set(reading.skipped_topics)

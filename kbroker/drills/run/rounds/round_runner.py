@@ -138,7 +138,7 @@ async def _run_copy(live: LiveSystem, observed: Observations) -> Observations:
     end = await (
         wait_drained(live, page) if scenario.backlog_copies else _settle(live, scenario, page)
     )
-    if feed.awkward.has_shifted_batches():  # then no later batch equals one of the calm run
+    if feed.awkward.has_shifted_batches():  # then no later batch equals one of the baseline run
         return _void(observed, "the service puts the records into one result with others")
     if end == "finished" and scenario.begins_with_backlog and not scenario.has_action:
         rate = records_per_second(live, page, scenario.backlog_copies)
@@ -377,6 +377,6 @@ def _counting(live: LiveSystem) -> Counting:
 
 
 def _differences_by_round(live: LiveSystem) -> dict[int, Differences]:
-    """Compare each round's results, including late ones, with those of the calm run."""
+    """Compare each round's results, including late ones, with those of the baseline run."""
     live.ledger.end_round(live.round.number)  # with the results that have come late
     return live.differences_by_round()

@@ -21,7 +21,8 @@ if TYPE_CHECKING:
 class System:
     """The user's options and seed, and all that is known about the services.
 
-    The calm run fills in the last five fields. A `LiveSystem` is one running start of a `System`.
+    The baseline run fills in the last five fields. A `LiveSystem` is one running start of a
+    `System`.
     """
 
     options: Options
@@ -37,11 +38,11 @@ class System:
 
     @property
     def reference(self) -> Reference:
-        assert self.expected_results is not None, "the calm run has succeeded"
+        assert self.expected_results is not None, "the baseline run has succeeded"
         return Reference(
             expected_results=self.expected_results, profile=self.profile, topology=self.topology
         )
 
     def profile_of(self, service: str) -> Profile:
-        """Return a service's profile, which is empty until the calm run has filled it in."""
+        """Return a service's profile, which is empty until the baseline run has filled it in."""
         return self.profile if service == UNNAMED else self.profile.services.get(service, Profile())

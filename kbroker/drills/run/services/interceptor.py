@@ -127,7 +127,7 @@ class Interceptor:
     def __init__(self, log: EventLog) -> None:
         self.log = log
         self.relays: dict[Link, Relay] = {}
-        # What the calls have shown so far, for the profile of the calm run.
+        # What the calls have shown so far, for the profile of the baseline run.
         self.http_links: set[Link] = set()
         self.links_with_writes: set[Link] = set()
         self.links_with_conditions: set[Link] = set()  # in such writes

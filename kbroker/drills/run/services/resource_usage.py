@@ -1,4 +1,4 @@
-"""Watches what a service uses during its calm run: CPU, memory, ports, servers and files.
+"""Watches what a service uses during its baseline run: CPU, memory, ports, servers and files.
 
 It takes samples. So it can miss a connection that lasts only a moment, and a file outside the
 working directory that is open as briefly.

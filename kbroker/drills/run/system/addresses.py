@@ -68,7 +68,7 @@ class FirstStart:
         def is_connected() -> bool:
             return bool(reading.members or reading.positions)
 
-        start_s = self.system.profile.pace.start_s  # 0 until the calm run has measured it
+        start_s = self.system.profile.pace.start_s  # 0 until the baseline run has measured it
         limit_s = SUSPECT_LOST_S + GAPS * start_s if start_s else self.progress.stuck_s
         await self.progress.allow(
             lambda _: is_connected() or instances.exit_count >= exits, limit_s

@@ -9,7 +9,7 @@ import trio
 from kbroker.drills.faults.events import UnusualInputWritten
 from kbroker.drills.faults.fault import Target
 from kbroker.drills.faults.profile import TIMER_S
-from kbroker.drills.plan.waiting import calm_end, round_end
+from kbroker.drills.plan.waiting import baseline_end, round_end
 from kbroker.drills.seed.inputs import NO_POSITION
 
 from .counting import follow_results
@@ -103,7 +103,7 @@ async def wait_drained(live: LiveSystem, page: Page) -> End:
         if state.is_committed:
             return "finished"
         if pace.commit_s is None:
-            return calm_end(state, pace, limits.stuck_s, TIMER_S)
+            return baseline_end(state, pace, limits.stuck_s, TIMER_S)
         return round_end(state, pace, limits, needs_commit=True)
 
     return await progress.decide(decide)

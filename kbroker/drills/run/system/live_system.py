@@ -53,7 +53,7 @@ if TYPE_CHECKING:
 
 GRACE_S: Final = 30.0  # between SIGTERM and SIGKILL, as in Kubernetes
 HURRY_S: Final = 2.0  # replaces GRACE_S if no result can come from a longer wait
-START_MARGIN: Final = 1.5  # times the calm run's startup time, if nothing shows readiness
+START_MARGIN: Final = 1.5  # times the baseline run's startup time, if nothing shows readiness
 _NO_FAULT: Final = Scenario()
 
 
@@ -118,7 +118,7 @@ class LiveSystem:
             ledger=self.ledger,
             feeder=self.feeder,
             count_exits=lambda: self.exit_count,
-            is_calm_run=system.expected_results is None,
+            is_baseline_run=system.expected_results is None,
         )
         for each in services:
             each.log.listeners.append(partial(self._on_event, each))
@@ -164,7 +164,7 @@ class LiveSystem:
 
     @property
     def pace(self) -> Pace:
-        """How fast the whole system started, worked and committed in the calm run."""
+        """How fast the whole system started, worked and committed in the baseline run."""
         return self.system.profile.pace
 
     @property
@@ -212,7 +212,7 @@ class LiveSystem:
         last, tallies = self.round, {}
         for each in self.services:
             summary, known_groups = last.of(each.name).summary, last.of(each.name).known_groups
-            # In its first round, the calm run is still learning which groups the service has.
+            # In its first round, the baseline run is still learning which groups the service has.
             if last.number or self.system.expected_results is not None:
                 known_groups |= summary.groups
             if known_groups:  # one of several groups may join only during the first round
@@ -238,15 +238,17 @@ class LiveSystem:
         )
 
     def learn(self, profile: Profile) -> None:
-        """Replace the system's profile with one that has the calm run's latest facts."""
+        """Replace the system's profile with one that has the baseline run's latest facts."""
         self.system = replace(self.system, profile=profile)
 
     def differences_in(self, page: Page) -> Differences:
-        """Compare the results for one copy of the seed with those of the calm run."""
+        """Compare the results for one copy of the seed with those of the baseline run."""
         return self.expected_results.differences_in(page, page.outputs, self.readings.read_topics)
 
     def differences_by_round(self) -> dict[int, Differences]:
-        """Compare the results of each round with those of the calm run, by the round's number."""
+        """Compare the results of each round with those of the baseline run, by the round's
+        number.
+        """
         return self.expected_results.differences_by_round(
             self.ledger.pages.values(), self.readings.read_topics
         )
@@ -274,7 +276,7 @@ class LiveSystem:
         return True
 
     async def wait_ready(self) -> None:
-        """Wait until each service is as ready for input as it had to be in the calm run.
+        """Wait until each service is as ready for input as it had to be in the baseline run.
 
         That can mean that it listens on its port, has a position in certain partitions, or has
         called a link. With --feed, an acknowledgement proves little: it may come from a database,
@@ -303,7 +305,7 @@ class LiveSystem:
             )
 
     async def wait_listening(self, service: LiveService) -> None:
-        """Wait until a service listens on its port, unless it never did so in the calm run."""
+        """Wait until a service listens on its port, unless it never did so in the baseline run."""
         profile, exits = self.profile_of(service), service.instances.exit_count + EXITS_MAX
         if profile.listens or not profile.pace.start_s:
             await self.progress.allow(
@@ -332,7 +334,7 @@ class LiveSystem:
         Returns the names of those that ignored SIGTERM and were killed. With `may_hurry`, they get
         only a short time to stop.
         """
-        self.round.forget_calls()  # so that the calm run can count those of the stop
+        self.round.forget_calls()  # so that the baseline run can count those of the stop
         self.interceptor.forget_fault()
         running = [(each, number) for each in self.services for number in each.instances.running]
         for each, number in running:

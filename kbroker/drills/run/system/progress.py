@@ -73,13 +73,13 @@ class Progress:
         ledger: Ledger,
         feeder: Feeder,
         count_exits: Callable[[], int],
-        is_calm_run: bool,
+        is_baseline_run: bool,
     ) -> None:
         self.state = State()  # as of the last look
         self.longest_wait_s = 0.0  # for progress that did come
         self._sandbox, self._watch, self._readings = sandbox, watch, readings
         self._ledger, self._feeder, self._count_exits = ledger, feeder, count_exits
-        self._is_calm_run = is_calm_run
+        self._is_baseline_run = is_baseline_run
         # `begin` sets these anew.
         self.end: End | None = None  # once it is set, no wait takes any time
         self.is_cut = False  # the end is due to `cut_s`
@@ -202,8 +202,8 @@ class Progress:
             state = await self.look()
             self.end = decide(state) or self.end
             if self.end is None:
-                # The calm run measures the service's pace with these looks.
-                waited_s = 0.0 if self._is_calm_run else trio.current_time() - began_s
+                # The baseline run measures the service's pace with these looks.
+                waited_s = 0.0 if self._is_baseline_run else trio.current_time() - began_s
                 await self._pause(LOOK_SHARE * waited_s)
         return self.end
 
@@ -221,8 +221,10 @@ class Progress:
         now_s = trio.current_time()
         step_s = min(began_s - self._looked_s, STEP_S_MAX) + min(now_s - began_s, STEP_S_MAX)
         self._quiet_s += step_s
-        # The calm run has shown that it can start, and a start suffers most on a busy machine.
-        is_starting = not self._is_calm_run and any(e.inputs and not e.positions for e in readings)
+        # The baseline run has shown that it can start, and a start suffers most on a busy machine.
+        is_starting = not self._is_baseline_run and any(
+            e.inputs and not e.positions for e in readings
+        )
         self._stalled_s += step_s / STARTING_FACTOR if is_starting else step_s
         version = (self._ledger.version, feeder.acknowledged, feeder.is_idle)
         if version != self._counted_version:
@@ -303,7 +305,7 @@ class Progress:
         locks have expired.
         """
         sandbox, polls = self._sandbox, self._share_polls
-        if self._is_calm_run or not self._share_polls or self._quiet_s < ABANDONED_S:
+        if self._is_baseline_run or not self._share_polls or self._quiet_s < ABANDONED_S:
             return
         if not (groups := [name for e in self._readings for name in e.idle_share_groups(polls)]):
             return

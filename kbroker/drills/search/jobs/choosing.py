@@ -13,8 +13,8 @@ if TYPE_CHECKING:
 
 JOBS_MAX: Final = 8  # the single brokers and the relays of all jobs share one event loop
 JOBS_A_CORE_MAX: Final = 3
-# A job needs about the calm run's CPU time in this time. The calm run's own length would not do:
-# a busy machine stretches it, and the service would seem cheap just when CPU is scarce.
+# A job needs about the baseline run's CPU time in this time. The baseline run's own length would
+# not do: a busy machine stretches it, and the service would seem cheap just when CPU is scarce.
 CYCLE_S: Final = 10.0
 # A fault starts a second instance of one service, which may be so much larger than the average.
 LARGEST_BY_AVERAGE: Final = 2.0

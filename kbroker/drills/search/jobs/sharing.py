@@ -1,7 +1,7 @@
 """Finds the ports, files and databases that parallel jobs would share. It does no I/O.
 
-It looks at the options and at what the service used in the calm run. Anything that is not known to
-be separate counts as shared. A name with {job} in it is separate.
+It looks at the options and at what the service used in the baseline run. Anything that is not known
+to be separate counts as shared. A name with {job} in it is separate.
 """
 
 from __future__ import annotations
@@ -121,7 +121,9 @@ def _of_usage(options: Options, usage: Usage) -> Iterator[str]:
 
 
 def _names_of_first_job(options: Options) -> set[str]:
-    """Return the paths and port numbers that contain {job}, with the 1 of the calm run for it."""
+    """Return the paths and port numbers that contain {job}, with the 1 of the baseline run for
+    it.
+    """
     texts = (
         text.replace("{service}", each.name) if options.named_services else text
         for each in options.services

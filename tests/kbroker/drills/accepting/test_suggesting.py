@@ -10,7 +10,7 @@ from kbroker.drills.accepting.suggesting import with_advice
 from kbroker.drills.accepting.tables import REASON, read_accepted
 from kbroker.drills.bug_grouping import bugs_in
 from kbroker.drills.report_building.bugs import with_bugs
-from kbroker.drills.report_building.drills import calm_result
+from kbroker.drills.report_building.drills import baseline_result
 from kbroker.drills.report_types import Accepted, Diagnosis, DrillReport, EssentialResult
 from kbroker.drills.reports.files import json_text
 from kbroker.drills.reports.text import details, line
@@ -117,9 +117,11 @@ def test_a_round_without_results_cannot_be_accepted():
     ("rule", "advice"),
     [("stuck", "Fix it first."), ("stored-twice", "Fix it, or pass --allow stored-twice.")],
 )
-def test_a_failure_of_the_calm_run_says_what_to_do_in_place_of_accepting_it(rule, advice):
-    calm = with_advice(calm_result(options(), None, Verdict(observed(), [checked(rule)])))
-    report = DrillReport(bugs=bugs_in([calm]), command=["x"], is_service=True, drills=[calm])
+def test_a_failure_of_the_baseline_run_says_what_to_do_in_place_of_accepting_it(rule, advice):
+    baseline = with_advice(baseline_result(options(), None, Verdict(observed(), [checked(rule)])))
+    report = DrillReport(
+        bugs=bugs_in([baseline]), command=["x"], is_service=True, drills=[baseline]
+    )
     assert advice in details(report)
     assert advice in details(with_bugs(report, options(), FinalVerdicts()))
 

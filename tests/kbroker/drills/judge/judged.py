@@ -13,7 +13,7 @@ from tests.kbroker.drills.samples import (
     verdict_on,
 )
 
-CALM = records("1", "2", "3")
+BASELINE = records("1", "2", "3")
 
 
 ONCE = {"expect": "exactly-once"}
@@ -29,9 +29,9 @@ def excusing(exemptions, outputs, **facts):
     return page, replace(round_, scenario=replace(round_.scenario, faults=(fault,)))
 
 
-def judged(left, calm=CALM, pace=PROMPT, seen=(), **asked):
+def judged(left, baseline=BASELINE, pace=PROMPT, seen=(), **asked):
     page, round_ = left
-    differences = expected_results_of(calm).differences_in(page, page.outputs)
+    differences = expected_results_of(baseline).differences_in(page, page.outputs)
     seen = profile(pace=pace, **dict(seen))
     return list(verdict_on(options(**asked), round_, differences, seen).findings)
 

@@ -3,7 +3,7 @@ import pytest
 from kbroker.drills.events.summary import RoundSummary
 from kbroker.drills.judge.compare.differences import Differences
 from kbroker.drills.run.rounds.round_runner import is_fit_to_go_on
-from tests.kbroker.drills.judge.judged import CALM, judged, outcome, summary
+from tests.kbroker.drills.judge.judged import BASELINE, judged, outcome, summary
 from tests.kbroker.drills.samples import (
     STALLED,
     checked,
@@ -14,8 +14,8 @@ from tests.kbroker.drills.samples import (
 )
 
 
-def test_the_results_of_the_calm_run_have_no_finding():
-    assert judged(outcome(CALM), expect="exactly-once", is_ordered=True) == []
+def test_the_results_of_the_baseline_run_have_no_finding():
+    assert judged(outcome(BASELINE), expect="exactly-once", is_ordered=True) == []
 
 
 def test_missing_results_are_lost_and_are_listed():
@@ -52,7 +52,7 @@ def test_a_stuck_service_is_described_by_what_ended_its_round(facts, text):
 
 
 def test_commits_that_lag_behind_a_bad_record_are_explained_by_that_record():
-    (found,) = judged(outcome(CALM, "idle+tombstone", **STALLED | {"end": "uncommitted"}))
+    (found,) = judged(outcome(BASELINE, "idle+tombstone", **STALLED | {"end": "uncommitted"}))
     assert (found.rule, "cannot handle a tombstone" in found.cause) == ("uncommitted", True)
 
 
@@ -61,7 +61,7 @@ def test_nothing_counts_against_a_service_if_a_step_of_the_drill_has_failed():
 
 
 def test_errors_come_before_notes():
-    left = outcome(CALM * 2, findings=[checked("commit-past-end")])
+    left = outcome(BASELINE * 2, findings=[checked("commit-past-end")])
     assert summary(judged(left)) == [("commit-past-end", "error"), ("repeated", "note")]
 
 
@@ -69,9 +69,9 @@ def test_errors_come_before_notes():
     ("facts", "differences", "is_fit"),
     [
         ({}, Differences(), True),
-        ({}, Differences(missing=CALM[:1]), True),
-        ({}, Differences(missing=CALM[2:], lacks_end=True), False),
-        ({}, Differences(wrong=CALM), False),
+        ({}, Differences(missing=BASELINE[:1]), True),
+        ({}, Differences(missing=BASELINE[2:], lacks_end=True), False),
+        ({}, Differences(wrong=BASELINE), False),
         ({}, Differences(repeats_start=True), False),
         ({"summary": RoundSummary((), commits=1)}, Differences(repeats_start=True), True),
         ({"has_new_group": True}, Differences(), False),

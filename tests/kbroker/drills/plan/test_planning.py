@@ -29,7 +29,7 @@ def names(*arguments, **asked):
         *("write+blackout", "busy+sigkill", "busy+flaky", "busy+flaky+sigterm", "idle+gaps"),
     ],
 )
-def test_a_default_run_has_every_kind_of_fault_at_the_calls_of_the_calm_run(name):
+def test_a_default_run_has_every_kind_of_fault_at_the_calls_of_the_baseline_run(name):
     assert name in names()
 
 
@@ -45,7 +45,7 @@ def test_a_service_with_one_link_has_a_hundred_scenarios():
     assert len(names()) >= 100
 
 
-def test_a_call_that_the_calm_run_did_not_make_is_no_moment():
+def test_a_call_that_the_baseline_run_did_not_make_is_no_moment():
     callees = {each.moment.callee for each in scenarios_of(profile(calls=working(Site.FETCH)))}
     assert callees == {Site.FETCH, Site.HEARTBEAT, Site.WORK, Site.IDLE, Site.BUSY}
 
@@ -181,7 +181,7 @@ def test_skipping_a_drill_of_one_service_leaves_its_fault_to_the_others():
         (["start.idle+sigkill"], [], "do not go together"),
     ],
 )
-def test_a_wrong_choice_is_refused_before_the_calm_run(only, skip, message):
+def test_a_wrong_choice_is_refused_before_the_baseline_run(only, skip, message):
     with pytest.raises(InvalidArgument, match=message):
         chosen_drills(only, skip, ["db"])
 
@@ -217,7 +217,7 @@ def test_errors_are_planned_only_for_the_parts_of_the_protocol_that_the_service_
     assert "fetch+lagging-leader" not in {*added, *names(profile())}
 
 
-def test_admin_requests_get_faults_only_if_the_calm_run_made_them():
+def test_admin_requests_get_faults_only_if_the_baseline_run_made_them():
     calls = CALLS | {(Phase.START, each): 1 for each in (Site.CREATE, Site.DESCRIBE_CLUSTER)}
     calls |= working(Site.ALTER_CONFIGS) | {(Phase.STOP, Site.DESCRIBE_GROUPS): 1}
     of_controller = ("server-error", "no-controller", "slow-controller")

@@ -42,7 +42,7 @@ def test_the_essential_scenarios_come_first_and_only_several_jobs_begin_with_the
         (profile(calls=READS | working(DB, Link("cache"))), "db.1+down cache.1+down"),
     ],
 )
-def test_the_essential_scenarios_follow_from_the_calls_of_the_calm_run(seen, expected):
+def test_the_essential_scenarios_follow_from_the_calls_of_the_baseline_run(seen, expected):
     assert set(expected.split()) <= set(names(scheduled(seen).essential))
 
 
@@ -68,7 +68,7 @@ def test_read_uncommitted_spares_a_service_aborted_input_unless_it_relies_on_tra
         assert ("idle+aborted-input" in names(schedule.essential)) == is_essential
 
 
-def test_the_speed_and_the_batches_of_a_calm_run_do_not_change_the_essential_scenarios():
+def test_the_speed_and_the_batches_of_a_baseline_run_do_not_change_the_essential_scenarios():
     fast = profile(calls=working(Site.FETCH, Site.WRITE, Site.COMMIT, DB, count=2), record_count=30)
     calls = working(Site.FETCH, Site.WRITE, Site.COMMIT, DB, count=11)
     slow = replace(fast, calls=calls, pace=Pace(start_s=20, work_s=9, commit_s=15))
@@ -118,7 +118,7 @@ def test_a_kept_failure_that_is_no_scenario_is_refused(entry):
 
 
 @pytest.mark.parametrize("total", [1, 3, 8])
-def test_shards_with_their_own_calm_runs_and_numbers_try_each_scenario_once(total):
+def test_shards_with_their_own_baseline_runs_and_numbers_try_each_scenario_once(total):
     shards = [
         scheduled(replace(SHOP, pace=Pace(start_s=n, work_s=1 / n)), n, shard=Shard(n, total))
         for n in range(1, total + 1)
@@ -133,7 +133,7 @@ def test_shards_with_their_own_calm_runs_and_numbers_try_each_scenario_once(tota
     assert restarts == Counter({"happened": 1, "other shard": total - 1})
 
 
-def test_a_links_outage_is_in_one_shard_although_the_calm_runs_number_its_call_differently():
+def test_a_links_outage_is_in_one_shard_although_the_baseline_runs_number_its_call_differently():
     outages = []
     for number in range(1, 9):
         seen = replace(SHOP, calls=WRITES | working(DB, count=30 * number))

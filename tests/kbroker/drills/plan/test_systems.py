@@ -59,7 +59,7 @@ def test_a_name_with_a_service_and_an_aim_is_read_and_explained():
         check(*row)
 
 
-def test_a_wrong_service_or_aim_is_refused_before_the_calm_run():
+def test_a_wrong_service_or_aim_is_refused_before_the_baseline_run():
     def check(name, services, message):
         with pytest.raises(InvalidArgument, match=message):
             chosen_drills([name], [], ["db"], services)
@@ -219,7 +219,7 @@ def test_a_history_stays_with_one_service_and_one_group():
     assert names(sequence.scenarios) == [name for each in expected for name in each]
 
 
-def test_an_aim_that_the_calm_run_has_not_seen_is_not_reached():
+def test_an_aim_that_the_baseline_run_has_not_seen_is_not_reached():
     (drill,) = scheduled(TWO_GROUPS, only=["commit@biling+eviction"]).drills
     assert drill.reason.endswith("of the group biling, but only of audit-* and billing")
     assert why_impossible(scenario("commit@orders+eviction"), ORDERS, True) is None

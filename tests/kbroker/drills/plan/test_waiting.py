@@ -4,7 +4,7 @@ from kbroker.drills.faults.profile import Pace
 from kbroker.drills.plan.waiting import (
     Limits,
     State,
-    calm_end,
+    baseline_end,
     has_paused,
     last_end,
     limits_of,
@@ -43,9 +43,9 @@ def assert_ends_after(decide, facts, seconds, end):
         ("committed drained fetched results rebalancing", 0, 60, "stuck"),
     ],
 )
-def test_the_first_calm_run_ends_after_a_silence(facts, gap_s, seconds, end):
+def test_the_first_baseline_run_ends_after_a_silence(facts, gap_s, seconds, end):
     pace = Pace(start_s=1.0, gap_s=gap_s)
-    assert_ends_after(lambda each: calm_end(each, pace, 60, 1), facts, seconds, end)
+    assert_ends_after(lambda each: baseline_end(each, pace, 60, 1), facts, seconds, end)
 
 
 @pytest.mark.parametrize(
@@ -114,11 +114,11 @@ def test_the_fourth_exit_without_progress_ends_a_round():
     assert end_of(State(exits=3)) is None
     assert end_of(State(exits=4)) == "exits"
     assert end_of(State(exits=4, is_complete=True)) == "finished"
-    assert calm_end(State(exits=4), PROMPT, 60, 1) == "exits"
+    assert baseline_end(State(exits=4), PROMPT, 60, 1) == "exits"
 
 
-def test_a_calm_round_ends_at_once_when_all_is_committed_and_no_result_is_missing():
-    assert calm_end(state("committed drained results complete", 0), Pace(), 60, 1) == "finished"
+def test_a_baseline_round_ends_at_once_when_all_is_committed_and_no_result_is_missing():
+    assert baseline_end(state("committed drained results complete", 0), Pace(), 60, 1) == "finished"
 
 
 @pytest.mark.parametrize("patience_s", [None, 1, 200])
@@ -130,7 +130,7 @@ def test_a_confirmation_waits_at_least_as_long_as_the_search(pace, patience_s):
     assert thorough.stuck_s >= (patience_s or 60)
 
 
-def test_the_patience_grows_with_the_calm_run():
+def test_the_patience_grows_with_the_baseline_run():
     assert limits_of(Pace(start_s=2, work_s=3), 10, is_thorough=True).stuck_s == 20
     assert limits_of(Pace(commit_s=5), 10, is_thorough=True).stuck_s == 15
     assert limits_of(Pace(gap_s=20), 10, is_thorough=False) == (80, 80, 80)

@@ -9,7 +9,7 @@ import pytest
 from kbroker.drills.catalogue import NAMED, drill_of
 from kbroker.drills.faults.definitions.changes import WAS_MET
 from kbroker.drills.plan.planning import Planned
-from kbroker.drills.report_building.drills import BACKLOG_RESULTS, calm_result, drill_result
+from kbroker.drills.report_building.drills import BACKLOG_RESULTS, baseline_result, drill_result
 from kbroker.drills.report_types import StoryLine
 from kbroker.drills.reports.files import json_text, junit_text
 from kbroker.drills.reports.page import html_text
@@ -28,13 +28,13 @@ from tests.kbroker.drills.samples import (
     scenario,
 )
 
-CALM = records("1", "2", "3")
+BASELINE = records("1", "2", "3")
 LOST = replace(checked("lost"), message="1 result is missing")
 WARNED = replace(checked("stuck", "warning"), message="It blocks a partition")
 CONFIRMED = Verdict(observed("db.1+reset"), [LOST], failures=3, repeats=3)
 
 
-def result_of(name, verdicts, known=(), right=CALM, reason=None, **asked):
+def result_of(name, verdicts, known=(), right=BASELINE, reason=None, **asked):
     """Return a drill's result. The `verdicts` are those of its first scenarios."""
     drill = NAMED.get(name) or drill_of(scenario(name))
     reference = reference_with(
@@ -45,7 +45,7 @@ def result_of(name, verdicts, known=(), right=CALM, reason=None, **asked):
 
 
 def report_of(*results, untried=()):
-    drills = [calm_result(options(), None, Verdict(observed())), *results]
+    drills = [baseline_result(options(), None, Verdict(observed())), *results]
     return outcomes.report(*drills, command=["service"], is_service=True, untried=untried)
 
 
@@ -90,12 +90,12 @@ def test_a_warning_fails_a_drill_only_on_request(fail_on, has_failed):
     assert "It blocks a partition" in details(report)
 
 
-def test_a_warning_of_the_calm_run_marks_no_drill():
+def test_a_warning_of_the_baseline_run_marks_no_drill():
     verdict = Verdict(observed(), [checked("risky-setting", "warning")])
     verdicts = [verdict] * len(NAMED["zombie"].scenarios)
     result = result_of("zombie", verdicts, known=verdict.findings, fail_on="warning")
     assert (result.result, result.has_warning) == ("ok", False)
-    assert line(result, calm_result(options(), None, verdict)).split() == [
+    assert line(result, baseline_result(options(), None, verdict)).split() == [
         "zombie",
         "ok",
     ]
@@ -159,7 +159,7 @@ def test_a_mistake_of_several_scenarios_is_listed_once():
 
 @pytest.mark.parametrize(
     ("right", "is_ordered", "does"),
-    [(CALM, True, True), (CALM, False, False), (lines("1", "2"), True, False)],
+    [(BASELINE, True, True), (BASELINE, False, False), (lines("1", "2"), True, False)],
 )
 def test_a_drill_claims_to_check_order_only_if_it_is_promised_and_the_results_have_one(
     right, is_ordered, does
@@ -198,15 +198,15 @@ def test_a_drill_without_a_warning_is_ok_even_if_warnings_fail():
     assert result_of("zombie", [Verdict(observed())], fail_on="warning").result == "ok"
 
 
-def test_a_failed_calm_run_is_repeated_by_its_own_name():
-    result = calm_result(options(), None, Verdict(observed(), [LOST]))
-    assert (result.result, result.repeat) == ("failed", "kbroker drill --only calm -- service")
+def test_a_failed_baseline_run_is_repeated_by_its_own_name():
+    result = baseline_result(options(), None, Verdict(observed(), [LOST]))
+    assert (result.result, result.repeat) == ("failed", "kbroker drill --only baseline -- service")
 
 
-def test_the_calm_run_says_how_many_results_it_saw_and_where():
+def test_the_baseline_run_says_how_many_results_it_saw_and_where():
     expected_results = expected_results_of([*records("1", "2"), *lines("1")])
     reference = reference_with(expected_results, profile(seed_records=3))
-    reason = calm_result(options(), reference, Verdict(observed())).reason
+    reason = baseline_result(options(), reference, Verdict(observed())).reason
     assert reason == "3 records gave 2 results in out and 1 result of --results"
 
 
@@ -244,7 +244,7 @@ def test_the_story_of_a_history_marks_the_earlier_round_as_the_fault():
     ]
 
 
-def test_a_drill_with_a_loss_is_not_ok_even_if_the_calm_run_had_it_too():
+def test_a_drill_with_a_loss_is_not_ok_even_if_the_baseline_run_had_it_too():
     lost = replace(LOST, level="warning")
     verdicts = [Verdict(observed(), [WARNED]), Verdict(observed(), [lost]), Verdict(observed())]
     result = result_of("crash-after-commit", verdicts, known=[lost])

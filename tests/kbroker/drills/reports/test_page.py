@@ -123,7 +123,7 @@ def test_drills_with_one_cause_link_to_its_explanation():
     assert "Seen in b a" in words(page.find("body/article[@id='bug-1']"))
 
 
-def test_with_a_grid_only_the_calm_run_the_causes_and_the_warnings_are_listed_in_full_view():
+def test_with_a_grid_only_the_baseline_run_the_causes_and_the_warnings_are_listed_in_full_view():
     drills = [
         drill("calm"),
         drill("a", scenarios=scenarios(ok="write+reset")),
@@ -169,7 +169,7 @@ def test_the_output_is_unfolded_where_it_can_explain(rule, is_open):
 
 def test_all_drills_are_listed_with_their_reasons():
     assert list(map(words, styled(page_of(REPORT), "drills")[0])) == [
-        "calm ok Fault of calm. 1.5 s",
+        "baseline ok Fault of baseline. 1.5 s",
         "crash failed Fault of crash. lost: harm of lost 1.5 s",
         "aborted not reached Fault of aborted. no transaction was made 1.5 s",
         "zombie ok Fault of zombie. 1 warning 1.5 s",

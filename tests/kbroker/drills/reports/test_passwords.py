@@ -23,8 +23,8 @@ from .outcomes import drill, finding, moment, report
 
 def published(command, *words, **asked):
     options = Options(command=shlex.split(command), repeat=["kbroker", "drill", *words], **asked)
-    calm = drill("calm", repeat=repeat_command(options, "calm"))
-    return Passwords(options, {}).with_hidden_commands(report(calm, command=options.command))
+    baseline = drill("calm", repeat=repeat_command(options, "calm"))
+    return Passwords(options, {}).with_hidden_commands(report(baseline, command=options.command))
 
 
 @pytest.mark.parametrize(
@@ -68,7 +68,7 @@ def test_a_command_without_a_password_stays(command):
 
 def test_a_variable_on_the_command_line_is_hidden_with_its_spaces_and_quotes():
     got = published("app", "--env", "DB_PASSWORD=it's a; b", "--env", "A=1")
-    assert "--env 'DB_PASSWORD=[hidden]' --env A=1 --only calm" in got.drills[0].repeat
+    assert "--env 'DB_PASSWORD=[hidden]' --env A=1 --only baseline" in got.drills[0].repeat
 
 
 def test_a_command_from_the_options_file_shows_only_its_program():

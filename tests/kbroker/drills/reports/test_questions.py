@@ -81,7 +81,7 @@ def test_only_a_reached_drill_that_asks_a_question_can_acquit():
     assert answer("order").evidence == ["No drill for this question was run."]
 
 
-def test_a_calm_run_whose_command_failed_has_tested_nothing():
+def test_a_baseline_run_whose_command_failed_has_tested_nothing():
     assert having("not tested", drill("calm", finding("command-failed"), questions=ALL)) == ALL
 
 
@@ -148,7 +148,7 @@ def test_the_speed_is_the_rate_of_the_backlog_and_is_not_called_ok():
     drills = drill("calm", records_per_second=0.25), drill("backlog", records_per_second=1840.4)
     found = answer("speed", *drills)
     assert (found.status, found.verdict) == ("measured", "1,840 records/s")
-    assert found.evidence == ["0.25 records/s in calm.", "1,840 records/s in backlog."]
+    assert found.evidence == ["0.25 records/s in baseline.", "1,840 records/s in backlog."]
     assert having("ok", *drills) == []
 
 

@@ -53,7 +53,7 @@ def test_the_same_warning_of_two_services_is_shown_for_each(form):
     assert "payments: risky" in text
 
 
-def test_a_system_whose_calm_run_failed_is_shown_without_a_command():
+def test_a_system_whose_baseline_run_failed_is_shown_without_a_command():
     outcome = system(drill("calm", finding("command-failed")), services=[])
     assert "the system does not work" in bug_title(outcome, 1)
     assert words(page_of(outcome).find("body/header/p")) == "system"

@@ -167,7 +167,7 @@ def test_a_bug_breaks_only_the_promises_that_it_concerns(rules, counted, broken)
     assert [name for name, state in states.items() if state == "BROKEN"] == broken.split()
 
 
-def test_a_loss_in_the_calm_run_breaks_at_least_once_and_nothing_else():
+def test_a_loss_in_the_baseline_run_breaks_at_least_once_and_nothing_else():
     outcome = report(drill("calm", finding("lost")), is_service=True)
     assert states_in(outcome) == {"at-least-once": "BROKEN"}
 
@@ -236,7 +236,7 @@ def test_a_suite_has_a_line_for_its_tests_and_one_for_its_clients(rules, tests, 
         ),
     ],
 )
-def test_the_verdict_counts_the_scenarios_without_the_calm_run(drills, verdict):
+def test_the_verdict_counts_the_scenarios_without_the_baseline_run(drills, verdict):
     assert summary_lines(report(*drills))[0] == verdict
 
 

@@ -53,7 +53,7 @@ def test_a_bug_marks_the_fault_the_allowed_repeat_the_blame_and_the_harm_in_word
     assert figure.find("div/svg").get("aria-label").endswith(told)
 
 
-def test_an_invariant_and_a_topic_that_the_calm_run_has_not_seen_are_marked_too():
+def test_an_invariant_and_a_topic_that_the_baseline_run_has_not_seen_are_marked_too():
     wrong = finding("wrong", service="shipping", sources=["--invariant", "refunds"])
     figure = beside_bug(failed("write+down:lasts=8s", wrong))
     assert boxes_of(figure)["invariant: invariant"] == ["invariant", "✕ does not hold"]

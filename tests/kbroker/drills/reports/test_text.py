@@ -22,8 +22,8 @@ def above_summary(text):
 @pytest.mark.parametrize(
     ("result", "expected"),
     [
-        (drill("calm"), "calm                ok"),
-        (drill("calm", reason="84 records/s"), "calm                ok      84 records/s"),
+        (drill("calm"), "baseline            ok"),
+        (drill("calm", reason="84 records/s"), "baseline            ok      84 records/s"),
         (drill("eviction", LOST, reason="it broke"), "eviction            FAILED  it broke"),
         (drill("a", REPEATED, LOST, finding("stuck")), f"{'a':20}FAILED  lost: harm of lost"),
         (missed("aborted"), "aborted             not reached: no transaction was made"),
@@ -50,13 +50,15 @@ def test_the_longest_name_of_a_drill_fits_its_column():
     assert len({len(line(drill(name))) for name in DRILLS}) == 1
 
 
-def test_a_line_leaves_out_the_warnings_of_the_calm_run():
+def test_a_line_leaves_out_the_warnings_of_the_baseline_run():
     old, new = finding("old", "warning"), finding("new", "warning")
-    calm = drill("calm", old, reason="old: x")
-    assert line(drill("a", old, reason="old: x"), calm) == f"{'a':20}ok"
-    assert line(drill("a", old, new, reason="old: x"), calm).endswith("warning: new: harm of new")
-    assert line(drill("a", old, reason="84 records/s"), calm).endswith("ok      84 records/s")
-    assert line(drill("a", LOST, old, reason="lost: x"), calm).endswith("FAILED  lost: x")
+    baseline = drill("calm", old, reason="old: x")
+    assert line(drill("a", old, reason="old: x"), baseline) == f"{'a':20}ok"
+    assert line(drill("a", old, new, reason="old: x"), baseline).endswith(
+        "warning: new: harm of new"
+    )
+    assert line(drill("a", old, reason="84 records/s"), baseline).endswith("ok      84 records/s")
+    assert line(drill("a", LOST, old, reason="lost: x"), baseline).endswith("FAILED  lost: x")
 
 
 def test_a_failure_names_its_results_mistake_fix_faults_and_command():
@@ -187,17 +189,17 @@ def test_warnings_beyond_eight_are_counted():
             [drill("calm"), missed("a"), missed("b")],
             "Nothing was tested, since no drill was reached: 0 ok, 0 failed, 2 not reached.",
         ),
-        ([drill("calm")], "The calm run works, but no drill was run."),
+        ([drill("calm")], "The baseline run works, but no drill was run."),
         ([missed("calm")], "Nothing was tested: no drill was run."),
         ([], "Nothing was tested: no drill was run."),
-        ([drill("calm", LOST)], "The calm run failed, so no drill was run."),
+        ([drill("calm", LOST)], "The baseline run failed, so no drill was run."),
         (
             [drill("calm", LOST), missed("a")],
-            "The calm run failed. 1 drill: 0 ok, 0 failed, 1 not reached.",
+            "The baseline run failed. 1 drill: 0 ok, 0 failed, 1 not reached.",
         ),
     ],
 )
-def test_the_conclusion_of_the_files_counts_the_drills_without_the_calm_run(drills, expected):
+def test_the_conclusion_of_the_files_counts_the_drills_without_the_baseline_run(drills, expected):
     assert conclusion(report(*drills)) == expected
 
 
@@ -206,7 +208,7 @@ def test_users_text_cannot_control_the_terminal_or_add_lines():
     assert all(line(each).isprintable() for each in outcome.drills)
     assert "\\x1b[2J\\r\\n\\u202e\\udcff\\uffff é" in line(outcome.drills[0])
     assert details(outcome).replace("\n", "").isprintable()
-    forged = details(report_with("x\ncalm ok")).split("\n")
+    forged = details(report_with("x\nbaseline ok")).split("\n")
     assert not [each for each in forged if each.startswith("calm")]
 
 
@@ -242,15 +244,15 @@ def test_the_brief_form_sums_up_all_but_the_bugs():
         "    Fix: fix of lost",
         "  Rerun it: again b",
         "",
-        "Calm run: 3 gave 3",
+        "Baseline run: 3 gave 3",
         *(f"Warning in a: x{at}: harm of x{at}" for at in range(3)),
         "--verbose shows 2 more warnings.",
     ]
     assert brief(report_with(AWKWARD)).replace("\n", "").isprintable()
 
 
-def test_the_brief_form_says_why_the_calm_run_has_shown_nothing():
-    assert "  - The calm run: no transaction was made.\n" in brief(report(missed("calm")))
+def test_the_brief_form_says_why_the_baseline_run_has_shown_nothing():
+    assert "  - The baseline run: no transaction was made.\n" in brief(report(missed("calm")))
 
 
 @pytest.mark.parametrize("form", [brief, details, html_text, junit_text])

@@ -60,9 +60,9 @@ class Scripted:
         self.written_while_down, self._keys = 0, {}
         template = live.system.template
         copy = template.copy({"in": 1})
-        calm = Page(copy, records=[record(each.value.decode()) for each in copy.records])
+        baseline = Page(copy, records=[record(each.value.decode()) for each in copy.records])
         live.system = replace(
-            live.system, expected_results=ExpectedResults(calm, template.ids, (), ())
+            live.system, expected_results=ExpectedResults(baseline, template.ids, (), ())
         )
         live.has_read, live.instances.supervisor = True, Instances()
         live.watch.look_at_brokers, live.feeder.write = self._look, self._write

@@ -65,7 +65,7 @@ async def reached(name, pace, commit_after_s):
 
 @pytest.mark.parametrize("timer_s", [0.1, 5])
 @pytest.mark.parametrize("busy_s", [0, 0.15, 3])
-async def test_a_kill_at_a_due_commit_finds_unfinished_work_however_slow_the_calm_run_was(
+async def test_a_kill_at_a_due_commit_finds_unfinished_work_however_slow_the_baseline_run_was(
     autojump_clock, timer_s, busy_s
 ):
     pace = Pace(work_s=busy_s, busy_s=busy_s, commit_s=busy_s + timer_s)

@@ -18,7 +18,7 @@ from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, Topi
 
 IS_TRANSACTIONAL = "transactional" in sys.argv
 PATIENCE_S = 20
-PERIOD = 100  # orders, which are more than the calm run has
+PERIOD = 100  # orders, which are more than the baseline run has
 SERVERS = {"bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"], "log_level": 0}
 if secure_dir := os.environ.get("KBROKER_SECURE_DIR"):
     LINES = Path(secure_dir, "admin.librdkafka.conf").read_text().splitlines()

@@ -272,7 +272,7 @@ def permanent_errors():
 def ignored_call():
     """Post each order to another service, and commit whatever has become of that."""
     host, _, port = os.environ["STOCK"].partition(":")
-    while not stopping.wait(0.05):  # or the calm run would lose orders too
+    while not stopping.wait(0.05):  # or the baseline run would lose orders too
         with suppress(OSError), socket.create_connection((host, int(port))):
             break
     consumer = consumer_of()

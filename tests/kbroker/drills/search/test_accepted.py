@@ -13,7 +13,7 @@ from kbroker.drills.plan.planning import Planned
 from kbroker.drills.plan.schedule import Schedule
 from kbroker.drills.report_building.bugs import with_bugs
 from kbroker.drills.report_building.coverage import essential_results
-from kbroker.drills.report_building.drills import calm_result, drill_result
+from kbroker.drills.report_building.drills import baseline_result, drill_result
 from kbroker.drills.report_types import Accepted, DrillReport
 from kbroker.drills.reports.text import brief, details
 from kbroker.drills.round_verdicts import Verdict
@@ -56,12 +56,12 @@ def run(monkeypatch):
         monkeypatch.setattr(scenario_runner, "run_round", run_round)
         await world.run(names, budget_s=10_000, essential=essential, **asked)
         given, verdicts = options(**asked), world.search.verdicts
-        calm = calm_result(given, None, Verdict(observed()))
+        baseline = baseline_result(given, None, Verdict(observed()))
         reference = System(
             options=given, template=None, expected_results=world.books.expected_results
         ).reference
         drills = [
-            calm,
+            baseline,
             *(drill_result(given, reference, Planned(drill_of(e)), verdicts, []) for e in verdicts),
         ]
         fixed = [Fixed(each, (scenario(each),)) for each in essential]

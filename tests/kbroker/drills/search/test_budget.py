@@ -27,7 +27,7 @@ def forecast_s(names, jobs, slowdown):
 
 @pytest.mark.parametrize("jobs", [1, 6])
 @pytest.mark.parametrize("names", [RESETS, ["idle+rolling-restart"]])
-def test_a_calm_run_that_waited_for_the_cpu_makes_the_forecast_longer(names, jobs):
+def test_a_baseline_run_that_waited_for_the_cpu_makes_the_forecast_longer(names, jobs):
     assert forecast_s(names, jobs, slowdown=5) >= 2.5 * forecast_s(names, jobs, slowdown=1)
 
 

@@ -50,14 +50,14 @@ def test_the_drills_wait_for_a_slow_start_while_the_feed_writes_to_the_database(
 
 @pytest.mark.full
 def test_a_late_consumer_behind_an_api_is_awaited_and_can_be_evicted():
-    calm, eviction = drilled("late-consumer", 1, "eviction", **WITH_ROWS)
-    assert "30 results of --results" in calm.reason
-    assert outcomes([calm, eviction]) == [("ok", False)] * 2, eviction.reason
+    baseline, eviction = drilled("late-consumer", 1, "eviction", **WITH_ROWS)
+    assert "30 results of --results" in baseline.reason
+    assert outcomes([baseline, eviction]) == [("ok", False)] * 2, eviction.reason
     assert "the members of shop were evicted" in eviction.faults
 
 
 @pytest.mark.full
-def test_a_consumer_that_skips_records_however_long_the_drills_wait_fails_the_calm_run():
-    (calm,) = drilled("lazy-consumer", 0, "calm", patience=5, **WITH_ROWS)
-    assert calm.result == "failed"
-    assert "began to read orders at its end" in calm.reason
+def test_a_consumer_that_skips_records_however_long_the_drills_wait_fails_the_baseline_run():
+    (baseline,) = drilled("lazy-consumer", 0, "calm", patience=5, **WITH_ROWS)
+    assert baseline.result == "failed"
+    assert "began to read orders at its end" in baseline.reason

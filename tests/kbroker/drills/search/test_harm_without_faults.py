@@ -1,4 +1,4 @@
-"""Calm rounds after harm that no fault explains, with a scripted service on a virtual clock."""
+"""Baseline rounds after harm that no fault explains, with a scripted service on a virtual clock."""
 
 from contextlib import asynccontextmanager
 from dataclasses import replace
@@ -106,10 +106,10 @@ async def test_a_correct_service_passes_in_a_bounded_time(autojump_clock, world,
         seen("commit+sigkill", checked("stuck"), failures=1, repeats=3),
         seen(
             HARMLESS[0], REPEAT, age_s=1000
-        ),  # a timer that calm rounds could meet fires more often
+        ),  # a timer that baseline rounds could meet fires more often
     ],
 )
-async def test_no_calm_rounds_are_run_for_harm_that_a_fault_explains(
+async def test_no_baseline_rounds_are_run_for_harm_that_a_fault_explains(
     autojump_clock, world, verdict
 ):
     assert await try_without_fault(world.live.system, verdicts_of(verdict)) is None

@@ -1,4 +1,4 @@
-"""A system whose calm run fails is told of an address that was left as text."""
+"""A system whose baseline run fails is told of an address that was left as text."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Which groups, producers and topics of a service the calm rounds give aims to."""
+"""Which groups, producers and topics of a service the baseline rounds give aims to."""
 
 from kbroker.drills.events.summary import RoundSummary
 from kbroker.drills.faults.moments import Site

@@ -31,7 +31,7 @@ def results_of(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     # The short patience is for hangs. On a busy machine, the first start alone can take as long.
     first_limits = Limits(LOST_S, PATIENCE_S, LOST_S)
-    monkeypatch.setattr("kbroker.drills.search.calm_run._first_limits", lambda _: first_limits)
+    monkeypatch.setattr("kbroker.drills.search.baseline_run._first_limits", lambda _: first_limits)
     return run
 
 

@@ -68,7 +68,7 @@ def test_a_correct_service_passes_bad_records_a_crash_and_a_backlog(seed):
 
 @pytest.mark.full
 def test_the_command_masks_and_names_the_decoded_field_that_differs_between_runs(seed):
-    command = [sys.executable, "-m", "kbroker", "drill", "--service", "--only=calm"]
+    command = [sys.executable, "-m", "kbroker", "drill", "--service", "--only=baseline"]
     command += ["--registry=0", f"--seed={seed}", "--", *SERVICE]
     done = subprocess.run(command, capture_output=True, text=True, timeout=280)
     assert "the field at of invoices" in " ".join(done.stdout.split()), done

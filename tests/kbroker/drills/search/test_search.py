@@ -211,11 +211,11 @@ async def test_suspicions_beyond_the_limit_of_confirmations_stay_warnings(autoju
 
 # An invariant allows the result, so that no repeats follow, but it may still hide a repeat.
 @pytest.mark.parametrize(("has_invariant", "after_starts"), [(False, [1, 2, 3]), (True, [1])])
-async def test_a_wrong_result_in_any_round_is_checked_by_another_calm_round(
+async def test_a_wrong_result_in_any_round_is_checked_by_another_baseline_round(
     autojump_clock, world, monkeypatch, has_invariant, after_starts
 ):
     async def learn_varying_fields(service):
-        calm_rounds.append(len(world.starts))
+        baseline_rounds.append(len(world.starts))
 
     async def run_round(live, scenario, cut_s=None):
         observed = await world.run_round(live, scenario)
@@ -224,15 +224,15 @@ async def test_a_wrong_result_in_any_round_is_checked_by_another_calm_round(
         live.ledger.end_round(observed.number)
         return observed
 
-    calm_rounds, world.loses = [], lambda name: name == RESETS[1]
+    baseline_rounds, world.loses = [], lambda name: name == RESETS[1]
     monkeypatch.setattr(scenario_runner, "learn_varying_fields", learn_varying_fields)
     monkeypatch.setattr(scenario_runner, "run_round", run_round)
     world.books.expected_results.may_differ = has_invariant
     await world.run(RESETS[:2])
-    assert calm_rounds == after_starts
+    assert baseline_rounds == after_starts
 
 
-async def test_the_time_of_another_calm_round_does_not_count_as_a_wait_for_results(
+async def test_the_time_of_another_baseline_round_does_not_count_as_a_wait_for_results(
     autojump_clock, world, monkeypatch
 ):
     def judge(options, reference, start):
@@ -240,15 +240,15 @@ async def test_the_time_of_another_calm_round_does_not_count_as_a_wait_for_resul
         return judge_start(options, reference, start)
 
     async def learn_varying_fields(service):
-        calm_rounds_s.append(trio.current_time())
+        baseline_rounds_s.append(trio.current_time())
         await trio.sleep(1)
 
-    times_s, calm_rounds_s = [], []
+    times_s, baseline_rounds_s = [], []
     monkeypatch.setattr(scenario_runner, "judge_start", judge)
     monkeypatch.setattr(scenario_runner, "learn_varying_fields", learn_varying_fields)
     monkeypatch.setattr(scenario_runner.Rounds, "has_wrong_results", lambda _: True)
     await world.run(RESETS[:1])
-    assert max(times_s) <= calm_rounds_s[0]
+    assert max(times_s) <= baseline_rounds_s[0]
 
 
 @pytest.mark.parametrize(("failures", "is_reached"), [(1, True), (9, False)])
@@ -603,7 +603,7 @@ async def test_a_run_announces_its_estimated_time_and_then_its_progress(autojump
     ]
 
 
-async def test_a_pass_in_one_kept_history_does_not_replace_a_finding_of_the_same_scenario_in_another(
+async def test_a_pass_in_one_kept_history_does_not_replace_a_finding_of_its_scenario_in_another(
     autojump_clock, world
 ):
     histories = [[RESETS[0], RESETS[2]], [RESETS[1], RESETS[2]]]

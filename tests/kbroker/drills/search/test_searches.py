@@ -67,8 +67,8 @@ def errors_in(report):
 
 @pytest.mark.slow
 def test_a_failed_insert_is_confirmed_by_three_repeats(searched):
-    calm, result = searched("failed-insert", only=["db.2+reset"], patience=4).drills
-    assert (calm.result, result.result) == ("ok", "failed")
+    baseline, result = searched("failed-insert", only=["db.2+reset"], patience=4).drills
+    assert (baseline.result, result.result) == ("ok", "failed")
     assert (result.failures, result.repeats) == (3, 3)
     assert [(each.rule, each.count) for each in result.findings] == [("lost", 1)]
 

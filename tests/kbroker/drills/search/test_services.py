@@ -65,10 +65,10 @@ def test_a_correct_service_gets_the_signals_of_each_drill_in_several_jobs_and_pa
     assert blows(results["zombie"]) == ["SIGSTOP", "SIGCONT", "SIGTERM"]
 
 
-def test_a_service_that_exits_at_its_start_fails_the_calm_run_and_nothing_else_runs(drilled):
-    (calm,) = drilled("", "zombie", command=["sh", "-c", "echo no database; exit 3"]).values()
-    assert calm.result == "failed"
-    assert calm.reason == "the service never read orders. It exited with status 3: no database"
+def test_a_service_that_exits_at_its_start_fails_the_baseline_run_and_nothing_else_runs(drilled):
+    (baseline,) = drilled("", "zombie", command=["sh", "-c", "echo no database; exit 3"]).values()
+    assert baseline.result == "failed"
+    assert baseline.reason == "the service never read orders. It exited with status 3: no database"
 
 
 def test_a_setup_that_fails_is_an_error(drilled):
@@ -222,6 +222,6 @@ def test_a_consumer_that_is_replaced_without_leaving_its_group_is_not_stuck(dril
 def test_a_service_that_reads_its_broker_from_a_file_gets_that_from_a_template(drilled):
     Path("broker.txt.in").write_text("{bootstrap}")
     reading = ["sh", "-c", 'KAFKA_BOOTSTRAP_SERVERS=$(cat broker.txt) exec "$@"', "sh", *BILLING]
-    (calm,) = drilled("", command=reading, templates=["broker.txt.in"]).values()
-    assert (calm.result, calm.reason) == ("ok", "15 records gave 15 results in invoices")
-    assert "--template broker.txt.in" in calm.repeat
+    (baseline,) = drilled("", command=reading, templates=["broker.txt.in"]).values()
+    assert (baseline.result, baseline.reason) == ("ok", "15 records gave 15 results in invoices")
+    assert "--template broker.txt.in" in baseline.repeat

@@ -9,7 +9,7 @@ import trio
 
 from kbroker.compat.kit.batches import batch
 from kbroker.drills.suite.drilling import SAVE_S, Drilling
-from kbroker.drills.suite.plans import CALM, DRILLS, find_drill
+from kbroker.drills.suite.plans import BASELINE, DRILLS, find_drill
 from kbroker.drills.timeline import (
     AFTER_MAX,
     BEFORE_MAX,
@@ -53,7 +53,7 @@ def done(monkeypatch):
 
 
 @asynccontextmanager
-async def under_way(drill=CALM, **trigger):
+async def under_way(drill=BASELINE, **trigger):
     if trigger:
         drill = replace(drill, name="trial", triggers=(Trigger(apis=("Produce",), **trigger),))
     async with open_hub(None) as hub:
@@ -173,7 +173,7 @@ async def test_chaos_may_hit_the_requests_that_the_drill_does_not_hit(autojump_c
 
 
 async def test_a_drill_with_evidence_is_reached_only_if_the_checker_saw_its_fault(autojump_clock):
-    drill = replace(CALM, evidence=("evicted",))
+    drill = replace(BASELINE, evidence=("evicted",))
     async with under_way(drill, times=1) as (hub, drilling):
         await provoke(hub)
         assert not await is_reached(drilling)
@@ -239,7 +239,7 @@ async def test_the_account_says_whether_a_write_could_have_been_refused(
 
 
 def test_an_unknown_drill_gets_a_suggestion():
-    assert find_drill("calm") is CALM
+    assert find_drill("calm") is BASELINE
     with pytest.raises(InvalidArgument, match="Did you mean eviction"):
         find_drill("evicton")
 
@@ -267,7 +267,7 @@ async def test_the_account_is_saved_when_it_changes_and_the_final_one_stays(
 async def test_an_account_that_cannot_be_saved_is_logged(autojump_clock, tmp_path, caplog):
     async with under_way() as (_, drilling):
         await drilling.save_in(str(tmp_path / "gone"))
-    assert "Cannot report on the drill calm" in caplog.text
+    assert "Cannot report on the drill baseline" in caplog.text
 
 
 @pytest.mark.parametrize(

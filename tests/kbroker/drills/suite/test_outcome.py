@@ -20,7 +20,7 @@ from kbroker.drills.suite.outcome import (
     judge,
     why_impossible,
 )
-from kbroker.drills.suite.plans import CALM, DRILLS
+from kbroker.drills.suite.plans import BASELINE, DRILLS
 from kbroker.drills.timeline import MOMENTS_MAX
 from kbroker.drills.wording import FAULTS_MAX
 from kbroker.harness.check.findings import CheckFinding
@@ -71,10 +71,10 @@ WITH_FAULTS = account(faults=["g got offset 5 again", "other"])
         (EVICTION, [account(), account(is_final=False)], [], "ok", NO_LAST_ACCOUNT),
         (EVICTION, [account(), IDLE | {"is_final": False}], [], "ok", ""),
         (EVICTION, [IDLE], [], "not reached", NOTHING_SEEN_AGAIN),
-        (CALM, [MISSED, IDLE], [], "ok", ""),
-        (CALM, [IDLE], [], "not reached", NOTHING_SEEN),
+        (BASELINE, [MISSED, IDLE], [], "ok", ""),
+        (BASELINE, [IDLE], [], "not reached", NOTHING_SEEN),
         (
-            CALM,
+            BASELINE,
             [IDLE | {"is_reached": False}],
             [FAILED],
             "failed",
@@ -122,13 +122,13 @@ def test_a_run_is_ok_only_if_its_fault_happened_without_an_error(
 @pytest.mark.parametrize(
     ("drill", "accounts", "found", "is_of_setup"),
     [
-        (CALM, [IDLE], FAILED, True),
-        (CALM, [IDLE, account()], FAILED, False),
-        (CALM, [IDLE], TWICE, False),
+        (BASELINE, [IDLE], FAILED, True),
+        (BASELINE, [IDLE, account()], FAILED, False),
+        (BASELINE, [IDLE], TWICE, False),
         (EVICTION, [IDLE], FAILED, False),
     ],
 )
-def test_only_tests_that_fail_in_the_calm_run_before_any_record_are_a_problem_of_the_setup(
+def test_only_tests_that_fail_in_the_baseline_run_before_any_record_are_a_problem_of_the_setup(
     drill, accounts, found, is_of_setup
 ):
     (judged,) = result_of(accounts, found, drill=drill).findings
@@ -205,12 +205,14 @@ def test_findings_of_the_same_kind_are_counted_together_unless_they_are_allowed(
         ("fenced", account(unseen=["transactions"]), "no transaction was made"),
         ("lost-node", account(nodes=2), "it needs a cluster: add --nodes 3"),
         ("lost-node", account(), None),
-        ("busy-coordinator", IDLE, "the calm run used no broker"),
+        ("busy-coordinator", IDLE, "the baseline run used no broker"),
     ],
 )
-def test_the_calm_run_shows_which_drills_cannot_be_reached(drill, calm, reason):
+def test_the_baseline_run_shows_which_drills_cannot_be_reached(drill, baseline, reason):
     assert (
-        why_impossible(DRILLS[drill], [IDLE | {"nodes": 1, "has_refusable_writes": False}, calm])
+        why_impossible(
+            DRILLS[drill], [IDLE | {"nodes": 1, "has_refusable_writes": False}, baseline]
+        )
         == reason
     )
 
@@ -253,11 +255,11 @@ def test_a_wrong_choice_of_drills_is_refused(three_drills, only, skip, message):
 class Application:
     """Each drill takes a second less than the one before, and the first one fails."""
 
-    def __init__(self, calm, *findings):
-        self._calm, self._findings, self.runs = calm, findings, []
+    def __init__(self, baseline, *findings):
+        self._baseline, self._findings, self.runs = baseline, findings, []
 
-    async def calm(self):
-        return result_of([self._calm], *self._findings, drill=CALM), [self._calm]
+    async def baseline(self):
+        return result_of([self._baseline], *self._findings, drill=BASELINE), [self._baseline]
 
     async def run(self, drill):
         self.runs.append((drill.name, trio.current_time()))
@@ -280,14 +282,17 @@ async def test_results_are_shown_as_they_come_and_reported_in_order(
     assert (report.has_failed, report.command, report.is_service) == (True, OPTIONS.command, False)
 
 
-async def test_nothing_runs_after_a_failed_calm_run(three_drills):
+async def test_nothing_runs_after_a_failed_baseline_run(three_drills):
     application = Application(account(), FAILED)
     report = await run_drills(OPTIONS, subject=application)
     assert ([each.result for each in report.drills], application.runs) == (["failed"], [])
 
 
-async def test_no_drill_is_ok_after_a_calm_run_that_saw_nothing(three_drills):
+async def test_no_drill_is_ok_after_a_baseline_run_that_saw_nothing(three_drills):
     application = Application(IDLE)
     report = await run_drills(OPTIONS, subject=application)
     assert ([each.result for each in report.drills], application.runs) == (["not reached"] * 4, [])
-    assert (report.drills[1].reason, report.has_failed) == ("the calm run used no broker", False)
+    assert (report.drills[1].reason, report.has_failed) == (
+        "the baseline run used no broker",
+        False,
+    )

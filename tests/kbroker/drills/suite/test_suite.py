@@ -19,7 +19,7 @@ from kbroker.drills.sandbox import open_sandbox
 from kbroker.drills.suite import command
 from kbroker.drills.suite import runs as suite
 from kbroker.drills.suite.command import OUTPUT_BYTES_MAX, run_command
-from kbroker.drills.suite.plans import CALM, DRILLS
+from kbroker.drills.suite.plans import BASELINE, DRILLS
 from kbroker.drills.suite.runs import (
     Suite,
     cancel_after,
@@ -65,7 +65,7 @@ def in_drill(monkeypatch, tmp_path):
 
 
 @pytest.mark.parametrize(
-    ("timeout_s", "calm_s", "hits", "expected"),
+    ("timeout_s", "baseline_s", "hits", "expected"),
     [
         (None, None, 0, float("inf")),
         (None, 100, 0, 560),
@@ -75,8 +75,10 @@ def in_drill(monkeypatch, tmp_path):
         (7, 100, 3, 7),
     ],
 )
-def test_the_time_limit_grows_with_the_calm_run_and_the_hits(timeout_s, calm_s, hits, expected):
-    assert time_limit_s(replace(OPTIONS, timeout_s=timeout_s), calm_s, hits) == expected
+def test_the_time_limit_grows_with_the_baseline_run_and_the_hits(
+    timeout_s, baseline_s, hits, expected
+):
+    assert time_limit_s(replace(OPTIONS, timeout_s=timeout_s), baseline_s, hits) == expected
 
 
 async def test_a_time_limit_that_grows_during_a_run_counts_from_the_runs_start(autojump_clock):
@@ -179,21 +181,21 @@ async def test_a_suite_gets_the_drill_and_its_settings_as_variables():
     ],
 )
 @needs_posix("sh")
-def test_a_failed_calm_run_is_the_only_run(script, reason):
-    (calm,) = drill(shell(script)).drills
-    assert (calm.name, calm.result, calm.reason) == (CALM.name, "failed", reason)
+def test_a_failed_baseline_run_is_the_only_run(script, reason):
+    (baseline,) = drill(shell(script)).drills
+    assert (baseline.name, baseline.result, baseline.reason) == (BASELINE.name, "failed", reason)
 
 
 def test_a_run_that_hangs_is_stopped_and_fails():
-    (calm,) = drill(python("import time; time.sleep(300)"), timeout=0.05).drills
-    assert (calm.result, [each.rule for each in calm.findings]) == ("failed", ["stuck"])
+    (baseline,) = drill(python("import time; time.sleep(300)"), timeout=0.05).drills
+    assert (baseline.result, [each.rule for each in baseline.findings]) == ("failed", ["stuck"])
 
 
 @needs_posix("sh")
-def test_the_limit_of_a_drill_comes_from_the_calm_run(monkeypatch):
+def test_the_limit_of_a_drill_comes_from_the_baseline_run(monkeypatch):
     monkeypatch.setattr(suite, "LIMIT_SLACK_S", 0)
     monkeypatch.setattr(suite, "LIMIT_FACTOR", 1)
-    script = f'[ $KBROKER_TEST_DRILL = calm ] || sleep 300; exec {sys.executable} -c "$0"'
+    script = f'[ $KBROKER_TEST_DRILL = baseline ] || sleep 300; exec {sys.executable} -c "$0"'
     report = drill([*shell(script), PRODUCER], only=["lost-response"])
     assert [each.rule for each in report.drills[1].findings] == ["stuck"]
 
@@ -234,8 +236,8 @@ def test_the_function_passes_on_all_its_arguments(options_of_drill, tmp_path):
 @needs_posix("sh")
 def test_the_function_gives_the_suite_a_secure_broker_with_a_registry():
     script = 'test -f "$KBROKER_SECURE_DIR/admin.properties" && echo "$SCHEMA_REGISTRY_URL"'
-    (calm,) = drill(shell(script), secure=True, registry=True, only=["calm"]).drills
-    assert calm.output.startswith("http://127.0.0.1:")
+    (baseline,) = drill(shell(script), secure=True, registry=True, only=["calm"]).drills
+    assert baseline.output.startswith("http://127.0.0.1:")
 
 
 @pytest.mark.parametrize(
@@ -295,7 +297,7 @@ async def test_the_hub_gets_the_connection_partition_and_batches_of_a_write():
         assert [send(producer, "t", b"v", partition=1) for _ in range(2)] == [None, None]
 
     seen = []
-    watching = replace(CALM, triggers=(Trigger(apis=("Produce",), when=seen.append),))
+    watching = replace(BASELINE, triggers=(Trigger(apis=("Produce",), when=seen.append),))
     options = replace(OPTIONS, seed=Seed([TopicArgument("t", 2, {})]))
     async with drilled_sandbox(options, watching) as (sandbox, _):
         for _ in range(2):

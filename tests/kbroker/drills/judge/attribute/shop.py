@@ -52,12 +52,12 @@ class Shop:
 
     def __init__(self, own=None, **asked):
         books = self.books = Books(lambda os: [f(o) for o in os for f in (placed, paid, charge)])
-        calm = books.ledger.pages[0]
+        baseline = books.ledger.pages[0]
         self.expected_results = ExpectedResults(
-            calm, books.ids, (), (), may_differ="invariant" in asked
+            baseline, books.ids, (), (), may_differ="invariant" in asked
         )
         writers = {"placed": "orders", "paid": "payments"}
-        writes = {e: Write(at, writers[e.source]) for at, e in enumerate(calm.records)}
+        writes = {e: Write(at, writers[e.source]) for at, e in enumerate(baseline.records)}
         self.topology = Topology(SERVICES, writes)
         services = [ServiceOptions(name=e, command=[e], **(own or {}).get(e, {})) for e in SERVICES]
         self.options = Options(command=[], is_service=True, named_services=services, **asked)

@@ -10,7 +10,7 @@ from kbroker.drills.faults.fault import Does, Exemption
 from kbroker.drills.faults.moments import Phase, Site
 from kbroker.drills.judge.attribute.tracing import Traces
 from kbroker.drills.judge.compare.differences import Differences
-from tests.kbroker.drills.judge.judged import CALM, ONCE, excusing, judged, outcome, summary
+from tests.kbroker.drills.judge.judged import BASELINE, ONCE, excusing, judged, outcome, summary
 from tests.kbroker.drills.samples import (
     NEVER,
     STALLED,
@@ -29,7 +29,7 @@ NO_IDS = {"separates_copies": False}
 @pytest.mark.parametrize("extra", ["2", "new"])
 @pytest.mark.parametrize(("asked", "level"), [({}, "note"), (ONCE, "error")])
 def test_a_repeat_after_a_crash_fails_only_exactly_once(extra, asked, level):
-    (found,) = judged(outcome(CALM + records(extra)), **asked)
+    (found,) = judged(outcome(BASELINE + records(extra)), **asked)
     assert (found.rule, found.level, found.results) == ("repeated", level, [f"out: k = {extra}"])
 
 
@@ -49,11 +49,11 @@ def test_a_repeat_after_a_crash_fails_only_exactly_once(extra, asked, level):
     ],
 )
 def test_a_repeat_is_a_note_if_the_fault_explains_it_and_otherwise_a_warning(name, facts, level):
-    assert summary(judged(outcome(CALM + records("2"), name, **facts))) == [("repeated", level)]
+    assert summary(judged(outcome(BASELINE + records("2"), name, **facts))) == [("repeated", level)]
 
 
 def test_a_crash_does_not_explain_that_a_service_without_commits_reads_everything_again():
-    left = outcome(CALM * 2, summary=RoundSummary((), rewinds={("in", 0): 0}))
+    left = outcome(BASELINE * 2, summary=RoundSummary((), rewinds={("in", 0): 0}))
     (found,) = judged(left, pace=NEVER)
     assert (found.level, "from the beginning at each start" in found.cause) == ("warning", True)
 
@@ -67,20 +67,20 @@ def test_a_crash_does_not_explain_that_a_service_without_commits_reads_everythin
     ],
 )
 def test_a_service_that_may_commit_by_a_slow_timer_may_read_everything_again(seen):
-    left = outcome(CALM * 2, summary=RoundSummary((), rewinds={("in", 0): 0}))
+    left = outcome(BASELINE * 2, summary=RoundSummary((), rewinds={("in", 0): 0}))
     assert summary(judged(left, pace=NEVER, seen=seen)) == [("repeated", "note")]
 
 
 @pytest.mark.parametrize("offset", [0, 4])
 def test_a_service_that_keeps_its_own_offsets_is_not_said_to_read_everything_again(offset):
-    left = outcome(CALM + records("1"), summary=RoundSummary((), rewinds={("in", 0): offset}))
+    left = outcome(BASELINE + records("1"), summary=RoundSummary((), rewinds={("in", 0): offset}))
     (found,) = judged(left, pace=NEVER, **ONCE)
     assert (found.rule, found.cause) == ("repeated", "")
     assert summary(judged(left, pace=NEVER)) == [("repeated", "note")]
 
 
 def test_a_failed_call_explains_the_repeats_of_a_service_that_has_read_nothing_again():
-    left = outcome(CALM * 2, "start.db.5+reset")
+    left = outcome(BASELINE * 2, "start.db.5+reset")
     assert summary(judged(left, pace=NEVER)) == [("repeated", "note")]
 
 
@@ -94,13 +94,13 @@ def test_at_least_once_does_not_allow_starting_over_after_a_failed_offset_fetch(
     facts = {"errors": [("OffsetFetch", "X")], "summary": RoundSummary((), rewinds={IN: 0})}
     round_ = observed("start.offsets+old-coordinator", **facts)
     monkeypatch.setattr(Traces, "behind", lambda *_: trace(words))
-    verdict = verdict_on(options(), round_, Differences(repeated=CALM))
+    verdict = verdict_on(options(), round_, Differences(repeated=BASELINE))
     assert summary(verdict.findings) == [("repeated", level)]
 
 
 def test_a_result_of_an_aborted_record_is_an_error_unless_it_may_be_a_repeat():
     for exemptions, level in ((Exemption.NOTHING, "error"), (Exemption.REPEATS, "warning")):
-        _, round_ = excusing(exemptions, CALM)
+        _, round_ = excusing(exemptions, BASELINE)
         fault = replace(round_.scenario.faults[0], does=Does.ABORT_INPUT)
         round_ = replace(round_, scenario=replace(round_.scenario, faults=(fault,)))
         verdict = verdict_on(options(), round_, Differences(additional=records("4")))
@@ -109,12 +109,12 @@ def test_a_result_of_an_aborted_record_is_an_error_unless_it_may_be_a_repeat():
 
 @pytest.mark.parametrize("value", ["null", "2"])
 def test_a_result_for_the_bad_record_itself_is_no_finding(value):
-    assert judged(outcome(CALM + records(value), "idle+tombstone"), seen=NO_IDS, **ONCE) == []
+    assert judged(outcome(BASELINE + records(value), "idle+tombstone"), seen=NO_IDS, **ONCE) == []
 
 
 def test_records_that_come_again_because_of_a_bad_one_are_repeated():
     left = outcome(
-        CALM + records("2"), "idle+tombstone", summary=RoundSummary((), rewinds={("in", 0): 1})
+        BASELINE + records("2"), "idle+tombstone", summary=RoundSummary((), rewinds={("in", 0): 1})
     )
     assert summary(judged(left, seen=NO_IDS, **ONCE)) == [("repeated", "warning")]
 
@@ -146,19 +146,19 @@ def test_results_without_a_key_in_one_partition_are_in_order():
     assert judged(outcome(keyless(1, 1)), keyless(1, 1), is_ordered=True) == []
 
 
-def test_a_service_that_committed_all_of_the_calm_run_is_not_said_to_commit_one_short():
-    assert judged(outcome(CALM, findings=[checked("commit-one-short", "warning")])) == []
+def test_a_service_that_committed_all_of_the_baseline_run_is_not_said_to_commit_one_short():
+    assert judged(outcome(BASELINE, findings=[checked("commit-one-short", "warning")])) == []
 
 
 def test_a_write_that_is_stored_twice_without_idempotence_is_a_note():
-    left = outcome(CALM, findings=[checked("stored-twice")])
+    left = outcome(BASELINE, findings=[checked("stored-twice")])
     found = judged(left, seen={"has_refusable_writes": True})
     assert summary(found) == [("stored-twice", "note")]
 
 
 def test_the_checkers_other_findings_keep_their_level():
     found = [checked("commit-past-end"), checked("stored-twice", "note")]
-    assert judged(outcome(CALM, findings=found)) == found
+    assert judged(outcome(BASELINE, findings=found)) == found
 
 
 def test_a_stuck_service_is_not_told_that_it_has_abandoned_a_write():
@@ -171,9 +171,9 @@ def test_a_stuck_service_is_not_told_that_it_has_abandoned_a_write():
 def test_an_abandoned_write_is_mentioned_only_if_results_are_missing_without_a_crash():
     warned = {"findings": [checked("write-abandoned", "warning")]}
     assert summary(judged(outcome([], **warned))) == [("lost", "error")]
-    assert judged(outcome(CALM, "write+down", **warned)) == []
+    assert judged(outcome(BASELINE, "write+down", **warned)) == []
     assert ("write-abandoned", "warning") in summary(judged(outcome([], "write+down", **warned)))
-    assert judged(outcome(CALM, findings=[checked("write-abandoned")]))
+    assert judged(outcome(BASELINE, findings=[checked("write-abandoned")]))
 
 
 @pytest.mark.parametrize(
@@ -186,7 +186,7 @@ def test_an_abandoned_write_is_mentioned_only_if_results_are_missing_without_a_c
 )
 def test_a_commit_that_goes_back_is_no_warning_if_commits_have_failed(name, has_failures, levels):
     facts = {"findings": [checked("commit-goes-back", "warning")]}
-    left = outcome(CALM, name, summary=RoundSummary((), has_failures=has_failures), **facts)
+    left = outcome(BASELINE, name, summary=RoundSummary((), has_failures=has_failures), **facts)
     assert [each.level for each in judged(left)] == levels
 
 

@@ -4,7 +4,7 @@ import pytest
 
 from kbroker.drills.faults.fault import Exemption
 from kbroker.drills.judge.attribute.tracing import Traces
-from tests.kbroker.drills.judge.judged import CALM, ONCE, excusing, judged, outcome, summary
+from tests.kbroker.drills.judge.judged import BASELINE, ONCE, excusing, judged, outcome, summary
 from tests.kbroker.drills.samples import (
     NEVER,
     STALLED,
@@ -31,7 +31,7 @@ def test_missing_results_are_lost_if_the_input_was_consumed_whatever_ended_the_r
 
 
 def test_a_service_with_all_results_is_not_stuck():
-    assert judged(outcome(CALM, **STALLED)) == []
+    assert judged(outcome(BASELINE, **STALLED)) == []
 
 
 def test_a_total_that_has_changed_is_wrong_and_neither_lost_nor_repeated():
@@ -56,7 +56,7 @@ def test_without_commits_missing_last_results_mean_stuck_unless_the_input_was_sk
 
 
 def test_commits_that_do_not_catch_up_fail_a_round_with_all_results():
-    (found,) = judged(outcome(CALM, "commit+move", **STALLED | {"end": "uncommitted"}))
+    (found,) = judged(outcome(BASELINE, "commit+move", **STALLED | {"end": "uncommitted"}))
     assert (found.rule, found.level, found.group, found.offsets) == (
         "uncommitted",
         "error",
@@ -66,12 +66,12 @@ def test_commits_that_do_not_catch_up_fail_a_round_with_all_results():
 
 
 def test_a_backlog_that_does_not_drain_is_stuck_even_if_no_result_is_known_to_be_missing():
-    assert summary(judged(outcome(CALM, "idle+backlog", **STALLED))) == [("stuck", "error")]
+    assert summary(judged(outcome(BASELINE, "idle+backlog", **STALLED))) == [("stuck", "error")]
 
 
 def test_a_service_that_may_keep_exiting_may_not_commit_a_record_without_its_result(monkeypatch):
     page, round_ = excusing(Exemption.EXITS, records("1", "2"), **STALLED | {"end": "exits"})
     monkeypatch.setattr(Traces, "behind", lambda *_: trace("fetch commit exit"))
-    differences = expected_results_of(CALM).differences_in(page, page.outputs)
+    differences = expected_results_of(BASELINE).differences_in(page, page.outputs)
     found = verdict_on(options(), round_, differences).findings
     assert summary(found) == [("lost", "error"), ("stuck", "warning")]

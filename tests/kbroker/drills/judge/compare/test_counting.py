@@ -11,7 +11,7 @@ def test_missing_repeated_and_unexpected_results_are_told_apart():
     assert found == Comparison(lines("a"), lines("b", "b"), lines("x"))
 
 
-def test_equal_results_of_the_calm_run_are_counted():
+def test_equal_results_of_the_baseline_run_are_counted():
     twice = expected(lines("a", "a"))
     assert twice.compare(lines("a", "a")) == Comparison()
     assert twice.compare(lines("a")) == Comparison(missing=lines("a"))

@@ -16,7 +16,7 @@ def charged(books):
     return {number: harm for number, harm in found.items() if harm != Differences()}
 
 
-def test_the_results_of_the_calm_round_with_fresh_ids_are_no_harm():
+def test_the_results_of_the_baseline_round_with_fresh_ids_are_no_harm():
     books = Books()
     page, orders = books.open()
     books.add(*map(invoice, orders))
@@ -41,11 +41,11 @@ def in_binary(order, time):
 
 
 @pytest.mark.parametrize("result", [in_json, in_binary])
-def test_a_timestamp_that_differs_between_calm_rounds_is_ignored_and_hides_no_loss(result):
+def test_a_timestamp_that_differs_between_baseline_rounds_is_ignored_and_hides_no_loss(result):
     books = Books(lambda orders: [result(each, 1) for each in orders])
-    calm, orders = books.open()
+    baseline, orders = books.open()
     books.add(*(result(each, 2) for each in orders))
-    books.expected_results.learn(calm)
+    books.expected_results.learn(baseline)
     page, (first, second, third) = books.open()
     books.add(result(first, 3), result(third, 3), result(third, 4))
     harm = harm_of(books, page)
@@ -54,15 +54,15 @@ def test_a_timestamp_that_differs_between_calm_rounds_is_ignored_and_hides_no_lo
 
 def test_ignoring_a_timestamp_does_not_hide_a_wrong_value_in_another_field():
     books = Books(lambda orders: [invoice(each, at=1, total=5) for each in orders])
-    calm, orders = books.open()
+    baseline, orders = books.open()
     books.add(*(invoice(each, at=2, total=5) for each in orders))
-    books.expected_results.learn(calm)
+    books.expected_results.learn(baseline)
     page, orders = books.open()
     books.add(invoice(orders[0], at=3, total=6), *(invoice(e, at=3, total=5) for e in orders[1:]))
     assert harm_of(books, page).wrong == [invoice(orders[0], at=3, total=6)]
 
 
-def test_a_total_that_differs_from_the_calm_run_is_wrong_and_not_repeated():
+def test_a_total_that_differs_from_the_baseline_run_is_wrong_and_not_repeated():
     books = Books(lambda orders: lines(f"{orders[0] - 1}|30"))
     page, orders = books.open()
     books.add(*lines(f"{orders[0] - 1}|40"))
@@ -139,10 +139,10 @@ def test_a_repeat_of_an_earlier_copy_is_charged_to_the_round_that_has_made_it():
 
 def test_a_row_that_a_later_round_deletes_is_charged_to_that_round():
     books = Books(lambda orders: lines(*map(str, orders)))
-    (calm,) = books.ledger.pages.values()
+    (baseline,) = books.ledger.pages.values()
     _, orders = books.open()
     for number, kept in enumerate([orders, orders[1:]], 1):
-        books.ledger.replace_lines([*calm.lines, *lines(*map(str, kept))])
+        books.ledger.replace_lines([*baseline.lines, *lines(*map(str, kept))])
         books.ledger.end_round(number)
     assert charged(books) == {2: Differences(missing=lines(str(orders[0])))}
 

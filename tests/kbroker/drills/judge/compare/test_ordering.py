@@ -2,8 +2,8 @@ from kbroker.drills.judge.compare.ordering import Ordering, Origin
 from tests.kbroker.drills.samples import expected, lines, record, records
 
 
-def overtakings(calm, outputs, keys=(b"k",), **more):
-    return [str(each) for each in Ordering(expected(calm, **more), keys).overtakings(outputs)]
+def overtakings(baseline, outputs, keys=(b"k",), **more):
+    return [str(each) for each in Ordering(expected(baseline, **more), keys).overtakings(outputs)]
 
 
 def test_two_results_of_a_key_that_change_places_are_named():
@@ -12,9 +12,9 @@ def test_two_results_of_a_key_that_change_places_are_named():
 
 
 def test_repeated_missing_and_unexpected_results_are_not_out_of_order():
-    calm = records("1", "2", "3", "4")
-    assert not overtakings(calm, records("1", "2", "3", "2", "3", "4", "1"))
-    assert not overtakings(calm, records("1", "x", "4"))
+    baseline = records("1", "2", "3", "4")
+    assert not overtakings(baseline, records("1", "2", "3", "2", "3", "4", "1"))
+    assert not overtakings(baseline, records("1", "x", "4"))
 
 
 def test_a_result_that_comes_too_early_is_out_of_order_even_if_it_is_repeated_later():
@@ -22,8 +22,8 @@ def test_a_result_that_comes_too_early_is_out_of_order_even_if_it_is_repeated_la
 
 
 def test_results_of_different_keys_or_topics_have_no_order():
-    calm = [record("1", "a"), record("2", "b"), record("3", "a", topic="other")]
-    assert not overtakings(calm, calm[::-1], [b"a", b"b"])
+    baseline = [record("1", "a"), record("2", "b"), record("3", "a", topic="other")]
+    assert not overtakings(baseline, baseline[::-1], [b"a", b"b"])
 
 
 def test_a_key_that_is_not_of_the_seed_or_is_in_two_partitions_has_no_order():
@@ -36,14 +36,14 @@ def test_the_updates_of_a_table_have_no_order():
 
 
 def test_a_result_is_ordered_by_an_input_key_only_if_it_names_exactly_one():
-    for calm in (
+    for baseline in (
         lines("1,c-1", "2,c-1"),
         lines('{"n": 1, "to": "c-1"}', '{"n": 2, "to": "c-1"}'),
         records("1", "2", key="invoice-bob"),
     ):
-        assert overtakings(calm, calm[::-1], [b"c-1", b"bob"])
-    for calm in (lines("1,bob,c-1", "2,bob,c-1"), lines("1,bobby", "2,bobby")):
-        assert not overtakings(calm, calm[::-1], [b"c-1", b"bob"])
+        assert overtakings(baseline, baseline[::-1], [b"c-1", b"bob"])
+    for baseline in (lines("1,bob,c-1", "2,bob,c-1"), lines("1,bobby", "2,bobby")):
+        assert not overtakings(baseline, baseline[::-1], [b"c-1", b"bob"])
 
 
 def test_all_results_of_one_partition_without_keys_are_in_order():

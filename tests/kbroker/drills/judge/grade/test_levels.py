@@ -166,7 +166,7 @@ With at-least-once, the commits are one short.
     commit-one-short -> warning
 With exactly-once, the commits are one short.
     commit-one-short EXACTLY_ONCE -> error
-The commits seem one short, but the calm run was committed to its end.
+The commits seem one short, but the baseline run was committed to its end.
     commit-one-short COMMITS_ALL -> unreported
 Those commits stay unreported, although the checker has a note on them.
     commit-one-short COMMITS_ALL CHECKER_NOTES -> unreported
@@ -202,7 +202,7 @@ A commit goes back after a fault that can swallow commits.
 OUTSIDE_A_ROUND = """
 A command has failed.
     command-failed -> error
-A service has exited in the calm run, but its next start has worked.
+A service has exited in the baseline run, but its next start has worked.
     command-failed WORKED_AFTER_RESTART -> warning
 The team has accepted a loss.
     lost ACCEPTED -> note
@@ -255,13 +255,13 @@ def test_a_fact_that_is_learnt_later_changes_only_the_level_of_a_finding():
     assert regraded(lost, Fact.NOT_CONFIRMED) == replace(lost, level="warning")
 
 
-def test_a_warning_that_the_calm_run_had_too_is_not_new_unless_it_is_a_loss():
+def test_a_warning_that_the_baseline_run_had_too_is_not_new_unless_it_is_a_loss():
     risky, lost, stuck = (checked(each, "warning") for each in ("risky-setting", "lost", "stuck"))
     findings = [checked("wrong"), risky, lost, stuck, checked("repeated", "note")]
-    assert new_warnings(findings, calm=[risky, lost]) == [lost, stuck]
+    assert new_warnings(findings, baseline=[risky, lost]) == [lost, stuck]
 
 
 @pytest.mark.parametrize(("fail_on", "errors"), [("error", []), ("warning", [checked("stuck")])])
 def test_new_warnings_become_errors_only_with_fail_on_warning(fail_on, errors):
     risky, stuck = checked("risky-setting", "warning"), checked("stuck", "warning")
-    assert failing_warnings(options(fail_on=fail_on), [risky, stuck], calm=[risky]) == errors
+    assert failing_warnings(options(fail_on=fail_on), [risky, stuck], baseline=[risky]) == errors

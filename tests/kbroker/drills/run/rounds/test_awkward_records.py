@@ -49,9 +49,9 @@ def serving(monkeypatch, handle, place="out", key_of=lambda key: key):
     live, add = world.live, world.live.ledger.add
     copy = live.expected_results.copy
     made = (result_of(record(each.value.decode())) for each in copy.records)
-    calm = Page(copy, records=[*filter(None, made)])
+    baseline = Page(copy, records=[*filter(None, made)])
     live.system = replace(
-        live.system, expected_results=ExpectedResults(calm, live.system.template.ids, (), ())
+        live.system, expected_results=ExpectedResults(baseline, live.system.template.ids, (), ())
     )
     live.ledger.add = lambda output: (made := result_of(output)) and add(made)
     return world
@@ -132,8 +132,10 @@ async def test_a_text_is_left_alone_if_its_control_is_only_logged(autojump_clock
 
     world = World(monkeypatch)
     live, copy = world.live, world.live.expected_results.copy
-    calm = [record(e.value.decode(), topic=t) for e in copy.records for t in ("log", "out")]
-    expected_results = ExpectedResults(Page(copy, records=calm), live.system.template.ids, (), ())
+    baseline = [record(e.value.decode(), topic=t) for e in copy.records for t in ("log", "out")]
+    expected_results = ExpectedResults(
+        Page(copy, records=baseline), live.system.template.ids, (), ()
+    )
     live.system = replace(live.system, expected_results=expected_results)
     real, live.ledger.add = live.ledger.add, add
     assert (await world.verdict_on(TEXT)).observed.unreached.startswith("a change of")

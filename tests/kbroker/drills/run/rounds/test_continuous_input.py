@@ -41,7 +41,9 @@ async def times_of_input(service, name="busy+sigkill", fault_s=0):
     return times
 
 
-async def test_a_few_copies_come_at_once_and_the_others_at_the_pace_of_the_calm_run(autojump_clock):
+async def test_a_few_copies_come_at_once_and_the_others_at_the_pace_of_the_baseline_run(
+    autojump_clock,
+):
     firsts = (await times_of_input(handling_a_copy_in(2), fault_s=4))[::ORDERS]
     assert firsts == pytest.approx([0] * (1 + AHEAD_COPIES) + [0, 2, 4], abs=0.1)
 

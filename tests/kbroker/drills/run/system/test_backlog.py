@@ -113,7 +113,7 @@ async def test_a_backlog_without_ids_is_not_judged_and_ends_with_its_commit(auto
 
 
 @pytest.mark.parametrize(("pace", "end"), [(PROMPT, "stuck"), (NEVER, "finished")])
-async def test_a_backlog_without_ids_needs_a_commit_only_if_the_calm_run_had_one(
+async def test_a_backlog_without_ids_needs_a_commit_only_if_the_baseline_run_had_one(
     autojump_clock, pace, end
 ):
     system = without_ids(Scripted(profile(pace=pace)))

@@ -89,7 +89,7 @@ async def test_a_second_start_at_the_same_time_gets_job_number_2():
 
 
 @pytest.mark.parametrize(("group", "is_new"), [("late", False), ("random", True)])
-async def test_a_group_of_the_calm_run_is_not_new_however_late_it_joins(group, is_new):
+async def test_a_group_of_the_baseline_run_is_not_new_however_late_it_joins(group, is_new):
     live = Scripted(profile(group_ids=frozenset({"early", "late"}))).live
     live.round.summary.groups.add("early")
     live.begin_round(live.limits)

@@ -23,7 +23,7 @@ from tests.kbroker.drills.samples import page_with, record
 class Followed:
     """Stands in for the watch, the feeder and the instances."""
 
-    def __init__(self, wanted=99, stuck_s=60, timeout_s=None, is_calm_run=True):
+    def __init__(self, wanted=99, stuck_s=60, timeout_s=None, is_baseline_run=True):
         self.is_seen = self.is_idle = True
         self.acknowledged = self.exit_count = self.lines_read = self.changes = 0
         self.sandbox, self.reading, self.ledger = empty_sandbox(), Reading({"in": 2}), Ledger(None)
@@ -41,7 +41,7 @@ class Followed:
             ledger=self.ledger,
             feeder=self,
             count_exits=lambda: self.exit_count,
-            is_calm_run=is_calm_run,
+            is_baseline_run=is_baseline_run,
         )
         self.progress.begin(count_results, stuck_s, timeout_s)
 
@@ -147,7 +147,7 @@ async def test_an_optional_wait_does_not_count_toward_being_stuck(autojump_clock
 
 
 async def test_a_service_that_has_started_before_may_take_five_times_as_long(autojump_clock):
-    followed = Followed(stuck_s=3, is_calm_run=False)
+    followed = Followed(stuck_s=3, is_baseline_run=False)
     await followed.idle(60)
     assert (followed.progress.end, round(trio.current_time())) == ("stuck", 15)
 
@@ -191,11 +191,13 @@ async def test_a_wait_without_lines_does_not_run_the_command_of_results(autojump
     assert followed.lines_read == 1
 
 
-@pytest.mark.parametrize(("is_calm_run", "looks"), [(True, range(600, 700)), (False, range(100))])
-async def test_a_long_wait_for_a_busy_service_looks_less_often_except_in_the_calm_run(
-    autojump_clock, is_calm_run, looks
+@pytest.mark.parametrize(
+    ("is_baseline_run", "looks"), [(True, range(600, 700)), (False, range(100))]
+)
+async def test_a_long_wait_for_a_busy_service_looks_less_often_except_in_the_baseline_run(
+    autojump_clock, is_baseline_run, looks
 ):
-    followed = Followed(wanted=1000, is_calm_run=is_calm_run)
+    followed = Followed(wanted=1000, is_baseline_run=is_baseline_run)
 
     def decide(_):
         followed.add(str(followed.lines_read))

@@ -14,7 +14,7 @@ LISTENS_S = 3
 
 
 def scripted(*services, listening=()):
-    """Return a system before its calm run, and a table that gets the time of each start."""
+    """Return a system before its baseline run, and a table that gets the time of each start."""
     live, started = live_system_of({"in": [given()]}, Profile(), named_services=services), {}
     for each in live.services:
 

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from kbroker.drills.search import calm_run
+from kbroker.drills.search import baseline_run
 from kbroker.system.usage import Observer, portable
 from kbroker.system.usage.interface import Machine
 from kbroker.testing import drill
@@ -34,7 +34,7 @@ def test_a_service_gets_several_jobs_only_if_it_shares_no_file(
     folder, monkeypatch, options, folders, observer
 ):
     monkeypatch.setattr("kbroker.drills.run.services.resource_usage.Observer", observer)
-    monkeypatch.setattr(calm_run, "this_machine", lambda: Machine(64, 1 << 40))
+    monkeypatch.setattr(baseline_run, "this_machine", lambda: Machine(64, 1 << 40))
     only = ["crash-before-commit", "fetch+lost-response"]
     report = drill(service=True, seed="seed.jsonl", only=only, **options)
     assert [each.result for each in report.drills] == ["ok"] * 3

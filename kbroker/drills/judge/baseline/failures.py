@@ -1,4 +1,4 @@
-"""Finds the reason why the rounds of a calm run cannot serve as the reference."""
+"""Finds the reason why the rounds of a baseline run cannot serve as the reference."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from kbroker.drills.judge.compare.expected_results import ExpectedResults
     from kbroker.drills.judge.compare.ledger import Page
     from kbroker.drills.judge.compare.outputs import Output
-    from kbroker.drills.judge.inputs import CalmRound
+    from kbroker.drills.judge.inputs import BaselineRound
     from kbroker.drills.options import Options
     from kbroker.drills.report_types import DrillFinding
 
@@ -45,18 +45,18 @@ _NOT_RUN: Final = re.compile(
 )
 
 
-def calm_failure(options: Options, calm: CalmRound, topic: str) -> DrillFinding | None:
-    """Return an error if the service did not work properly in a calm round, or else None.
+def baseline_failure(options: Options, baseline: BaselineRound, topic: str) -> DrillFinding | None:
+    """Return an error if the service did not work properly in a baseline round, or else None.
 
     `topic` names the input topics, for the message.
     """
     symptom = f"never read {topic}" if options.feed is None else "never took its input"
-    if failed := failed_start(calm.observed, calm.unstarted, symptom):
+    if failed := failed_start(baseline.observed, baseline.unstarted, symptom):
         return failed
-    if absent := absent_service(calm.observed, calm.silent):
+    if absent := absent_service(baseline.observed, baseline.silent):
         return absent
-    observed = _with_slowest_as_target(calm.observed)
-    found = _own_failure(options, replace(calm, observed=observed), topic)
+    observed = _with_slowest_as_target(baseline.observed)
+    found = _own_failure(options, replace(baseline, observed=observed), topic)
     if found is None and observed.violation is not None:
         if _NOT_RUN.search(observed.violation.failure):
             message = f"The command of --invariant {observed.violation.failure}"
@@ -77,31 +77,31 @@ def _with_slowest_as_target(observed: Observations) -> Observations:
     return observed if name is None else replace(observed, target=name, is_consumed=False)
 
 
-def _own_failure(options: Options, calm: CalmRound, topic: str) -> DrillFinding | None:
-    observed = calm.observed
-    if not calm.has_read:
-        return _never_read(calm, topic)
+def _own_failure(options: Options, baseline: BaselineRound, topic: str) -> DrillFinding | None:
+    observed = baseline.observed
+    if not baseline.has_read:
+        return _never_read(baseline, topic)
     if observed.results_failures:
         return replace(results_failed(observed.results_failures), is_of_setup=True)
-    if calm.skipped_topics:
+    if baseline.skipped_topics:
         return command_error(
-            f"The service began to read {', '.join(calm.skipped_topics)} at its end, and so "
+            f"The service began to read {', '.join(baseline.skipped_topics)} at its end, and so "
             "skipped records that were written before.",
             JOINS_LATE,
             "start that consumer before the service takes input or at the earliest offset, or "
             "raise --patience",
         )
     is_done = observed.end == "finished" or (observed.end == "exits" and observed.is_consumed)
-    if not is_done and observed.is_consumed and calm.is_writing:
+    if not is_done and observed.is_consumed and baseline.is_writing:
         return command_error(
             f"The service was still writing results after {observed.limit_s:.0f} s, although it "
             "had consumed the seed.",
             "It writes by a timer, or reads its own output in a circle.",
             "turn that off for the drills, or leave that topic out with --ignore",
         )
-    if not is_done and (stopped := _stopped_fetching(calm)):
+    if not is_done and (stopped := _stopped_fetching(baseline)):
         return stopped
-    if not is_done and (calm.outputs or not observed.is_consumed):
+    if not is_done and (baseline.outputs or not observed.is_consumed):
         finding = stuck(Part(observed=observed, service=observed.hit), [])
         return replace(
             finding,
@@ -109,25 +109,31 @@ def _own_failure(options: Options, calm: CalmRound, topic: str) -> DrillFinding 
             fix="see its output, check that the seed has the format that it reads, or raise "
             "--patience",
         )
-    sources = {each.source for each in calm.outputs}
+    sources = {each.source for each in baseline.outputs}
     for each in options.services:
         if each.results is not None and lines_of(each.name) not in sources:
-            return replace(_no_result(options, calm, topic, has_command=True), service=each.name)
+            return replace(
+                _no_result(options, baseline, topic, has_command=True), service=each.name
+            )
     if not sources:
-        return _no_result(options, calm, topic, has_command=False)
-    return _unknown_field(options.identify, calm.outputs)
+        return _no_result(options, baseline, topic, has_command=False)
+    return _unknown_field(options.identify, baseline.outputs)
 
 
-def _stopped_fetching(calm: CalmRound) -> DrillFinding | None:
+def _stopped_fetching(baseline: BaselineRound) -> DrillFinding | None:
     """Return an error if the service's process still runs but has stopped consuming, or None."""
-    observed = calm.observed
+    observed = baseline.observed
     if observed.end != "stuck" or observed.hit.exit is not None:
         return None
-    if observed.target in calm.have_left:
+    if observed.target in baseline.have_left:
         sign = "its consumer is no longer in its group"
-    elif calm.fetched_topics and not observed.hit.is_polling:
+    elif baseline.fetched_topics and not observed.hit.is_polling:
         sign = "it sends no more requests for records"
-    elif observed.number > 1 and observed.is_consumed and not (calm.outputs or calm.is_committed):
+    elif (
+        observed.number > 1
+        and observed.is_consumed
+        and not (baseline.outputs or baseline.is_committed)
+    ):
         sign = "it had results at first, and now only its client library still fetches"
     else:
         return None
@@ -141,8 +147,8 @@ def _stopped_fetching(calm: CalmRound) -> DrillFinding | None:
     )
 
 
-def lost_after_start(first: CalmRound, second: CalmRound) -> DrillFinding | None:
-    """Return an error if the first calm round had no results, although the second had some.
+def lost_after_start(first: BaselineRound, second: BaselineRound) -> DrillFinding | None:
+    """Return an error if the first baseline round had no results, although the second had some.
 
     Both rounds ran in the same process, so the service drops the first records after it starts.
     """
@@ -159,8 +165,10 @@ def lost_after_start(first: CalmRound, second: CalmRound) -> DrillFinding | None
     )
 
 
-def calm_difference(expected_results: ExpectedResults, second: CalmRound) -> DrillFinding | None:
-    """Return an error if the two calm rounds have different results, or else None.
+def baseline_difference(
+    expected_results: ExpectedResults, second: BaselineRound
+) -> DrillFinding | None:
+    """Return an error if the two baseline rounds have different results, or else None.
 
     Fields that are not compared, such as timestamps, do not count.
     """
@@ -180,27 +188,27 @@ def calm_difference(expected_results: ExpectedResults, second: CalmRound) -> Dri
     listed = [str(each) for each in odd[:RESULTS_MAX]]
     varying = next(find_varying(ones, others, expected.identify), None)
     if second.lines_before and any(map(is_of_lines, sources)) and varying is None:
-        message = f"Two calm runs had different results, and {_lines_before(second)}."
+        message = f"Two baseline runs had different results, and {_lines_before(second)}."
         found = command_error(message, "The second run saw what the first had left.", _SETUP_FIX)
     elif varying is not None:
         found = command_error(
-            f"Two calm runs had different results: {varying}.",
+            f"Two baseline runs had different results: {varying}.",
             "All that could identify a result is a time, a random id or a counter.",
             "put {{id}} into the seed where it reaches the results, or name another field with "
             "--identify",
         )
     elif not expected_results.may_differ and _has_other_outcomes(expected_results, second):
         found = command_error(
-            "Two calm runs had different results: each record has a result in both, but some have "
-            f"another one, such as {odd[0]}.",
+            "Two baseline runs had different results: each record has a result in both, but some "
+            f"have another one, such as {odd[0]}.",
             OTHER_OUTCOMES,
             "if a record may rightly have another outcome, state what must always hold with "
             f"--invariant. Otherwise {_SETUP_FIX}",
         )
     else:
         found = command_error(
-            f"Two calm runs had different results: {len(ones)} with the seed written at once, and "
-            f"{len(others)} with it written in portions.",
+            f"Two baseline runs had different results: {len(ones)} with the seed written at once, "
+            f"and {len(others)} with it written in portions.",
             "The results depend on timing or on the run before, or the service loses or duplicates "
             "records without any fault.",
             f"{_SETUP_FIX}. If only the last record of each key counts, give its topic "
@@ -209,7 +217,7 @@ def calm_difference(expected_results: ExpectedResults, second: CalmRound) -> Dri
     return replace(found, results=listed, count=len(odd))
 
 
-def _has_other_outcomes(expected_results: ExpectedResults, second: CalmRound) -> bool:
+def _has_other_outcomes(expected_results: ExpectedResults, second: BaselineRound) -> bool:
     """Return True if both rounds have results for the same records, and some are not the same."""
     owners = {expected_results.owner_in(second.page, each) for each in second.outputs}
     same = owners == {position for position, _ in expected_results.expected_places}
@@ -226,13 +234,16 @@ def _has_harm(expected_results: ExpectedResults, page: Page) -> bool:
     return bool(differences.missing or repeated)
 
 
-def _never_read(calm: CalmRound, topic: str) -> DrillFinding:
-    if calm.observed.hit.exit is not None:
-        return exit_finding(f"The service never read {topic}.", calm.observed.hit, has_started=True)
+def _never_read(baseline: BaselineRound, topic: str) -> DrillFinding:
+    if baseline.observed.hit.exit is not None:
+        return exit_finding(
+            f"The service never read {topic}.", baseline.observed.hit, has_started=True
+        )
     message = (
-        f"The service did not read all partitions of {topic} within {calm.observed.limit_s:.0f} s."
+        f"The service did not read all partitions of {topic} within "
+        f"{baseline.observed.limit_s:.0f} s."
     )
-    if others := [each for each in calm.fetched_topics if each != topic]:
+    if others := [each for each in baseline.fetched_topics if each != topic]:
         return command_error(
             f"{message} It read {', '.join(others)}.",
             "The topic with the most records in the seed is taken for the service's input.",
@@ -245,12 +256,16 @@ def _never_read(calm: CalmRound, topic: str) -> DrillFinding:
     )
 
 
-def _no_result(options: Options, calm: CalmRound, topic: str, *, has_command: bool) -> DrillFinding:
+def _no_result(
+    options: Options, baseline: BaselineRound, topic: str, *, has_command: bool
+) -> DrillFinding:
     took = f"read {topic}" if options.feed is None else "acknowledged its input"
     failure = command_error
-    if calm.is_committed and options.feed is None:
+    if baseline.is_committed and options.feed is None:
         failure = partial(command_error, headline=_NO_RESULT)
-        took = f"read and committed {count_text(len(calm.page.copy.records), 'record')} of {topic}"
+        took = (
+            f"read and committed {count_text(len(baseline.page.copy.records), 'record')} of {topic}"
+        )
     message = f"The service {took} but had no result: it wrote no committed record"
     if not has_command:
         return failure(
@@ -258,10 +273,12 @@ def _no_result(options: Options, calm: CalmRound, topic: str, *, has_command: bo
             "Its results are elsewhere, or it ignores the records of the seed.",
             "give --results a command that prints them, such as a query of its database",
         )
-    opening = f"The service {took} and wrote records, but" if calm.outputs else f"{message}, and"
-    if calm.lines_before:
+    opening = (
+        f"The service {took} and wrote records, but" if baseline.outputs else f"{message}, and"
+    )
+    if baseline.lines_before:
         return command_error(
-            f"{opening} {_lines_before(calm)} and no others after.",
+            f"{opening} {_lines_before(baseline)} and no others after.",
             "Results of an earlier run are still there.",
             _SETUP_FIX,
         )
@@ -284,5 +301,7 @@ def _unknown_field(names: Sequence[str], outputs: Sequence[Output]) -> DrillFind
     return None
 
 
-def _lines_before(calm: CalmRound) -> str:
-    return f"--results printed {count_text(calm.lines_before, 'line')} before the service started"
+def _lines_before(baseline: BaselineRound) -> str:
+    return (
+        f"--results printed {count_text(baseline.lines_before, 'line')} before the service started"
+    )

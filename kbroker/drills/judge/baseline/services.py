@@ -1,4 +1,4 @@
-"""Checks that each service has started and has kept running during the calm run."""
+"""Checks that each service has started and has kept running during the baseline run."""
 
 from __future__ import annotations
 

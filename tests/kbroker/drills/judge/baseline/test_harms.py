@@ -2,17 +2,17 @@ from dataclasses import replace
 
 import pytest
 
-from kbroker.drills.judge.calm.run import judge_calm
+from kbroker.drills.judge.baseline.run import judge_baseline
 from kbroker.drills.judge.compare.ledger import Ledger
-from kbroker.drills.judge.inputs import CalmRun
+from kbroker.drills.judge.inputs import BaselineRun
 from kbroker.drills.judge.topology import Topology
 from kbroker.drills.seed.ids import Ids
-from tests.kbroker.drills.judge.calm.calm_rounds import CALM, outcome
+from tests.kbroker.drills.judge.baseline.baseline_rounds import BASELINE, outcome
 from tests.kbroker.drills.samples import FIRST_ID, Books, invoice, lines, options, profile, records
 
 
 def findings_of(rounds, ids):
-    run = CalmRun(
+    run = BaselineRun(
         rounds=rounds,
         is_on_one_start=False,
         profile=profile(),
@@ -21,7 +21,7 @@ def findings_of(rounds, ids):
         input_topics=["in"],
         compacted_topics=["table"],
     )
-    verdict, _ = judge_calm(options(expect="exactly-once"), run)
+    verdict, _ = judge_baseline(options(expect="exactly-once"), run)
     return verdict.findings
 
 
@@ -29,7 +29,9 @@ def rules_of(*rounds):
     return [each.rule for each in findings_of(rounds, Ids(FIRST_ID, 3))]
 
 
-@pytest.mark.parametrize("outputs", [CALM * 2, CALM[:2] * 3, CALM + lines("1", "2", "3") * 2])
+@pytest.mark.parametrize(
+    "outputs", [BASELINE * 2, BASELINE[:2] * 3, BASELINE + lines("1", "2", "3") * 2]
+)
 def test_identical_copies_of_every_result_in_a_place_are_duplicates(outputs):
     assert rules_of(outcome(outputs), outcome(outputs)) == ["repeated"]
 
@@ -37,14 +39,14 @@ def test_identical_copies_of_every_result_in_a_place_are_duplicates(outputs):
 @pytest.mark.parametrize(
     "outputs",
     [
-        pytest.param(CALM[:1], id="filter"),
-        pytest.param(CALM + records("1 tax", "2 tax", "3 tax"), id="fan-out"),
-        pytest.param(CALM + records("1", "2", "3", topic="audit"), id="two topics"),
-        pytest.param(CALM + [each._replace(partition=1) for each in CALM], id="broadcast"),
-        pytest.param(CALM * 2 + CALM[:1], id="one for each item"),
-        pytest.param(CALM[:1] * 3, id="minimum so far"),
+        pytest.param(BASELINE[:1], id="filter"),
+        pytest.param(BASELINE + records("1 tax", "2 tax", "3 tax"), id="fan-out"),
+        pytest.param(BASELINE + records("1", "2", "3", topic="audit"), id="two topics"),
+        pytest.param(BASELINE + [each._replace(partition=1) for each in BASELINE], id="broadcast"),
+        pytest.param(BASELINE * 2 + BASELINE[:1], id="one for each item"),
+        pytest.param(BASELINE[:1] * 3, id="minimum so far"),
         pytest.param(records("ok") * 6, id="no id"),
-        pytest.param(CALM + records("1", "2", "3", topic="table") * 2, id="upserts"),
+        pytest.param(BASELINE + records("1", "2", "3", topic="table") * 2, id="upserts"),
     ],
 )
 def test_results_that_a_correct_service_can_have_are_no_duplicates(outputs):
@@ -52,39 +54,41 @@ def test_results_that_a_correct_service_can_have_are_no_duplicates(outputs):
 
 
 def test_copies_that_only_one_round_has_in_different_partitions_are_duplicates():
-    spread = CALM + [each._replace(partition=1) for each in CALM]
-    assert rules_of(outcome(spread), outcome(CALM * 2)) == ["repeated"]
+    spread = BASELINE + [each._replace(partition=1) for each in BASELINE]
+    assert rules_of(outcome(spread), outcome(BASELINE * 2)) == ["repeated"]
 
 
 @pytest.mark.parametrize(
     ("short", "rule"),
     [
-        (outcome(CALM[:1], is_committed=True), "lost"),
-        (outcome(CALM[:1]), "command-failed"),
-        (outcome(CALM[:1], is_committed=True, lines_before=2), "command-failed"),
+        (outcome(BASELINE[:1], is_committed=True), "lost"),
+        (outcome(BASELINE[:1]), "command-failed"),
+        (outcome(BASELINE[:1], is_committed=True, lines_before=2), "command-failed"),
         (outcome(records("1", "2 3"), is_committed=True), "command-failed"),
     ],
 )
 def test_a_record_without_a_result_in_one_round_is_lost_unless_something_explains_it(short, rule):
-    assert rules_of(outcome(CALM), short) == rules_of(short, outcome(CALM)) == [rule]
+    assert rules_of(outcome(BASELINE), short) == rules_of(short, outcome(BASELINE)) == [rule]
 
 
 @pytest.mark.parametrize(
     ("second", "rules"), [(b"placed", ["repeated"]), (b"paid", []), (None, [])]
 )
 def test_equal_results_are_duplicates_only_if_their_headers_are_equal_too(second, rules):
-    calm, ledger = outcome([]), Ledger(None)
-    ledger.open_page(calm.page)
-    for each in CALM:
+    baseline, ledger = outcome([]), Ledger(None)
+    ledger.open_page(baseline.page)
+    for each in BASELINE:
         ledger.add(each, [("type", b"placed")])
         ledger.add(each, [("type", second)] if second else [])
-    assert rules_of(calm, calm) == rules
+    assert rules_of(baseline, baseline) == rules
 
 
 def test_a_record_that_the_second_round_has_lost_is_named_by_its_id_in_that_round():
     books = Books()
     _, (*handled, skipped) = books.open()
     books.add(*map(invoice, handled))
-    calm = outcome([], is_committed=True)
-    (lost,) = findings_of([replace(calm, page=e) for e in books.ledger.pages.values()], books.ids)
+    baseline = outcome([], is_committed=True)
+    (lost,) = findings_of(
+        [replace(baseline, page=e) for e in books.ledger.pages.values()], books.ids
+    )
     assert (lost.rule, lost.results) == ("lost", [str(invoice(skipped))])

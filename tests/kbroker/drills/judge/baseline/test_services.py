@@ -1,7 +1,7 @@
-"""Whether both services of a system, orders and payments, have taken part in the calm run."""
+"""Whether both services of a system, orders and payments, have taken part in the baseline run."""
 
 from kbroker.drills.events.observations import Observations, ServiceRound
-from kbroker.drills.judge.calm.services import absent_service, exits_in
+from kbroker.drills.judge.baseline.services import absent_service, exits_in
 
 
 def observed(end, payments_exit=None):

@@ -1,4 +1,4 @@
-"""The decisions of the calm run, with scripted rounds."""
+"""The decisions of the baseline run, with scripted rounds."""
 
 from contextlib import asynccontextmanager
 from dataclasses import replace
@@ -10,9 +10,9 @@ from kbroker.drills.events.observations import Observations
 from kbroker.drills.events.summary import RoundSummary
 from kbroker.drills.faults.moments import Site
 from kbroker.drills.judge.compare.ledger import Ledger, Page
-from kbroker.drills.judge.inputs import CalmRound
+from kbroker.drills.judge.inputs import BaselineRound
 from kbroker.drills.plan.fixed import fixed_part
-from kbroker.drills.search import calm_run
+from kbroker.drills.search import baseline_run
 from kbroker.drills.seed.inputs import Template
 from kbroker.harness.control.seed import Seed
 from tests.kbroker.drills.readers import OTHER, group
@@ -64,7 +64,7 @@ class Rounds:
         if not self.shows_results_late:
             self._show()
         observed = round_with(findings=self.findings.get(kind, ()))
-        return CalmRound(observed=observed, page=page, is_committed=self.commits)
+        return BaselineRound(observed=observed, page=page, is_committed=self.commits)
 
     def _show(self):
         while self._held:
@@ -75,17 +75,17 @@ class Rounds:
 def rounds(monkeypatch):
     made = Rounds()
     for name in ("start_system", "_at_once", "_in_portions", "_stop"):
-        monkeypatch.setattr(calm_run, name, getattr(made, name))
+        monkeypatch.setattr(baseline_run, name, getattr(made, name))
     return made
 
 
 async def run(value, **asked):
     template = Template(Seed([], {"in": [given(value=value)] * 3}), None)
-    return await calm_run.calm_run(replace(options(), **asked), template)
+    return await baseline_run.baseline_run(replace(options(), **asked), template)
 
 
 @pytest.mark.parametrize(("invariant", "count"), [(None, 0), ("true", 1)])
-async def test_harm_that_the_drills_would_not_notice_is_told_before_the_calm_run_returns(
+async def test_harm_that_the_drills_would_not_notice_is_told_before_the_baseline_run_returns(
     rounds, invariant, count
 ):
     told = []
@@ -128,7 +128,7 @@ async def test_an_order_that_cannot_be_checked_is_an_error(rounds):
         ({"command": ["app", "${port}", "{print}"]}, None),
     ],
 )
-async def test_a_calm_run_that_fails_names_a_placeholder_that_was_left_as_text(
+async def test_a_baseline_run_that_fails_names_a_placeholder_that_was_left_as_text(
     rounds, asked, named
 ):
     assert (await run(WITH_IDS, **asked)).verdict.findings == []
@@ -145,7 +145,7 @@ async def test_rounds_share_a_start_only_if_the_seed_has_ids(rounds, value):
 
 @pytest.mark.parametrize("value", [WITH_IDS, WITHOUT_IDS])
 @pytest.mark.parametrize("kind", ["at once", "in portions"])
-async def test_a_failure_in_either_calm_round_fails_the_run(rounds, value, kind):
+async def test_a_failure_in_either_baseline_round_fails_the_run(rounds, value, kind):
     rounds.findings[kind] = [checked("commit-past-end")]
     verdict, system = await run(value)
     assert ([each.rule for each in verdict.errors], system.expected_results) == (
@@ -215,7 +215,7 @@ async def test_a_consumer_that_joins_late_is_awaited_or_fails_the_run(
         live.system = replace(live.system, profile=profile(awaited={("orders", 0)}))
         return replace(found, skipped_topics=["orders"])
 
-    monkeypatch.setattr(calm_run, "_at_once", at_once)
+    monkeypatch.setattr(baseline_run, "_at_once", at_once)
     verdict, system = await run(value)
     assert system.profile.awaited == {("orders", 0)}
     messages = ["read orders at its end" in each.message for each in verdict.errors]
@@ -227,7 +227,7 @@ async def test_after_a_round_without_results_the_next_one_waits_for_results_beyo
 ):
     system = Scripted()
     live, late = system.live, []
-    first = CalmRound(observed=Observations(), page=Page(live.system.template.copy({"in": 1})))
+    first = BaselineRound(observed=Observations(), page=Page(live.system.template.copy({"in": 1})))
     add = live.ledger.add
     monkeypatch.setattr(live.ledger, "add", late.append)
 
@@ -238,7 +238,7 @@ async def test_after_a_round_without_results_the_next_one_waits_for_results_beyo
                 add(late.pop())
 
     committed_s, system.on_look = [], show_results_a_second_after_the_last_commit
-    assert len((await calm_run._in_portions(live, first)).outputs) == ORDERS
+    assert len((await baseline_run._in_portions(live, first)).outputs) == ORDERS
 
 
 async def test_a_failure_of_the_results_command_at_the_stop_is_given_to_both_rounds():
@@ -248,8 +248,8 @@ async def test_a_failure_of_the_results_command_at_the_stop_is_given_to_both_rou
 
     live = Scripted().live
     live.stop = stop
-    both = [CalmRound(observed=Observations(), page=live.open_page()) for _ in range(2)]
-    stopped = await calm_run._stop(live, both)
+    both = [BaselineRound(observed=Observations(), page=live.open_page()) for _ in range(2)]
+    stopped = await baseline_run._stop(live, both)
     assert [each.observed.results_failures[""] for each in stopped] == ["exited with status 1"] * 2
 
 
@@ -261,7 +261,9 @@ async def test_a_commit_that_only_the_second_round_has_met_is_no_moment_for_a_fa
     live, summary = system.live, RoundSummary((), commits=first_commits)
     system.on_look = lambda: live.round.calls.update([Site.COMMIT])
     page = Page(live.system.template.copy({"in": 1}))
-    await calm_run._in_portions(live, CalmRound(observed=round_with(summary=summary), page=page))
+    await baseline_run._in_portions(
+        live, BaselineRound(observed=round_with(summary=summary), page=page)
+    )
     essential = [
         e for each in fixed_part(live.profile, [], [], has_cluster=True) for e in each.scenarios
     ]
@@ -269,10 +271,10 @@ async def test_a_commit_that_only_the_second_round_has_met_is_no_moment_for_a_fa
     assert not live.profile.never_commits
 
 
-async def test_a_calm_round_ends_beside_a_busy_group_that_never_commits(autojump_clock):
+async def test_a_baseline_round_ends_beside_a_busy_group_that_never_commits(autojump_clock):
     system = Scripted()
     live, look = system.live, system.live.watch.look_at_brokers
-    first = CalmRound(observed=Observations(), page=Page(live.system.template.copy({"in": 1})))
+    first = BaselineRound(observed=Observations(), page=Page(live.system.template.copy({"in": 1})))
     first.page.records += [record("a result")] * ORDERS
 
     async def look_beside_a_health_check():
@@ -283,4 +285,4 @@ async def test_a_calm_round_ends_beside_a_busy_group_that_never_commits(autojump
 
     live.watch.look_at_brokers = look_beside_a_health_check
     with trio.fail_after(200):
-        assert (await calm_run._in_portions(live, first)).observed.end == "finished"
+        assert (await baseline_run._in_portions(live, first)).observed.end == "finished"

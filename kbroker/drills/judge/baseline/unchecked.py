@@ -45,7 +45,7 @@ def promise_without_results(options: Options, reference: Reference) -> DrillFind
     """Return an error if the user has promised something for results that do not exist."""
     topology, sources = reference.topology, reference.expected_results.sources
     for topic in (each for each in options.exactly_once if each not in sources):
-        message = f"--exactly-once {topic}: the calm run wrote no result there."
+        message = f"--exactly-once {topic}: the baseline run wrote no result there."
         return setup_error(
             message + suggestion(topic, sources), "name a topic that a service writes"
         )
@@ -142,7 +142,7 @@ def _unchecked_services(reference: Reference) -> list[str]:
         elif is_idle and not profile.writes:
             topics = names_text(sorted(profile.reads))
             found.append(
-                f"The work of {name}, since the calm run wrote nothing to {topics}. Add records to "
-                "the seed that reach it."
+                f"The work of {name}, since the baseline run wrote nothing to {topics}. Add "
+                "records to the seed that reach it."
             )
     return found

@@ -1,4 +1,4 @@
-"""Makes the calm run, which shows how a service behaves without any fault.
+"""Makes the baseline run, which shows how a service behaves without any fault.
 
 The first round writes all seed records at once, and the second writes them in portions. Together
 they give the expected results and the service's profile. If the seed has ids, both rounds are
@@ -15,10 +15,10 @@ import trio
 
 from kbroker.drills.faults.moments import Link, Phase
 from kbroker.drills.faults.profile import TIMER_S, Pace, Profile
-from kbroker.drills.judge.calm.failures import JOINS_LATE, OTHER_OUTCOMES
-from kbroker.drills.judge.calm.run import failed_round, judge_calm
-from kbroker.drills.judge.inputs import CalmRound, CalmRun
-from kbroker.drills.plan.waiting import AUTO_COMMIT_S, calm_end, limits_of
+from kbroker.drills.judge.baseline.failures import JOINS_LATE, OTHER_OUTCOMES
+from kbroker.drills.judge.baseline.run import failed_round, judge_baseline
+from kbroker.drills.judge.inputs import BaselineRound, BaselineRun
+from kbroker.drills.plan.waiting import AUTO_COMMIT_S, baseline_end, limits_of
 from kbroker.drills.run.rounds.invariant import violation_of
 from kbroker.drills.run.rounds.observation import end_round, new_round, with_end, with_rate
 from kbroker.drills.run.rounds.readiness import wait_first_result
@@ -55,18 +55,20 @@ RESULTS_A_RECORD: Final = 10
 RESULTS_MORE: Final = 100
 
 
-class Calm(NamedTuple):
+class Baseline(NamedTuple):
     verdict: Verdict
     system: System  # after a pass, it has the profile, the expected results and the number of jobs
 
 
 class _OneStart(NamedTuple):
-    calm: Calm | None  # None if the results of its two rounds cannot be told apart
+    baseline: Baseline | None  # None if the results of its two rounds cannot be told apart
     reason: str = ""  # why they cannot
-    differing: Sequence[CalmRound] = ()  # its rounds, if each has its own results and they differ
+    differing: Sequence[
+        BaselineRound
+    ] = ()  # its rounds, if each has its own results and they differ
 
 
-async def calm_run(options: Options, template: Template) -> Calm:
+async def baseline_run(options: Options, template: Template) -> Baseline:
     """Run the service without faults, and return the verdict and what was learned about it.
 
     This also chooses the number of jobs, unless the user has. Raises UserError.
@@ -75,48 +77,54 @@ async def calm_run(options: Options, template: Template) -> Calm:
     system = System(options=options, template=template, turns=Turns(options.on_long_work))
     usage = Usage() if is_open(options) else None
     worklog = Worklog()
-    worklog.begin(None, "making the calm run")
+    worklog.begin(None, "making the baseline run")
     async with worklog.telling(options.on_long_work):
-        calm, remarks = await _attempt(system, usage)
-        if any(each.cause == JOINS_LATE for each in calm.verdict.errors):
+        baseline, remarks = await _attempt(system, usage)
+        if any(each.cause == JOINS_LATE for each in baseline.verdict.errors):
             # A consumer joined too late for the input. Try again, and wait for its partitions.
-            seen = calm.system.profile
+            seen = baseline.system.profile
             services = {name: Profile(awaited=e.awaited) for name, e in seen.services.items()}
             profile = Profile(awaited=seen.awaited, services=services)
-            calm, remarks = await _attempt(replace(system, profile=profile), usage)
-    if usage is not None and not calm.verdict.errors:
+            baseline, remarks = await _attempt(replace(system, profile=profile), usage)
+    if usage is not None and not baseline.verdict.errors:
         count, sentence = choose(options, usage, this_machine())
         options.on_long_work(sentence)
-        calm = calm._replace(system=replace(calm.system, options=replace(options, jobs=count)))
-    observed = calm.verdict.observed.with_unchecked(remarks).with_seconds(
+        baseline = baseline._replace(
+            system=replace(baseline.system, options=replace(options, jobs=count))
+        )
+    observed = baseline.verdict.observed.with_unchecked(remarks).with_seconds(
         trio.current_time() - began_s
     )
-    findings = [with_placeholders_left(options, each) for each in calm.verdict.findings]
-    return calm._replace(verdict=replace(calm.verdict, observed=observed, findings=findings))
+    findings = [with_placeholders_left(options, each) for each in baseline.verdict.findings]
+    return baseline._replace(
+        verdict=replace(baseline.verdict, observed=observed, findings=findings)
+    )
 
 
-async def _attempt(system: System, usage: Usage | None) -> tuple[Calm, list[str]]:
-    """Run both calm rounds, on one start of the service if possible and otherwise on two.
+async def _attempt(system: System, usage: Usage | None) -> tuple[Baseline, list[str]]:
+    """Run both baseline rounds, on one start of the service if possible and otherwise on two.
 
     Returns the outcome, and sentences for the report on what the drills cannot check.
     """
-    calm, remarks = None, []
-    earlier: Sequence[CalmRound] = ()
+    baseline, remarks = None, []
+    earlier: Sequence[BaselineRound] = ()
     if system.template.has_ids:
-        calm, reason, earlier = await _on_one_start(replace(system, can_share_start=True), usage)
-        if calm is None:
+        baseline, reason, earlier = await _on_one_start(
+            replace(system, can_share_start=True), usage
+        )
+        if baseline is None:
             remarks.append(
                 f"Several scenarios without a restart between them, because {reason}. No action is "
                 "needed, but the run is slower."
             )
-    return calm or await _on_two_starts(system, usage, earlier), remarks
+    return baseline or await _on_two_starts(system, usage, earlier), remarks
 
 
 async def learn_varying_fields(system: System) -> None:
-    """Run one more calm round, and from now on ignore the result fields that differ in it.
+    """Run one more baseline round, and from now on ignore the result fields that differ in it.
 
-    A field such as the current minute is equal in the first two calm rounds. When it changes later,
-    it would look like a wrong result.
+    A field such as the current minute is equal in the first two baseline rounds. When it changes
+    later, it would look like a wrong result.
     """
     expected_results = system.reference.expected_results
     limits = limits_of(system.profile.pace, system.options.patience_s, is_thorough=True)
@@ -128,7 +136,7 @@ async def learn_varying_fields(system: System) -> None:
 
 
 async def _on_one_start(system: System, usage: Usage | None) -> _OneStart:
-    """Run both calm rounds without restarting the service, and return the outcome."""
+    """Run both baseline rounds without restarting the service, and return the outcome."""
     async with start_system(system, _first_limits(system), usage=usage) as live:
         first = await _at_once(live)
         rounds = [first]
@@ -142,18 +150,20 @@ async def _on_one_start(system: System, usage: Usage | None) -> _OneStart:
     if (stray := live.ledger.stray) is not None:
         return _OneStart(None, f"the result {stray} has no id")
     if failed := failed_round(system.options, _observed(live, rounds)):
-        return _OneStart(Calm(failed, live.system))
+        return _OneStart(Baseline(failed, live.system))
     if len(rounds) == 1 or not results:
         return _OneStart(None, "its results could be read only when the service had stopped")
-    calm = _judged(live, rounds)
-    if calm.system.expected_results is None:
+    baseline = _judged(live, rounds)
+    if baseline.system.expected_results is None:
         differing = rounds if first.outputs == results else ()
         return _OneStart(None, "two rounds on one start had different results", differing)
-    return _OneStart(calm)
+    return _OneStart(baseline)
 
 
-async def _on_two_starts(system: System, usage: Usage | None, earlier: Sequence[CalmRound]) -> Calm:
-    """Run each of the two calm rounds on a fresh start of the service, and return the outcome.
+async def _on_two_starts(
+    system: System, usage: Usage | None, earlier: Sequence[BaselineRound]
+) -> Baseline:
+    """Run each of the two baseline rounds on a fresh start of the service, and return the outcome.
 
     `earlier` are two rounds of one start that differed, perhaps because the first had left some
     state. If a fresh service has yet other outcomes than both, another start would not help.
@@ -161,10 +171,10 @@ async def _on_two_starts(system: System, usage: Usage | None, earlier: Sequence[
     async with start_system(system, _first_limits(system), usage=usage) as live:
         (first,) = await _stop(live, [await _at_once(live)])
     if failed := failed_round(system.options, _observed(live, [first])):
-        return Calm(failed, live.system)
-    compared = [judge_calm(system.options, _observed(live, [e, first]))[0] for e in earlier]
+        return Baseline(failed, live.system)
+    compared = [judge_baseline(system.options, _observed(live, [e, first]))[0] for e in earlier]
     if compared and all(any(e.cause == OTHER_OUTCOMES for e in each.errors) for each in compared):
-        return Calm(compared[0], live.system)
+        return Baseline(compared[0], live.system)
     limits = limits_of(live.system.profile.pace, system.options.patience_s, is_thorough=True)
     async with start_system(live.system, limits) as live:
         (second,) = await _stop(live, [await _in_portions(live, first)])
@@ -172,10 +182,10 @@ async def _on_two_starts(system: System, usage: Usage | None, earlier: Sequence[
     return _judged(live, rounds)
 
 
-def _observed(live: LiveSystem, rounds: Sequence[CalmRound]) -> CalmRun:
-    """Collect the calm rounds and the facts about the system as input for the judge."""
+def _observed(live: LiveSystem, rounds: Sequence[BaselineRound]) -> BaselineRun:
+    """Collect the baseline rounds and the facts about the system as input for the judge."""
     system = live.system
-    return CalmRun(
+    return BaselineRun(
         rounds=rounds,
         is_on_one_start=system.can_share_start,
         profile=system.profile,
@@ -186,14 +196,14 @@ def _observed(live: LiveSystem, rounds: Sequence[CalmRound]) -> CalmRun:
     )
 
 
-def _judged(live: LiveSystem, rounds: Sequence[CalmRound]) -> Calm:
-    """Judge both calm rounds. If they pass, add the expected results to the returned system."""
-    verdict, reference = judge_calm(live.system.options, _observed(live, rounds))
+def _judged(live: LiveSystem, rounds: Sequence[BaselineRound]) -> Baseline:
+    """Judge both baseline rounds. If they pass, add the expected results to the returned system."""
+    verdict, reference = judge_baseline(live.system.options, _observed(live, rounds))
     if reference is None:
-        return Calm(verdict, live.system)
+        return Baseline(verdict, live.system)
     for each in [] if verdict.errors else reference.blind_spots:  # before minutes are spent
         live.system.options.on_long_work(f"Not checked: {each}")
-    return Calm(
+    return Baseline(
         verdict,
         replace(
             live.system, profile=reference.profile, expected_results=reference.expected_results
@@ -206,8 +216,8 @@ def _first_limits(system: System) -> Limits:
     return limits_of(Pace(), system.options.patience_s, is_thorough=True)
 
 
-async def _at_once(live: LiveSystem, wanted: int | None = None) -> CalmRound:
-    """Run a calm round that writes all input at once, and record each service's profile.
+async def _at_once(live: LiveSystem, wanted: int | None = None) -> BaselineRound:
+    """Run a baseline round that writes all input at once, and record each service's profile.
 
     The round is complete with `wanted` results, if that number is known.
     """
@@ -232,8 +242,8 @@ async def _at_once(live: LiveSystem, wanted: int | None = None) -> CalmRound:
     return found
 
 
-async def _in_portions(live: LiveSystem, first: CalmRound) -> CalmRound:
-    """Run a calm round that writes its input in portions, as rounds with a fault do.
+async def _in_portions(live: LiveSystem, first: BaselineRound) -> BaselineRound:
+    """Run a baseline round that writes its input in portions, as rounds with a fault do.
 
     The requests that each service makes for the middle portion go into its profile, since faults
     will be aimed at them.
@@ -270,7 +280,7 @@ def _has_finished_portion(state: State) -> bool:
 
 
 def _begin(live: LiveSystem, wanted: int | None) -> Page:
-    """Begin a calm round, and return the ledger page that will collect its results.
+    """Begin a baseline round, and return the ledger page that will collect its results.
 
     The round is complete with `wanted` results, if that number is known.
     """
@@ -289,8 +299,10 @@ def _begin(live: LiveSystem, wanted: int | None) -> Page:
     return page
 
 
-async def _finish(live: LiveSystem, page: Page, start_s: float, silence_s: float) -> CalmRound:
-    """Wait until the service has finished a calm round or is stuck, and return what was seen."""
+async def _finish(live: LiveSystem, page: Page, start_s: float, silence_s: float) -> BaselineRound:
+    """Wait until the service has finished a baseline round or is stuck, and return what was
+    seen.
+    """
     progress, readings = live.progress, live.readings
 
     def decide(state: State) -> End | None:
@@ -299,7 +311,7 @@ async def _finish(live: LiveSystem, page: Page, start_s: float, silence_s: float
             for each in readings:
                 each.give_up_on_unread()
         pace = replace(progress.measure(), start_s=start_s)
-        end = calm_end(state, pace, progress.stuck_s, silence_s)
+        end = baseline_end(state, pace, progress.stuck_s, silence_s)
         # A further group may commit by a timer, and faults are aimed only at those that commit.
         may_commit = any(each.groups[1:] and each.behind() for each in readings)
         is_early = state.stalled_s < AUTO_COMMIT_S  # such a group may never be quiet for so long
@@ -312,7 +324,7 @@ async def _finish(live: LiveSystem, page: Page, start_s: float, silence_s: float
         observed = replace(observed, is_consumed=observed.end == "finished")
     seconds = progress.measure().work_s
     rate = len(page.copy.records) / seconds if seconds else None
-    return CalmRound(
+    return BaselineRound(
         observed=await end_round(live, with_rate(observed, rate)),
         page=page,
         has_read=live.has_read,
@@ -328,7 +340,7 @@ async def _finish(live: LiveSystem, page: Page, start_s: float, silence_s: float
     )
 
 
-async def _stop(live: LiveSystem, rounds: Sequence[CalmRound]) -> list[CalmRound]:
+async def _stop(live: LiveSystem, rounds: Sequence[BaselineRound]) -> list[BaselineRound]:
     """Stop the services, and add the requests that they make while stopping to their profiles.
 
     Returns the rounds with any failure of the --results command. Raises UserError if a link or

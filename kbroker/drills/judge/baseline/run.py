@@ -1,4 +1,4 @@
-"""Judges the two rounds of the calm run, and builds the reference from them."""
+"""Judges the two rounds of the baseline run, and builds the reference from them."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from kbroker.drills.options.services import UNNAMED
 from kbroker.drills.round_verdicts import Verdict
 
 from .blind_spots import blind_spots, unnoticed_harm, unverifiable
-from .failures import calm_difference, calm_failure, lost_after_start
+from .failures import baseline_difference, baseline_failure, lost_after_start
 from .harms import duplicates, losses
 from .services import exits_in
 from .unchecked import promise_without_results, unchecked_by
@@ -28,21 +28,23 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
     from kbroker.drills.faults.profile import Profile
-    from kbroker.drills.judge.inputs import CalmRound, CalmRun
+    from kbroker.drills.judge.inputs import BaselineRound, BaselineRun
     from kbroker.drills.judge.topology import Promise
     from kbroker.drills.options import Options
     from kbroker.drills.report_types import DrillFinding
 
 
-def judge_calm(options: Options, run: CalmRun) -> tuple[Verdict, Reference | None]:
-    """Return the verdict on the calm run, and a reference if its two rounds have equal results."""
+def judge_baseline(options: Options, run: BaselineRun) -> tuple[Verdict, Reference | None]:
+    """Return the verdict on the baseline run, and a reference if its two rounds have equal
+    results.
+    """
     if failed := failed_round(options, run):
         return failed, None
     first, second = run.rounds
     expected_results = _expected_results_of(options, run)
     found = (f for e in run.rounds for f in (*_of_checker(options, run, e), *exits_in(e.observed)))
     findings = [*garbled_without_fault(first.page), *_each_once([*found])]
-    if difference := calm_difference(expected_results, second):
+    if difference := baseline_difference(expected_results, second):
         verdict = losses(options, run, _reference_of(options, run, expected_results, Differences()))
         verdict = verdict or Verdict(second.observed, [difference])
         return replace(verdict, findings=[*verdict.findings, *findings]), None
@@ -67,15 +69,15 @@ def judge_calm(options: Options, run: CalmRun) -> tuple[Verdict, Reference | Non
     return Verdict(observed, [*copies, *disordered, *unfit, *findings]), reference
 
 
-def failed_round(options: Options, run: CalmRun) -> Verdict | None:
-    """Return the verdict on the first calm round that has an error of its own, or None.
+def failed_round(options: Options, run: BaselineRun) -> Verdict | None:
+    """Return the verdict on the first baseline round that has an error of its own, or None.
 
     This does not compare the rounds' results with each other, so it also works for a single round.
     """
     if run.is_on_one_start and (lost := lost_after_start(run.rounds[0], run.rounds[-1])):
         return Verdict(run.rounds[0].observed, [lost])
     for each in run.rounds:
-        failure = calm_failure(options, each, ", ".join(run.input_topics))
+        failure = baseline_failure(options, each, ", ".join(run.input_topics))
         verdict = Verdict(
             each.observed, [*filter(None, [failure]), *_of_checker(options, run, each)]
         )
@@ -84,7 +86,7 @@ def failed_round(options: Options, run: CalmRun) -> Verdict | None:
     return None
 
 
-def _expected_results_of(options: Options, run: CalmRun) -> ExpectedResults:
+def _expected_results_of(options: Options, run: BaselineRun) -> ExpectedResults:
     """Take the expected results from the first round, and the varying fields from the second."""
     (first, second), has_state = run.rounds, run.profile.has_state
     tables = {*run.compacted_topics}
@@ -106,9 +108,11 @@ def _expected_results_of(options: Options, run: CalmRun) -> ExpectedResults:
 
 
 def _reference_of(
-    options: Options, run: CalmRun, expected_results: ExpectedResults, differences: Differences
+    options: Options, run: BaselineRun, expected_results: ExpectedResults, differences: Differences
 ) -> Reference:
-    """Build the reference. A service whose calm rounds differ in order is marked as parallel."""
+    """Build the reference. A service whose baseline rounds differ in order is marked as
+    parallel.
+    """
     late = {each.late.source for each in differences.overtakings}
     parallel = {name for each in late for name in run.topology.writers_of(each)}
     promises = {e: _promise_of(options, run, e, run.rounds[0]) for e in run.topology.services}
@@ -129,27 +133,35 @@ def _reference_of(
     return Reference(expected_results=expected_results, profile=profile, topology=run.topology)
 
 
-def _promise_of(options: Options, run: CalmRun, service: str, calm: CalmRound) -> Promise:
-    sources = run.topology.sources_of(service, (each.source for each in calm.outputs))
+def _promise_of(
+    options: Options, run: BaselineRun, service: str, baseline: BaselineRound
+) -> Promise:
+    sources = run.topology.sources_of(service, (each.source for each in baseline.outputs))
     return run.topology.promise_of(options, service, sources)
 
 
-def _parts(options: Options, run: CalmRun, calm: CalmRound, profile: Profile) -> Iterator[Part]:
-    for name, own in calm.observed.services.items():
-        promise = _promise_of(options, run, name, calm)
-        yield Part(observed=calm.observed, service=own, profile=profile.of(name), promise=promise)
+def _parts(
+    options: Options, run: BaselineRun, baseline: BaselineRound, profile: Profile
+) -> Iterator[Part]:
+    for name, own in baseline.observed.services.items():
+        promise = _promise_of(options, run, name, baseline)
+        yield Part(
+            observed=baseline.observed, service=own, profile=profile.of(name), promise=promise
+        )
 
 
-def _of_checker(options: Options, run: CalmRun, calm: CalmRound) -> Iterator[DrillFinding]:
-    """Yield the checker's findings in a calm round, graded by what each service promises."""
-    for part in _parts(options, run, calm, run.profile):
+def _of_checker(
+    options: Options, run: BaselineRun, baseline: BaselineRound
+) -> Iterator[DrillFinding]:
+    """Yield the checker's findings in a baseline round, graded by what each service promises."""
+    for part in _parts(options, run, baseline, run.profile):
         yield from (explain(part, *each) for each in graded(options, checker_cases(part)))
 
 
 def _disorder(
-    options: Options, run: CalmRun, reference: Reference, differences: Differences
+    options: Options, run: BaselineRun, reference: Reference, differences: Differences
 ) -> Iterator[DrillFinding]:
-    """Yield a finding for each service that promises order but broke it in the calm run."""
+    """Yield a finding for each service that promises order but broke it in the baseline run."""
     for whole in _parts(options, run, run.rounds[1], reference.profile):
         places = whole.promise.ordered_in
         overtakings = [each for each in differences.overtakings if each.late.source in places]

@@ -1,4 +1,4 @@
-"""Finds lost and duplicated results in the calm run, by the input record of each result."""
+"""Finds lost and duplicated results in the baseline run, by the input record of each result."""
 
 from __future__ import annotations
 
@@ -19,13 +19,14 @@ if TYPE_CHECKING:
 
     from kbroker.drills.judge.compare.expected_results import ExpectedResults
     from kbroker.drills.judge.compare.outputs import Output
-    from kbroker.drills.judge.inputs import CalmRound, CalmRun, Reference
+    from kbroker.drills.judge.inputs import BaselineRound, BaselineRun, Reference
     from kbroker.drills.options import Options
     from kbroker.drills.report_types import DrillFinding
 
 # Each is a cause and its fix.
 _SKIPS: Final = (
-    "The service commits records without a result, although they have one in the other calm round.",
+    "The service commits records without a result, although they have one in the other baseline "
+    "round.",
     "handle every polled record before its commit. If the service samples or merges records on "
     "purpose, turn that off for drills, or declare its topic of last values compacted in the seed",
 )
@@ -41,8 +42,10 @@ _MULTIPLIES: Final = (
 )
 
 
-def losses(options: Options, run: CalmRun, reference: Reference) -> Verdict | None:
-    """Return the verdict on a calm round in which records lack the results of the other round."""
+def losses(options: Options, run: BaselineRun, reference: Reference) -> Verdict | None:
+    """Return the verdict on a baseline round in which records lack the results of the other
+    round.
+    """
     expected_results, (first, second) = reference.expected_results, run.rounds
     expected = expected_results.expected
     for one, other in ((first, second), (second, first)):
@@ -67,13 +70,15 @@ def losses(options: Options, run: CalmRun, reference: Reference) -> Verdict | No
     return None
 
 
-def duplicates(options: Options, run: CalmRun, reference: Reference) -> list[DrillFinding]:
-    """Return findings for the places in which two equal calm rounds have each result repeatedly."""
+def duplicates(options: Options, run: BaselineRun, reference: Reference) -> list[DrillFinding]:
+    """Return findings for the places in which two equal baseline rounds have each result
+    repeatedly.
+    """
     harm = Differences(repeated=[*_copies(reference.expected_results, run)])
     return [*_findings(options, reference, run.rounds[0], harm, _MULTIPLIES)]
 
 
-def _copies(expected_results: ExpectedResults, run: CalmRun) -> Iterator[Output]:
+def _copies(expected_results: ExpectedResults, run: BaselineRun) -> Iterator[Output]:
     """Yield the surplus copies, comparing all fields: a random id may tell two results apart."""
     header_counts = Counter(run.rounds[0].page.with_headers)
     for source in sorted(expected_results.sources):
@@ -94,10 +99,14 @@ def _copies(expected_results: ExpectedResults, run: CalmRun) -> Iterator[Output]
 
 
 def _findings(
-    options: Options, reference: Reference, calm: CalmRound, harm: Differences, why: tuple[str, str]
+    options: Options,
+    reference: Reference,
+    baseline: BaselineRound,
+    harm: Differences,
+    why: tuple[str, str],
 ) -> Iterator[DrillFinding]:
     """Blame, grade and explain a harm as in any round. No fault can excuse it or be its cause."""
-    for part in Blame(options, reference, calm.as_start()).parts(calm.observed, harm):
+    for part in Blame(options, reference, baseline.as_start()).parts(baseline.observed, harm):
         own, is_once = part.differences, part.promise.is_exactly_once
         facts = Fact.of({Fact.EXACTLY_ONCE: is_once, Fact.NEEDS_NO_FAULT: harm.missing})
         cases = Case(Kind.LOST, own.missing, facts), Case(Kind.REPEATED, own.repeated, facts)

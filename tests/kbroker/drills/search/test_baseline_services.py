@@ -48,5 +48,5 @@ def test_a_periodic_repeat_is_one_bug_without_a_fault():
 
 
 def test_a_consumer_whose_loop_has_ended_has_stopped_fetching():
-    (calm,) = drilled([sys.executable, "-c", ONE_POLL], "calm", patience=8).drills
-    assert "has stopped fetching" in calm.reason
+    (baseline,) = drilled([sys.executable, "-c", ONE_POLL], "calm", patience=8).drills
+    assert "has stopped fetching" in baseline.reason

@@ -1,7 +1,7 @@
 """Finds out, before any fault is run, which harm the drills would not notice.
 
-It plants a loss, a changed value, a repeat and a swap in a copy of the calm run's results in each
-place, and judges each copy with the user's options.
+It plants a loss, a changed value, a repeat and a swap in a copy of the baseline run's results in
+each place, and judges each copy with the user's options.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from kbroker.drills.events.observations import Observations, ServiceRound
 from kbroker.drills.judge.account import promised_places
 from kbroker.drills.judge.attribute.blame import Blame
 from kbroker.drills.judge.compare.outputs import place_name
-from kbroker.drills.judge.inputs import CalmRound
+from kbroker.drills.judge.inputs import BaselineRound
 from kbroker.drills.judge.rounds import judge_round
 from kbroker.drills.own_findings import setup_error
 from kbroker.drills.wording import names_text
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Iterator
 
     from kbroker.drills.judge.compare.ledger import Page
-    from kbroker.drills.judge.inputs import CalmRun, Reference
+    from kbroker.drills.judge.inputs import BaselineRun, Reference
     from kbroker.drills.options import Options
     from kbroker.drills.report_types import DrillFinding, PromiseName
 
@@ -51,7 +51,7 @@ class _Stated(NamedTuple):
     service: str = ""
 
 
-def unnoticed_harm(options: Options, run: CalmRun, reference: Reference) -> Unnoticed:
+def unnoticed_harm(options: Options, run: BaselineRun, reference: Reference) -> Unnoticed:
     """Return the places in which a harm would break a promise, and the drill would still pass."""
     # An accepted failure is noticed all the same, and the account counts it as broken.
     options, page = replace(options, accepted=()), run.rounds[0].page
@@ -67,12 +67,12 @@ def unnoticed_harm(options: Options, run: CalmRun, reference: Reference) -> Unno
     }
 
 
-def _fails(options: Options, run: CalmRun, reference: Reference, page: Page) -> bool:
+def _fails(options: Options, run: BaselineRun, reference: Reference, page: Page) -> bool:
     """Return True if a round without any fault would have an error with this page's results."""
     first = run.rounds[0].observed
     services = {name: ServiceRound(name=name) for name in first.services}
     observed = Observations(services=services, target=first.target)
-    blame = Blame(options, reference, CalmRound(observed=observed, page=page).as_start())
+    blame = Blame(options, reference, BaselineRound(observed=observed, page=page).as_start())
     differences = reference.expected_results.differences_in(page, page.outputs)
     return bool(judge_round(options, observed, differences, blame).errors)
 
