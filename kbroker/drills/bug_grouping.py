@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Final, get_args
 
-from .old_words import BASELINE
+from .old_words import BASELINE, DUPLICATED
 from .report_types import DrillBug, Harm
 from .wording import COMMAND_FAILED, OWN_RULES, errors_in, mistake_of
 
@@ -25,8 +25,8 @@ RULES: Final[dict[Harm, tuple[str, ...]]] = {
         *("stuck", "partition-without-owner", "eviction-loop", "restart-loop", "stalled-member"),
         "producers-fence-each-other",
     ),
-    "repeated": (
-        *("repeated", "uncommitted", "stored-twice", "foreign-commit", "commit-goes-back"),
+    DUPLICATED: (
+        *(DUPLICATED, "uncommitted", "stored-twice", "foreign-commit", "commit-goes-back"),
         *("commit-one-short", "input-outside-transaction"),
     ),
     "reordered": ("reordered", "retry-overtaken", "key-in-two-partitions"),

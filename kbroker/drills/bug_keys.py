@@ -7,7 +7,7 @@ checker is itself a mistake. If no mistake is known, the findings must have the 
   consumer, it keeps exiting with one error, or it sets all records aside.
 - A service that only stands still may be waiting for anything. So its symptom names what the
   fault has hit: a link, its producer, the cluster, one kind of input, or else its consumer.
-- A lost or repeated result says nothing about the code, so its symptom names the kind of fault.
+- A lost or duplicated result says nothing about the code, so its symptom names the kind of fault.
 
 Two bugs with one symptom count as one, until the first is fixed. A symptom has no moment, size or
 load, and nothing that depends on how long the drill has waited, such as the time of the last fetch.

@@ -32,6 +32,11 @@ def drill_names(words: Iterable[str]) -> list[str]:
     return [BASELINE if each == _PRINTED[BASELINE] else each for each in words]
 
 
+def harm_named(word: str) -> str:
+    """Convert the `harm` of `[[accept]]` to that of the report."""
+    return DUPLICATED if word == _PRINTED[DUPLICATED] else word
+
+
 def with_new_keys(table: Mapping[str, object]) -> dict[str, object]:
     """Rename the key `cells` of `[[accept]]` or `[[keep]]`. Raises InvalidArgument."""
     if "cells" in table and "scenarios" in table:

@@ -83,6 +83,10 @@ class DrillFinding(Finding):
         False  # a command or an option has failed the baseline run, and shows no bug
     )
 
+    @property
+    def duplicated_in(self) -> list[str]:
+        return self.repeated_in
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Accepted:

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.common.text import count_text, cut, printable
 
-from .old_words import BASELINE, printed
+from .old_words import BASELINE, DUPLICATED, printed
 from .printed import without_colours
 
 if TYPE_CHECKING:
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 COMMAND_FAILED: Final = "command-failed"
 INVARIANT: Final = "--invariant"  # the source of a failed invariant
-OWN_HARMS: Final = ("lost", "wrong", "repeated", "reordered", "stuck", "uncommitted")
+OWN_HARMS: Final = ("lost", "wrong", DUPLICATED, "reordered", "stuck", "uncommitted")
 OWN_RULES: Final = (COMMAND_FAILED, *OWN_HARMS, "set-aside")
 BASELINE_IS_NEEDED: Final = "The baseline run cannot be skipped: the drills are compared with it."
 NO_ACTION: Final = "No action is needed."  # ends an item of "Not tested"
@@ -44,7 +44,7 @@ _HARMS: Final = {
     "lost": "records are lost",
     "wrong": "results are wrong",
     "stuck": "the work gets stuck",
-    "repeated": "records are duplicated",
+    DUPLICATED: "records are duplicated",
     "reordered": "records are reordered",
 }
 
@@ -83,14 +83,18 @@ def errors_in(drill: DrillResult) -> list[DrillFinding]:
     return [each for each in drill.findings if each.level == "error"]
 
 
+def rule_and_message(finding: DrillFinding) -> str:
+    return f"{printed(finding.rule)}: {finding.message}"
+
+
 def reason_of(result: DrillResult) -> str:
     """Return a drill's reason, or else its first error, its changed results, or its warnings."""
     if result.outcome == "accepted":
         first = next(each for each in result.findings if each.accepted_by)
-        return of_service(first.service, f"{first.rule}: {first.message}")
+        return of_service(first.service, rule_and_message(first))
     warnings = [each for each in result.findings if each.level == "warning"]
     found = errors_in(result) or [each for each in result.findings if each.rule in OWN_RULES]
-    reason = result.reason or (f"{found[0].rule}: {found[0].message}" if found else "")
+    reason = result.reason or (rule_and_message(found[0]) if found else "")
     is_unmarked = result.result == "ok" and not result.has_warning
     is_of_warning = any(_is_about(reason, each) for each in warnings)
     told = errors_in(result) or [each for each in result.findings if _is_about(reason, each)]
@@ -114,13 +118,13 @@ def without_remarks_of(baseline: DrillResult, result: DrillResult) -> DrillResul
     new = [each for each in result.findings if mistake_of(each) not in known or each.accepted_by]
     reason = result.reason
     if not result.has_warning and any(_is_about(reason, each) for each in result.findings):
-        warnings = (f"{each.rule}: {each.message}" for each in new if each.level == "warning")
+        warnings = (rule_and_message(each) for each in new if each.level == "warning")
         reason = next(warnings, "").removesuffix(".")
     return replace(result, findings=new, reason=reason)
 
 
 def _is_about(reason: str, finding: DrillFinding) -> bool:
-    return reason.startswith(f"{finding.rule}: ")
+    return reason.startswith(f"{printed(finding.rule)}: ")
 
 
 def harm_text(finding: DrillFinding) -> str:
@@ -130,11 +134,11 @@ def harm_text(finding: DrillFinding) -> str:
 
 
 def finding_title(finding: DrillFinding) -> str:
-    return of_service(finding.service, f"{one_line(finding.rule)}: {harm_text(finding)}")
+    return of_service(finding.service, f"{one_line(printed(finding.rule))}: {harm_text(finding)}")
 
 
 def result_lines(finding: DrillFinding, shown_max: int) -> list[str]:
-    """List the first of a finding's missing, repeated or reordered results."""
+    """List the first of a finding's missing, duplicated or reordered results."""
     results = [one_line(each, RESULT_CHARACTERS_MAX) for each in finding.results]
     return first_of(results, shown_max, finding.count)
 

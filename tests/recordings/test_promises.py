@@ -324,11 +324,11 @@ def test_another_outcome_in_an_earlier_service_does_not_count_as_a_repeat_there(
     blame = Blame(recording.options, replay(recording).reference, start)
     placed = [next(e for e in recording.baseline.rounds[0].outputs if e.source == "placed")]
 
-    def repeated_in(whole):
-        return blame.part_with(start.rounds[0], whole, "payments", Differences()).repeated_in
+    def duplicated_in(whole):
+        return blame.part_with(start.rounds[0], whole, "payments", Differences()).duplicated_in
 
-    assert repeated_in(Differences(repeated=placed)) == ["placed"]
-    assert repeated_in(Differences(other_extra=placed)) == []
+    assert duplicated_in(Differences(duplicated=placed)) == ["placed"]
+    assert duplicated_in(Differences(other_extra=placed)) == []
 
 
 def test_the_same_unusual_result_twice_is_a_repeat_although_an_invariant_allows_it_once():
@@ -342,8 +342,8 @@ def test_the_same_unusual_result_twice_is_a_repeat_although_an_invariant_allows_
 
     once, twice = (expected_results.differences_in(page, [*[unusual] * n, *others]) for n in (1, 2))
 
-    assert (once.repeated, once.missing, once.other_extra) == ([], [], [unusual])
-    assert (twice.repeated, twice.missing, twice.other_extra) == ([unusual], [], [unusual])
+    assert (once.duplicated, once.missing, once.other_extra) == ([], [], [unusual])
+    assert (twice.duplicated, twice.missing, twice.other_extra) == ([unusual], [], [unusual])
 
 
 def with_baseline_values(name, change, **options):
@@ -442,7 +442,7 @@ def test_another_outcome_may_have_as_many_equal_results_as_the_usual_one():
         books.expected_results.differences_in(page, [refused] * n + usual) for n in (2, 3)
     )
 
-    assert (twice.repeated, thrice.repeated) == ([], [refused])
+    assert (twice.duplicated, thrice.duplicated) == ([], [refused])
 
 
 def test_a_topic_that_no_service_writes_is_in_the_account_if_it_is_named_as_exactly_once():

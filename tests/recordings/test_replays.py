@@ -17,7 +17,7 @@ from .encoding import encode
 from .recorded_drills import CRASH, RECIPES
 from .replay import FOLDER, SUFFIX, load, names, replay, report_of
 
-REPEATS = "note repeated: allowed-repeat"  # which at-least-once delivery allows
+DUPLICATES = "note repeated: allowed-repeat"  # which at-least-once delivery allows
 SET_ASIDE = "note set-aside: gives-up"
 NOT_IDEMPOTENT = "note risky-setting"  # of the producer that writes to the topic `retries`
 
@@ -48,9 +48,9 @@ VERDICTS = {
     # Correct services on librdkafka
     "billing-crashes": {
         "commit+sigkill": [],
-        CRASH: [REPEATS],
+        CRASH: [DUPLICATES],
         "write+delayed+sigkill": [],  # the write was never stored
-        "write+sigkill": [REPEATS],
+        "write+sigkill": [DUPLICATES],
         "write+sigterm": [],
     },
     "billing-bad-input": {
@@ -59,7 +59,7 @@ VERDICTS = {
         "idle+tombstone": [],
         "idle+unreadable": [],
     },
-    "billing-two-instances": {"write+second-instance": [], "write+freeze": [REPEATS]},
+    "billing-two-instances": {"write+second-instance": [], "write+freeze": [DUPLICATES]},
     "transactions": {"commit+eviction": [], "end+reset+sigkill": [], "end+fencing": []},
     "failed-insert-fixed": {
         "db.2+reset": [],
@@ -73,12 +73,12 @@ VERDICTS = {
         "db.2+poison-record": [SET_ASIDE, NOT_IDEMPOTENT],
     },
     "feed-fixed": {"write+delayed+sigkill": []},
-    "share-group": {"commit+sigkill": [], "write+expired-locks": [REPEATS]},
+    "share-group": {"commit+sigkill": [], "write+expired-locks": [DUPLICATES]},
     # The lost write is made up for in the last round, where the stored one is also repeated.
     "leased-outbox": {
-        "write+sigkill": [REPEATS],
+        "write+sigkill": [DUPLICATES],
         "write+delayed+sigkill": [],
-        "idle+trickle:gap=2s": [REPEATS],
+        "idle+trickle:gap=2s": [DUPLICATES],
     },
     "one-group-finds-partition": {"idle+more-partitions": []},
     "one-service-finds-partition": {
@@ -124,7 +124,7 @@ VERDICTS = {
     },
     "lost-coordinator": {"commit+move": ["error uncommitted: stands-still:cluster"]},
     # Its --fail-on warning applies later, in the report.
-    "two-epochs": {"write+split": ["warning stored-twice", REPEATS]},
+    "two-epochs": {"write+split": ["warning stored-twice", DUPLICATES]},
     "feed-early-response": {"write+delayed+sigkill": ["error lost: response-before-work:output"]},
     "share-group-accepts-first": {"commit+sigkill": ["error lost: accept-before-work:output"]},
     # The broker has given up on the records, as its delivery limit tells it to.
@@ -316,7 +316,7 @@ def test_a_repeat_after_a_crash_is_an_error_only_if_exactly_once_is_expected():
 @pytest.mark.parametrize(
     ("name", "scenario", "verdict"),
     [
-        ("handler-not-idempotent", CRASH, REPEATS),
+        ("handler-not-idempotent", CRASH, DUPLICATES),
         ("no-commit", "idle+sigterm", "warning repeated: rereads-without-commits"),
     ],
 )

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from kbroker.drills.old_words import printed
 from kbroker.drills.wording import names_text
 
 from .matching import has_scenario_of, is_named
@@ -30,7 +31,11 @@ def _difference(entry: Accepted, needed: Accepted) -> str:
         is_same = entry.id == needed.id or former_text(entry.id) in (needed.cause, needed.symptom)
     if entry.harm != needed.harm:
         is_meant = is_same and is_in_scenario and bool(needed.id)
-        return f"its harm is {entry.harm}, and this one is {needed.harm}" if is_meant else ""
+        return (
+            f"its harm is {printed(entry.harm)}, and this one is {printed(needed.harm)}"
+            if is_meant
+            else ""
+        )
     if entry.service not in ("", needed.service):
         blamed = (
             f"this failure is in {needed.service}" if needed.service else "this failure has none"

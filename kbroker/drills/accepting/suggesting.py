@@ -6,6 +6,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.drills import wording
+from kbroker.drills.old_words import printed
 
 from .ids import LIBRARY_IDS
 from .matching import entries_covering, entries_for, is_named
@@ -104,8 +105,8 @@ def remarks_on(
     for entry in doubts:
         if all(each.harm != entry.harm for each in entries):
             yield (
-                f"A round of {entry.scenarios[0]} also showed {entry.harm}, which a run may "
-                "confirm."
+                f"A round of {entry.scenarios[0]} also showed {printed(entry.harm)}, which a run "
+                "may confirm."
             )
 
 

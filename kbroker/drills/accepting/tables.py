@@ -17,7 +17,7 @@ from kbroker.config.parsers.allowances import RULE_NAMES
 from kbroker.drills.catalogue import drill_named
 from kbroker.drills.faults.names import parse_scenario, why_misspelled, why_unknown_service
 from kbroker.drills.faults.scenarios import why_illegal
-from kbroker.drills.old_words import with_new_keys
+from kbroker.drills.old_words import harm_named, printed, with_new_keys
 from kbroker.drills.report_types import Accepted
 from kbroker.drills.wording import OWN_HARMS
 from kbroker.harness.control.errors import InvalidArgument, unknown
@@ -55,11 +55,11 @@ def read_accepted(
     """Convert the `[[accept]]` tables to entries. Raises InvalidArgument if one is not valid."""
 
     def read(table: Mapping[str, object]) -> Accepted:
-        reason, harm = _text(table, "reason"), _text(table, "harm")
+        reason, harm = _text(table, "reason"), harm_named(_text(table, "harm"))
         if REASON in reason:
             raise InvalidArgument(f'Replace "{REASON}" with your reason, such as a ticket.')
         if harm not in HARMS:
-            raise unknown("harm", harm, HARMS)
+            raise unknown("harm", harm, [printed(each) for each in HARMS])
         service = _text(table, "service") if "service" in table else ""
         if service and not services:
             raise InvalidArgument("The key service needs [services]. Leave it out.")
@@ -109,9 +109,11 @@ def read_kept(tables: object, links: Collection[str], services: Collection[str] 
 def accept_text(entries: Iterable[Accepted]) -> str:
     """Return the tables for these entries, to be appended to an options file."""
     shown = (replace(each, cause="", symptom="") if each.id else each for each in entries)
-    return "".join(
-        _table_text("accept", {key: getattr(each, key) for key in _ACCEPT_KEYS}) for each in shown
+    tables = (
+        {key: getattr(each, key) for key in _ACCEPT_KEYS} | {"harm": printed(each.harm)}
+        for each in shown
     )
+    return "".join(_table_text("accept", each) for each in tables)
 
 
 def tables_in(text: str) -> list[str]:

@@ -69,7 +69,7 @@ class Subject(NamedTuple):
     arrivals: tuple[Location, ...] = ()  # besides `location`, where other services have put it
 
 
-class UpstreamRepeat(NamedTuple):
+class UpstreamDuplicate(NamedTuple):
     """Names an earlier service of a system that has passed on a record twice."""
 
     service: str
@@ -94,7 +94,7 @@ class Trace:
     later_rounds: int = 0
     # The rest is only for a system.
     service: str = ""
-    upstream_repeat: UpstreamRepeat | None = None
+    upstream_duplicate: UpstreamDuplicate | None = None
     # A link to a service on which no call for the record has succeeded.
     unanswered_link: str | None = None
     hops: Sequence[Trace] = ()  # for its story: all its steps, in this and in earlier services

@@ -91,7 +91,7 @@ class Exemption(Flag):
     """Harm that even a correct service may show after a fault."""
 
     NOTHING = 0
-    REPEATS = auto()  # unless it promises exactly-once
+    DUPLICATES = auto()  # unless it promises exactly-once
     ABANDONED_WRITES = auto()  # it had no chance to retry them
     RESTARTS = auto()  # to exit until the fault is over is a correct way to wait for that
     COMMITS_GOING_BACK = auto()  # librdkafka retries its failed commits after later ones
@@ -120,7 +120,7 @@ class Concerns(Enum):
 # After an error that clients do not retry, a correct service may exit or write a dead letter. It
 # may still not commit work that it has not done, or stay up and do nothing.
 AFTER_FATAL: Final = (
-    Exemption.REPEATS
+    Exemption.DUPLICATES
     | Exemption.ABANDONED_WRITES
     | Exemption.RESTARTS
     | Exemption.COMMITS_GOING_BACK
@@ -131,7 +131,7 @@ OTHER_RESULTS: Final = Exemption.DISORDER | Exemption.WRONG_RESULTS
 MAY_STOP: Final = AFTER_FATAL | Exemption.STOPS
 # A record that is left out, or handled again, also changes each total that it is a part of.
 MAY_DROP: Final = Exemption.LOSS | Exemption.WRONG_RESULTS
-MAY_REPLAY: Final = Exemption.REPEATS | Exemption.REPLAYS | OTHER_RESULTS
+MAY_REPLAY: Final = Exemption.DUPLICATES | Exemption.REPLAYS | OTHER_RESULTS
 
 
 class Spread(Enum):
@@ -350,7 +350,7 @@ class Fault:
 
     # How a round with it is judged
     evidence: tuple[Proof, ...]  # all are needed
-    exemptions: Exemption = Exemption.REPEATS
+    exemptions: Exemption = Exemption.DUPLICATES
     concerns: Concerns = Concerns.GIVEN
 
     # Which of its legal scenarios a default run tries, and how early

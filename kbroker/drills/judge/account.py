@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections import Counter
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from kbroker.drills.old_words import DUPLICATED
 from kbroker.drills.round_verdicts import BROKEN, HELD
 from kbroker.drills.wording import NO_ACTION
 
@@ -38,7 +39,9 @@ NOT_COMPARED: Final = "those records only kept the service at work, or their rou
 IN_TABLE: Final = "only the last record of each key counts there"
 NO_NEIGHBOUR: Final = "no result of the same key and partition can be told apart from theirs"
 EXCUSED: Final = "the harm is only a warning after that fault"
-NOT_ITS_REPEAT: Final = "the repeat is due to an earlier service, or to one without that promise"
+NOT_ITS_DUPLICATE: Final = (
+    "the duplicate is due to an earlier service, or to one without that promise"
+)
 BAD_RECORD: Final = "a further result may be that of the bad record"
 OTHER_VALUES: Final = "they have a further result whose values the baseline run did not have"
 HIDDEN: Final = "another harm in the same round hides what became of them"
@@ -51,7 +54,7 @@ EXPLANATIONS: Final[dict[str, str]] = {
     NO_NEIGHBOUR: "no other result is known to have their key. Show the key in each result, and "
     "give each key several records, with {{id}}.",
     EXCUSED: "they belong to the warnings above. Read those.",
-    NOT_ITS_REPEAT: f"a service without that promise has duplicated them. {NO_ACTION}",
+    NOT_ITS_DUPLICATE: f"a service without that promise has duplicated them. {NO_ACTION}",
     BAD_RECORD: f"an extra result may belong to a bad record that kbroker sent. {NO_ACTION}",
     OTHER_VALUES: "a duplicate had other values than the original. To forbid that, add --expect "
     "exactly-once.",
@@ -65,7 +68,7 @@ _UNREPORTED: Final = (Exemption.INVARIANT, Exemption.FEED, BAD_RECORD, OTHER_VAL
 # By the harm that breaks them. A wrong result can break any promise.
 PROMISES: Final[dict[str, PromiseName]] = {
     **dict.fromkeys(("lost", "stuck"), "at-least-once"),
-    "repeated": "exactly-once",
+    DUPLICATED: "exactly-once",
     "reordered": "ordered",
 }
 
@@ -123,7 +126,7 @@ class Accountant:
         def note(promise: PromiseName, outputs: Iterable[Output], state: str) -> None:
             states.update(dict.fromkeys(self._entries_for(promise, outputs), state))
 
-        surplus = [*differences.repeated, *differences.additional, *differences.wrong]
+        surplus = [*differences.duplicated, *differences.additional, *differences.wrong]
         disordered = [*differences.scattered, *(each.late for each in differences.overtakings)]
         # At-least-once allows a total that is counted on, which looks like any other wrong value.
         if observed.scenario.bad_record is None and not observed.scenario.aborts_input:
@@ -136,7 +139,7 @@ class Accountant:
         for output, is_missing, reason in differences.exempt:
             note("at-least-once" if is_missing else "exactly-once", [output], reason)
             note("ordered", self._last_values_among([output] if is_missing else []), reason)
-        for level, state in (("note", NOT_ITS_REPEAT), ("warning", EXCUSED), ("error", BROKEN)):
+        for level, state in (("note", NOT_ITS_DUPLICATE), ("warning", EXCUSED), ("error", BROKEN)):
             for case in (case for case, its in cases if its == level):
                 if case.subject is Kind.WRONG:
                     for promise, output in self._broken_by_wrong(case, differences.missing):

@@ -119,10 +119,10 @@ def _with_violation(
 def _findings_of(options: Options, part: Part, case: Case, level: Level) -> list[DrillFinding]:
     """Return the findings for a graded case, which is usually a single finding.
 
-    Lost or repeated results can have several causes. They are split into several findings, so that
-    an `[[accept]]` entry for one cause does not hide the other causes.
+    Lost or duplicated results can have several causes. They are split into several findings, so
+    that an `[[accept]]` entry for one cause does not hide the other causes.
     """
-    if level == "note" or case.subject not in (Kind.LOST, Kind.REPEATED):
+    if level == "note" or case.subject not in (Kind.LOST, Kind.DUPLICATED):
         return [explain(part, case, level)]
     return divided_by_cause(
         case.outputs,

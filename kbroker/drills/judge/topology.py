@@ -39,7 +39,7 @@ class Promise(NamedTuple):
 
     is_exactly_once: bool = False  # in at least one place
     is_ordered: bool = False  # in at least one place
-    may_repeat_in: Collection[str] = ()  # the places in which its repeats are not judged
+    may_duplicate_in: Collection[str] = ()  # the places in which its duplicates are not judged
     ordered_in: Collection[str] = ()
 
 

@@ -16,6 +16,7 @@ from kbroker.drills.judge.compare.outputs import LINES, is_of_lines
 from kbroker.drills.judge.compare.varying import field_text
 from kbroker.drills.judge.explain.story import after_rounds
 from kbroker.drills.judge.grade.levels import failing_warnings, new_warnings
+from kbroker.drills.old_words import DUPLICATED
 from kbroker.drills.own_findings import clause_of, worst_first
 from kbroker.drills.report_types import DrillResult, ScenarioResult
 from kbroker.drills.wording import FAULTS_MAX, mistake_of, names_text
@@ -239,12 +240,12 @@ def _reason(worst: Verdict, verdicts: Sequence[Verdict], known: Sequence[DrillFi
     if worst.observed.unreached is not None:
         return worst.observed.unreached
     findings = [finding for each in verdicts for finding in each.findings]
-    repeated = sum(each.count for each in findings if each.rule == "repeated")
+    duplicated = sum(each.count for each in findings if each.rule == DUPLICATED)
     set_aside = sum(each.count for each in findings if each.rule == "set-aside")
     is_system = worst.observed.is_system
     why_allowed = "where they are allowed" if is_system else "as at-least-once allows"
     remarks = [
-        f"{count_text(repeated, 'duplicate')}, {why_allowed}" if repeated else "",
+        f"{count_text(duplicated, 'duplicate')}, {why_allowed}" if duplicated else "",
         f"{count_text(set_aside, 'record')} set aside" if set_aside else "",
     ]
     return "; ".join(filter(None, remarks))

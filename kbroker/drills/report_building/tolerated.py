@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from kbroker.drills.faults.fault import Does, Exemption
+from kbroker.drills.old_words import DUPLICATED
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
@@ -28,9 +29,9 @@ def _harms_in(verdict: Verdict) -> Iterator[str]:
     rules = {each.rule for each in verdict.findings if each.level == "warning"}
     rules -= {each.rule for each in verdict.suspected}  # these are warnings for another reason
     if (
-        "repeated" in rules
+        DUPLICATED in rules
         and scenario.does(Does.STOP_GRACEFULLY)
-        and not scenario.exempts(Exemption.REPEATS)
+        and not scenario.exempts(Exemption.DUPLICATES)
     ):
         yield "duplicates at a clean restart"
     if "stuck" in rules and scenario.bad_record is not None:

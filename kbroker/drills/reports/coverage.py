@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from kbroker.common.text import count_text
-from kbroker.drills.old_words import BASELINE
+from kbroker.drills.old_words import BASELINE, printed
 from kbroker.drills.wording import names_text, of_service, one_line, subject_of
 
 if TYPE_CHECKING:
@@ -122,7 +122,7 @@ def accepted_title(entry: AcceptedResult) -> str:
     where = f" in {names_text(entry.where)}" if entry.where else ""
     name = entry.id or entry.cause or entry.symptom
     cause = f": {name}" if name else f", after {names_text(entry.scenarios)}"
-    return of_service(entry.service, one_line(f"{entry.harm}{where}{cause}"))
+    return of_service(entry.service, one_line(f"{printed(entry.harm)}{where}{cause}"))
 
 
 def accepted_state_text(entry: AcceptedResult) -> str:

@@ -227,7 +227,7 @@ def _essential(report: DrillReport) -> Iterator[Element]:
 
 def _finding(finding: DrillFinding, drills: Sequence[str] = ()) -> Element:
     rule = element(
-        "code", wording.of_service(finding.service, one_line(finding.rule)), class_="rule"
+        "code", wording.of_service(finding.service, one_line(printed(finding.rule))), class_="rule"
     )
     badge = None if finding.level == "error" else _badge(finding.level)
     harm, seen = wording.harm_text(finding), ("Seen in", ", ".join(drills))

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final, Literal, NamedTuple, TypeAlias, get_arg
 from kbroker.common.text import count_text
 from kbroker.drills.bug_grouping import harm_of, setup_problem
 from kbroker.drills.judge.account import PROMISES
-from kbroker.drills.old_words import BASELINE
+from kbroker.drills.old_words import BASELINE, DUPLICATED
 from kbroker.drills.report_types import Harm, PromiseName
 from kbroker.drills.wording import OWN_RULES, errors_in, names_text
 
@@ -33,7 +33,7 @@ _NOUNS: Final[dict[Harm, str]] = {
     "lost": "lost records",
     "wrong": "wrong results",
     "stuck": "stuck records",
-    "repeated": "duplicates",
+    DUPLICATED: "duplicates",
     "reordered": "reordered records",
 }
 

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final, Literal, TypeAlias
 
 from kbroker.common.text import count_text
 from kbroker.drills.bug_grouping import RULES
-from kbroker.drills.old_words import BASELINE, printed
+from kbroker.drills.old_words import BASELINE, DUPLICATED, printed
 from kbroker.drills.wording import OWN_RULES, errors_in, names_text
 
 if TYPE_CHECKING:
@@ -31,7 +31,7 @@ QUESTIONS: Final[dict[Question, tuple[str, str, str]]] = {
 # since an exit status does not say what went wrong.
 HARMS: Final[dict[str, tuple[Question, ...]]] = {
     **{each: ("loss",) for each in RULES["lost"] if each != "set-aside"},
-    **dict.fromkeys((*RULES["repeated"], "aborted-records-read"), ("duplicates",)),
+    **dict.fromkeys((*RULES[DUPLICATED], "aborted-records-read"), ("duplicates",)),
     **dict.fromkeys(RULES["reordered"], ("order",)),
     **dict.fromkeys((*RULES["stuck"], "record-without-schema"), ("availability",)),
     **dict.fromkeys(("wrong", "foreign-commit", "commit-goes-back"), ("duplicates", "loss")),
@@ -41,7 +41,7 @@ HARMS: Final[dict[str, tuple[Question, ...]]] = {
 }
 # These rules show harm that was really done. They are no errors only if the options allow it.
 _ALLOWED: Final = {
-    "repeated": "Duplicates, as allowed",
+    DUPLICATED: "Duplicates, as allowed",
     "stored-twice": "Duplicates, as allowed",
     "reordered": "Reorders, as allowed",
 }

@@ -11,6 +11,7 @@ from kbroker.common.markup import element
 from kbroker.common.text import count_text, printable
 from kbroker.drills import wording
 from kbroker.drills.faults.names import split_service
+from kbroker.drills.old_words import DUPLICATED
 from kbroker.drills.wording import INVARIANT, names_text, one_line
 
 from .layout import layout_of
@@ -35,7 +36,7 @@ NARROW_WIDTH_MAX: Final = 440  # of a drawing that leaves room for the story bes
 RESULTS: Final = ":results"
 _HARMS: Final = {
     "lost": "lost",
-    "repeated": "duplicated",
+    DUPLICATED: "duplicated",
     "reordered": "reordered",
     "wrong": "wrong",
 }
@@ -131,7 +132,7 @@ def _marks(bug: DrillBug) -> Iterator[_Mark]:
         yield _Mark(_Node("service", name), line, f"The fault hit {name}.")
     findings = wording.errors_in(bug.example)
     harmed = {source for each in findings for source in each.sources}
-    for name in (e for each in findings for e in each.repeated_in if e not in harmed):
+    for name in (e for each in findings for e in each.duplicated_in if e not in harmed):
         line = _Line("duplicated, as it may be", "allowed")
         yield _Mark(_Node("topic", name), line, f"A record was duplicated in {name}, as it may be.")
     if name := wording.service_to_blame(bug):

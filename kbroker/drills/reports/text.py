@@ -9,7 +9,7 @@ from kbroker.common.text import count_text, printable
 from kbroker.drills import wording
 from kbroker.drills.accepting.tables import tables_in
 from kbroker.drills.bug_grouping import setup_problem
-from kbroker.drills.old_words import BASELINE, printed
+from kbroker.drills.old_words import BASELINE, DUPLICATED, printed
 from kbroker.drills.report_types import DrillReport
 from kbroker.drills.wording import first_of, one_line
 
@@ -72,7 +72,7 @@ def line(result: DrillResult, baseline: DrillResult | None = None, width: int = 
 
 def details(report: DrillReport) -> str:
     """Return the bugs, the warnings and notes, and the summary, without a last line feed."""
-    drills = map(_without_allowed_repeats, report.drills) if report.bugs else report.drills
+    drills = map(_without_allowed_duplicates, report.drills) if report.bugs else report.drills
     blocks = [*bug_blocks(report), remark_lines([*drills]), _unconfirmed_lines(report)]
     blocks += [_accepted_lines(report), summary_lines(report)]
     return "\n\n".join("\n".join(lines) for lines in blocks if lines)
@@ -87,8 +87,8 @@ def brief(report: DrillReport) -> str:
     return "\n\n".join("\n".join(lines) for lines in blocks if lines)
 
 
-def _without_allowed_repeats(drill: DrillResult) -> DrillResult:
-    kept = [each for each in drill.findings if (each.rule, each.level) != ("repeated", "note")]
+def _without_allowed_duplicates(drill: DrillResult) -> DrillResult:
+    kept = [each for each in drill.findings if (each.rule, each.level) != (DUPLICATED, "note")]
     return replace(drill, findings=kept)
 
 

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final
 from kbroker.common.text import count_text, printable
 from kbroker.drills import wording
 from kbroker.drills.judge.account import EXPLANATIONS
-from kbroker.drills.old_words import BASELINE
+from kbroker.drills.old_words import BASELINE, DUPLICATED
 from kbroker.drills.wording import NO_ACTION, names_text, one_line
 
 from .coverage import essential_text, is_unplanned, scenarios_tried, services_without_own
@@ -24,7 +24,7 @@ _UNRESTRICTED: Final = "Run without --only and --skip."
 _ADVICE: Final = ": add "  # in a reason that goes on to say what makes its drill possible
 # The promises that the user can add, each with the harm that it forbids, a noun and the option.
 _OPTIONAL: Final = (
-    ("exactly-once", "repeated", "duplicates", "--expect exactly-once"),
+    ("exactly-once", DUPLICATED, "duplicates", "--expect exactly-once"),
     ("ordered", "reordered", "reordering", "--ordered"),
 )
 

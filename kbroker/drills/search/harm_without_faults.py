@@ -19,6 +19,7 @@ from kbroker.drills.faults.scenarios import Scenario
 from kbroker.drills.judge.explain.findings import with_cause
 from kbroker.drills.judge.grade.facts import Fact
 from kbroker.drills.judge.grade.levels import regraded
+from kbroker.drills.old_words import DUPLICATED
 from kbroker.drills.plan.waiting import limits_of
 from kbroker.drills.report_building.drills import baseline_result
 from kbroker.drills.round_verdicts import Verdict
@@ -38,7 +39,7 @@ FAULTLESS_S_MAX: Final = 90.0  # enough for a timer of a minute
 MARGIN: Final = 1.25
 MARGIN_S: Final = 3.0  # for results that came while the service was being stopped
 ROUND_S_MIN: Final = 0.25  # between the beginnings of two rounds, which bounds their number
-_VERBS: Final = {"lost": "loses", "repeated": "duplicates"}  # by rule, the worse first
+_VERBS: Final = {"lost": "loses", DUPLICATED: "duplicates"}  # by rule, the worse first
 
 
 @dataclass(frozen=True, slots=True)
@@ -120,7 +121,7 @@ async def try_without_fault(system: System, verdicts: FinalVerdicts) -> Faultles
 
 
 def _is_unexplained(verdict: Verdict) -> bool:
-    """Return True if a round has lost or repeated records, perhaps not because of its fault."""
+    """Return True if a round has lost or duplicated records, perhaps not because of its fault."""
     observed = verdict.observed
     if _rereads(observed):
         return False
@@ -131,11 +132,11 @@ def _is_unexplained(verdict: Verdict) -> bool:
     )
     if (
         is_disturbed
-        or observed.scenario.exempts(Exemption.REPEATS)
+        or observed.scenario.exempts(Exemption.DUPLICATES)
         or observed.scenario.aborts_input
     ):
         return False
-    return any(each.rule == "repeated" and each.level != "note" for each in verdict.findings)
+    return any(each.rule == DUPLICATED and each.level != "note" for each in verdict.findings)
 
 
 def _is_doubtful(verdict: Verdict) -> bool:
@@ -149,7 +150,8 @@ def _rereads(observed: Observations) -> bool:
 
 
 async def _first_harm(system: System, seconds: float) -> Verdict | None:
-    """Run baseline rounds on a fresh service for `seconds`, and look for lost or repeated records.
+    """Run baseline rounds on a fresh service for `seconds`, and look for lost or duplicated
+    records.
 
     Returns the verdict on the first round with a loss, or else on the first with needless repeats,
     or else None.
@@ -158,11 +160,11 @@ async def _first_harm(system: System, seconds: float) -> Verdict | None:
     async with start_system(system, limits) as live:
         rounds, deadline = Rounds(system, live, [Scenario()]), trio.current_time() + seconds
         so_far: list[Verdict] = []
-        has_repeats = False
-        while rounds.can_go_on and not has_repeats and trio.current_time() < deadline:
+        has_duplicates = False
+        while rounds.can_go_on and not has_duplicates and trio.current_time() < deadline:
             next_s = trio.current_time() + ROUND_S_MIN
             so_far.append(await rounds.run_round(Scenario()))
-            has_repeats = _needless_repeats(live, so_far) is not None
+            has_duplicates = _needless_duplicates(live, so_far) is not None
             await trio.sleep_until(next_s)
         if not system.can_share_start and live.has_read:  # its timers run without input too
             await trio.sleep_until(deadline)
@@ -172,18 +174,18 @@ async def _first_harm(system: System, seconds: float) -> Verdict | None:
         if lost := next((each for each in verdict.errors if each.rule == "lost"), None):
             return _failed(verdict.observed, lost)
     for count, verdict in enumerate(rounds.verdicts, 1):
-        if repeated := _needless_repeats(live, rounds.verdicts[:count]):
-            return _failed(verdict.observed, repeated)
+        if duplicated := _needless_duplicates(live, rounds.verdicts[:count]):
+            return _failed(verdict.observed, duplicated)
     return None
 
 
-def _needless_repeats(live: LiveSystem, verdicts: list[Verdict]) -> DrillFinding | None:
-    """Return the last round's finding on repeated records, if it has one.
+def _needless_duplicates(live: LiveSystem, verdicts: list[Verdict]) -> DrillFinding | None:
+    """Return the last round's finding on duplicated records, if it has one.
 
     Returns None if a failed request or an exit of the service explains the repeats.
     """
     last = verdicts[-1]
-    found = next((e for e in last.findings if e.rule == "repeated" and e.level != "note"), None)
+    found = next((e for e in last.findings if e.rule == DUPLICATED and e.level != "note"), None)
     if found is None:
         return None
     # A busy machine can make a request fail, and the repeats may come only in the next round.
@@ -193,7 +195,7 @@ def _needless_repeats(live: LiveSystem, verdicts: list[Verdict]) -> DrillFinding
     if found.level != "error" and (has_failures or live.exit_count):
         return None
     # The same rule covers results of another kind, such as totals that a timer writes.
-    return found if live.differences_by_round()[last.observed.number].repeated else None
+    return found if live.differences_by_round()[last.observed.number].duplicated else None
 
 
 def _failed(observed: Observations, finding: DrillFinding) -> Verdict:

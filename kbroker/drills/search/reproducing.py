@@ -18,6 +18,7 @@ import trio
 from kbroker.common.text import count_text
 from kbroker.drills.judge.grade.facts import Fact
 from kbroker.drills.judge.grade.levels import regraded
+from kbroker.drills.old_words import printed
 from kbroker.drills.plan.ranking import is_long_wait
 
 if TYPE_CHECKING:
@@ -215,7 +216,7 @@ def _cleared(suspect: Verdict, slow: Rerun, *, is_out_of_time: bool) -> Rerun:
     first, observed = suspect.errors[0], slow.verdict.observed
     until = f" before {_OUT_OF_TIME}" if is_out_of_time else ""
     doubt = (
-        f"In {suspect.observed.scenario}, one round ended with this: {first.rule}: "
+        f"In {suspect.observed.scenario}, one round ended with this: {printed(first.rule)}: "
         f"{first.message}. No rerun did{until}, but one took {slow.slow_s:.0f} s to go on, so this "
         f"counts as slowness. To be sure, try again with --only {suspect.observed.scenario}."
     )

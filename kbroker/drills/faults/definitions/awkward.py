@@ -67,7 +67,7 @@ AWKWARD_TEXT: Final = _awkward(
     bad_record="a text with unusual characters",
     needs=_NEEDS,
     prepare=_insert_texts,
-    exemptions=Exemption.REPEATS,
+    exemptions=Exemption.DUPLICATES,
 )
 BINARY_KEY: Final = _awkward(
     name="binary-key",

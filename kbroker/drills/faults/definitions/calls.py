@@ -56,7 +56,7 @@ _UPDATES: Final = (Site.WRITE, Site.COMMIT, Site.END)
 _RESET: Final = LinkEffect(resets=True)
 _DOWN: Final = LinkEffect(resets=True, is_down=True)
 _UNAVAILABLE: Final = LinkEffect(status=503)
-_OF_OUTAGES: Final = Exemption.REPEATS | Exemption.RESTARTS
+_OF_OUTAGES: Final = Exemption.DUPLICATES | Exemption.RESTARTS
 
 
 def _outlasting_timeouts(fault: Fault, lasts_s: float) -> Fault:

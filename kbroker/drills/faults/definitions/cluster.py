@@ -41,7 +41,7 @@ if TYPE_CHECKING:
     from kbroker.harness.control.triggers.steps import Trigger
 
 _SERVED_BY_ONE_NODE: Final = (Site.FETCH, Site.WRITE, Site.COMMIT, Site.END)
-_OF_LOST_NODES: Final = Exemption.REPEATS | Exemption.COMMITS_GOING_BACK
+_OF_LOST_NODES: Final = Exemption.DUPLICATES | Exemption.COMMITS_GOING_BACK
 _WAS_STARTED: Final = performed("no node was started again", "start")
 _REJECTING: Final = lasting(OUTAGE_S, (0.3, 1, 8, 16, 32))  # no client's timeout applies to it
 
@@ -92,7 +92,7 @@ REJECTION: Final = Fault(
     evidence=(proof("no write came while Kafka rejected them", FaultInjected),),
     # Any write can fail for good, so it must not be lost. But the error that stands for all others
     # may be taken for a fatal one, and no client keeps the order behind a failed write.
-    exemptions=Exemption.REPEATS | Exemption.RESTARTS | Exemption.STOPS | Exemption.DISORDER,
+    exemptions=Exemption.DUPLICATES | Exemption.RESTARTS | Exemption.STOPS | Exemption.DISORDER,
     planned=calls.at_work,
     pairing=Pairing(lambda moment, _: calls.at_work(moment), leads_with=(calls.DOWN,)),
     promise=8,

@@ -45,7 +45,7 @@ READS_COMMITTED: Final = Need(
 
 # Stock frameworks stop at a record that they cannot read. Nothing is expected of that record, and
 # nothing excuses the loss of another.
-OF_BAD_RECORD: Final = Exemption.REPEATS | Exemption.STOPS | Exemption.SHIFTS
+OF_BAD_RECORD: Final = Exemption.DUPLICATES | Exemption.STOPS | Exemption.SHIFTS
 FROM_ANY_PRODUCER: Final = "another producer writes to the input"
 _IN_TRANSACTIONS: Final = "the input's producer uses transactions"
 

@@ -64,7 +64,7 @@ def link_fault(
         call_fault=call_fault,
         sizes=(lasting(outage_s),) if is_outage else (),
         evidence=(CALL_WAS_HIT if effect.is_failure else RESPONSE_WAS_CHANGED,),
-        exemptions=Exemption.REPEATS | Exemption.RESTARTS if is_outage else Exemption.REPEATS,
+        exemptions=Exemption.DUPLICATES | Exemption.RESTARTS if is_outage else Exemption.DUPLICATES,
         planned=calls.at_work,
         promise=promise,
     )

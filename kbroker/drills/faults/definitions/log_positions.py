@@ -166,5 +166,5 @@ LATE_START: Final = idle_fault(
     does=Does.RESTART,
     evidence=(signalled(system.SIGKILL), performed("no records were deleted", "delete_records")),
     # Its first start may have stored the position 0, which is then out of range.
-    exemptions=Exemption.REPEATS | Exemption.EXITS,
+    exemptions=Exemption.DUPLICATES | Exemption.EXITS,
 )

@@ -56,7 +56,7 @@ if TYPE_CHECKING:
 # For clients to give up on a silent connection. librdkafka's socket.timeout.ms is the longest.
 SILENCE_S: Final = 65.0
 ISOLATION: Final = lasting(LONG_OUTAGE_S, around(30, 45, 60, 120))
-OF_LOST_NODES: Final = Exemption.REPEATS | Exemption.RESTARTS | Exemption.COMMITS_GOING_BACK
+OF_LOST_NODES: Final = Exemption.DUPLICATES | Exemption.RESTARTS | Exemption.COMMITS_GOING_BACK
 _WAS_MOVED: Final = performed("no node got another address", "change_address")
 
 

@@ -129,7 +129,7 @@ SIGKILL: Final = Fault(
     action=_kill,
     does=Does.RESTART | Does.KILL,
     evidence=(signalled(system.SIGKILL),),
-    exemptions=Exemption.REPEATS | Exemption.ABANDONED_WRITES,
+    exemptions=Exemption.DUPLICATES | Exemption.ABANDONED_WRITES,
     planned=_is_kill_planned,
     pairing=Pairing(
         lambda moment, other: (

@@ -65,7 +65,7 @@ _AT_COORDINATORS: Final = (
     *(*_AT_TRANSACTIONS, Site.DESCRIBE_GROUPS),
 )
 # A client may give up on an error that it could have retried, and then its service exits.
-_OF_RETRIES: Final = Exemption.REPEATS | Exemption.RESTARTS | Exemption.COMMITS_GOING_BACK
+_OF_RETRIES: Final = Exemption.DUPLICATES | Exemption.RESTARTS | Exemption.COMMITS_GOING_BACK
 
 
 def is_planned(moment: CallMoment) -> bool:

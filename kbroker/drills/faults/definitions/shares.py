@@ -63,7 +63,7 @@ EXPIRED_LOCKS: Final = Fault(
     needs=(_IN_SHARE_GROUP,),
     action=_expire_locks,
     evidence=(performed(_NOTHING_LOCKED, "expire.locks"),),
-    exemptions=Exemption.REPEATS | Exemption.RESTARTS,
+    exemptions=Exemption.DUPLICATES | Exemption.RESTARTS,
     planned=calls.at_work,
     promise=12,
 )
@@ -89,7 +89,7 @@ LOST_SHARE_SESSION: Final = Fault(
     held=HeldRequest(fits=lambda request: request.api in SHARE_APIS),
     call_fault=CallFault(effect=_LOST_SESSION.effect_on, condition=_LOST_SESSION),
     evidence=(CALL_WAS_HIT,),
-    exemptions=Exemption.REPEATS | Exemption.RESTARTS,
+    exemptions=Exemption.DUPLICATES | Exemption.RESTARTS,
     promise=4,
 )
 

@@ -74,7 +74,7 @@ IDLE_CONNECTIONS: Final = idle_fault(
     in_production="a connection is not used for connections.max.idle.ms, ten minutes by default",
     action=_close_connections,
     evidence=(performed("no connection was closed", "expire.connections"),),
-    exemptions=Exemption.REPEATS | Exemption.RESTARTS,
+    exemptions=Exemption.DUPLICATES | Exemption.RESTARTS,
     promise=4,
     is_absorbed=True,
 )
@@ -113,7 +113,7 @@ EXPIRED_LOGIN: Final = idle_fault(
     action=_outlast_login,
     sizes=(LOGIN,),
     evidence=(WAS_MET,),
-    exemptions=Exemption.REPEATS | Exemption.RESTARTS,
+    exemptions=Exemption.DUPLICATES | Exemption.RESTARTS,
     promise=4,
     is_absorbed=True,
 )
@@ -311,7 +311,7 @@ COMPACTION: Final = idle_fault(
     does=Does.USE_PORTIONS,
     start=Start.LAST,
     evidence=(performed("nothing was compacted", "compact"), WAS_MET),
-    exemptions=Exemption.REPEATS | Exemption.SHIFTS,
+    exemptions=Exemption.DUPLICATES | Exemption.SHIFTS,
     is_absorbed=True,
 )
 
@@ -371,6 +371,6 @@ REBALANCE_TIMEOUT: Final = idle_fault(
     action=_miss_rebalance,
     does=Does.STOP_GRACEFULLY | Does.START_SECOND,
     evidence=(SECOND_JOINED, performed("no rebalance timed out", "expire.rebalance"), WAS_MET),
-    exemptions=Exemption.REPEATS | Exemption.RESTARTS,
+    exemptions=Exemption.DUPLICATES | Exemption.RESTARTS,
     promise=3,
 )

@@ -93,7 +93,7 @@ MORE_PARTITIONS: Final = idle_fault(
     sizes=(DISCOVERY,),
     start=Start.LAST,
     evidence=(performed("no partition was added", "add_partitions"), WAS_MET),
-    exemptions=Exemption.REPEATS | Exemption.RESTARTS | OTHER_RESULTS,
+    exemptions=Exemption.DUPLICATES | Exemption.RESTARTS | OTHER_RESULTS,
     promise=12,
 )
 
@@ -253,7 +253,7 @@ DELETED_RECORDS: Final = replace(
     singles_out=False,
     action=_purge,
     evidence=(performed("no topic allows the deletion of records", "delete_records"), WAS_MET),
-    exemptions=Exemption.REPEATS | Exemption.RESTARTS,
+    exemptions=Exemption.DUPLICATES | Exemption.RESTARTS,
     promise=1,
 )
 

@@ -1,7 +1,7 @@
 """Divides the differences of a round among the services of a system.
 
 A loss belongs to the first service on a record's way whose result is missing, since the results
-that later services lack follow from it. A repeat belongs to the service that wrote it. The only
+that later services lack follow from it. A duplicate belongs to the service that wrote it. The only
 service of a drill without [services] gets everything.
 """
 
@@ -73,15 +73,17 @@ class Blame:
         self, observed: Observations, whole: Differences, service: str, own: Differences
     ) -> Part:
         """Build the `Part` of one service, given the round's differences and its `own` share."""
-        repeats = [*whole.repeated, *whole.additional]
-        topics = (each.source for each, _ in self._upstream_repeats(observed, repeats, service))
+        duplicates = [*whole.duplicated, *whole.additional]
+        topics = (
+            each.source for each, _ in self._upstream_duplicates(observed, duplicates, service)
+        )
         return Part(
             observed=observed,
             service=observed.of(service),
             profile=self._reference.profile.of(service),
             differences=own,
             traces=self._traces[service],
-            repeated_in=[
+            duplicated_in=[
                 each for each in dict.fromkeys(topics) if each in self._expected_results.sources
             ],
         )
@@ -93,21 +95,21 @@ class Blame:
             return [each for each in outputs if self.handovers.writer_of(observed, each) == service]
 
         surplus = [
-            *(repeated := written(whole.repeated)),
+            *(duplicated := written(whole.duplicated)),
             *(additional := written(whole.additional)),
         ]
         sources = self._topology.sources_of(service, self._expected_results.sources)
         promise = self._topology.promise_of(
             self._options, service, sources | {each.source for each in surplus}
         )
-        allowed = self._allowed(observed, whole, service, surplus, promise.may_repeat_in)
+        allowed = self._allowed(observed, whole, service, surplus, promise.may_duplicate_in)
         overtakings = self._overtakings(observed, whole).get(service, [])
         lacking_in = {each.source for each in missing}
         own = replace(
             whole,
             missing=missing,
             wrong=[each for each in written(whole.wrong) if each.source in lacking_in],
-            repeated=[each for each in repeated if each not in allowed],
+            duplicated=[each for each in duplicated if each not in allowed],
             additional=[each for each in additional if each not in allowed],
             set_aside=written(whole.set_aside),
             overtakings=overtakings,
@@ -117,7 +119,7 @@ class Blame:
             self.part_with(observed, whole, service, own),
             # A later service may have promised the order that this service has broken.
             promise=promise._replace(is_ordered=promise.is_ordered or bool(overtakings)),
-            allowed_repeats=[each for each in surplus if each in allowed],
+            allowed_duplicates=[each for each in surplus if each in allowed],
             unseen=self._unseen(service, missing),
         )
 
@@ -151,16 +153,17 @@ class Blame:
         surplus: Sequence[Output],
         places: Collection[str],
     ) -> set[Output]:
-        """Return the repeated or additional results in `surplus` that are not the service's fault.
+        """Return the duplicated or additional results in `surplus` that are not the service's
+        fault.
 
-        Such a result lies in one of the `places`, where repeats are allowed. Or an earlier service
-        has caused it, by breaking its own promise or by passing on the input of an aborted
+        Such a result lies in one of the `places`, where duplicates are allowed. Or an earlier
+        service has caused it, by breaking its own promise or by passing on the input of an aborted
         transaction.
         """
         topology, handovers = self._topology, self.handovers
         relied_on = {
             handovers.record_of(each)
-            for each, writer in self._upstream_repeats(observed, whole.repeated, service)
+            for each, writer in self._upstream_duplicates(observed, whole.duplicated, service)
             if topology.is_once(self._options, each.source, writer)
             if service not in topology.upstream_of(writer)  # in a circle, both would be excused
         }
@@ -182,14 +185,14 @@ class Blame:
         page = self.ledger.page_of(output)
         return page is not None and page.is_aborted
 
-    def _upstream_repeats(
-        self, observed: Observations, repeats: Iterable[Output], service: str
+    def _upstream_duplicates(
+        self, observed: Observations, duplicates: Iterable[Output], service: str
     ) -> list[tuple[Output, str]]:
-        """Return the repeats that services before `service` passed on, each with its writer."""
+        """Return the duplicates that services before `service` passed on, each with its writer."""
         upstream = self._topology.upstream_of(service)
         return [
             (each, writer)
-            for each in repeats
+            for each in duplicates
             if (writer := self.handovers.writer_of(observed, each)) in upstream
             if self._topology.is_between(each.source, writer)
         ]

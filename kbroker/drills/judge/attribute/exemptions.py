@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 TRACED_MAX: Final = 100  # results of a round whose traces are followed
 _FACTS: Final = {
-    Exemption.REPEATS: Fact.MAY_REPEAT,
+    Exemption.DUPLICATES: Fact.MAY_DUPLICATE,
     Exemption.DISORDER: Fact.MAY_REORDER,
     Exemption.WRONG_RESULTS: Fact.MAY_CHANGE_RESULTS,
     Exemption.LOSS: Fact.MAY_DROP,

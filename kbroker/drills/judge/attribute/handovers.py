@@ -7,7 +7,7 @@ from functools import cached_property
 from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.drills.events.log import mark_of
-from kbroker.drills.events.trace import EVER, LOCATIONS_MAX, Location, UpstreamRepeat
+from kbroker.drills.events.trace import EVER, LOCATIONS_MAX, Location, UpstreamDuplicate
 from kbroker.drills.faults.events import Answered, Called, Held, Wrote
 from kbroker.drills.judge.compare.outputs import is_of_lines
 from kbroker.drills.judge.topology import Write
@@ -166,7 +166,7 @@ class Handovers:
         shown = {mark for each in answers for mark in each.marks}
         return not shown.isdisjoint(self.marks_of(record)) if shown else None
 
-    def upstream_repeat(self, service: str, record: Record) -> UpstreamRepeat | None:
+    def upstream_duplicate(self, service: str, record: Record) -> UpstreamDuplicate | None:
         """Return the service that sent a record to `service` more often than in the baseline
         run.
         """
@@ -177,7 +177,7 @@ class Handovers:
                 writers.setdefault(location.where[0], []).append(writer)
         for topic, names in writers.items():
             if len(names) > max(usual[topic], 1):
-                return UpstreamRepeat(names[-1], topic)
+                return UpstreamDuplicate(names[-1], topic)
         marks = self.marks_of(record)
         for caller in self.topology.callers_of(service):
             its = self.topology.services[caller]
@@ -188,5 +188,5 @@ class Handovers:
                 if its.callees.get(each.link.name) == service and not marks.isdisjoint(each.marks)
             )
             if any(count > its.calls.get(link, 1) for link, count in made.items()):
-                return UpstreamRepeat(caller)
+                return UpstreamDuplicate(caller)
         return None

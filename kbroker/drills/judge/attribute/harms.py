@@ -33,10 +33,10 @@ def cases_in(part: Part) -> list[Case]:
         Fact.FETCHED_AGAIN: summary.rewinds,
         Fact.BAD_RECORD: observed.scenario.bad_record is not None,
     }
-    allowed = Case(Kind.REPEATED, part.allowed_repeats, Fact.NO_PROMISE_THERE)
+    allowed = Case(Kind.DUPLICATED, part.allowed_duplicates, Fact.NO_PROMISE_THERE)
     cases = [
         *unfinished,
-        *_repeats(part),
+        *_duplicates(part),
         *disorder(part),
         *_set_aside(part),
         *checker_cases(part),
@@ -59,7 +59,7 @@ def checker_cases(part: Part) -> list[Case]:
         facts = {
             Fact.CHECKER_WARNS: each.level == "warning",
             Fact.CHECKER_NOTES: each.level == "note",
-            Fact.NO_PROMISE_THERE: each.topic in part.promise.may_repeat_in,
+            Fact.NO_PROMISE_THERE: each.topic in part.promise.may_duplicate_in,
         }
         cases.append(Case(each, facts=Fact.of(facts)))
     return _with_facts(cases, _facts_of_service(part))
@@ -91,37 +91,41 @@ def _with_facts(cases: Iterable[Case], facts: Fact) -> list[Case]:
     return [replace(each, facts=each.facts | facts) for each in cases]
 
 
-def _repeats(part: Part) -> Iterator[Case]:
-    repeated, additional = part.differences.repeated, part.differences.additional
-    if not (repeated or additional):
+def _duplicates(part: Part) -> Iterator[Case]:
+    duplicated, additional = part.differences.duplicated, part.differences.additional
+    if not (duplicated or additional):
         return
     unavoidable = Fact.of({Fact.UNAVOIDABLE: _is_unavoidable(part)})
     of_aborted = Fact.of({Fact.OF_ABORTED_INPUT: part.observed.scenario.aborts_input})
-    for outputs, facts in ((repeated, Fact.NONE), (additional, Fact.ADDITIONAL | of_aborted)):
+    for outputs, facts in ((duplicated, Fact.NONE), (additional, Fact.ADDITIONAL | of_aborted)):
         if outputs:
             hit = hit_by_fault(part, Exemption.REPLAYS, outputs)
-            yield Case(Kind.REPEATED, outputs, facts | unavoidable, hit)
+            yield Case(Kind.DUPLICATED, outputs, facts | unavoidable, hit)
 
 
 def _is_unavoidable(part: Part) -> bool:
-    """Return True if a service that promises at-least-once could not have avoided its repeats."""
+    """Return True if a service that promises at-least-once could not have avoided its
+    duplicates.
+    """
     scenario, service, differences = part.observed.scenario, part.service, part.differences
     if service.has_new_group or service.shares_no_group:
         return False
-    # Without ids, a result for an aborted record looks like a repeat of its committed twin.
+    # Without ids, a result for an aborted record looks like a duplicate of its committed twin.
     if scenario.aborts_input and not part.profile.separates_copies:
         return False
     if part.profile.never_commits and part.rereads_all:
         return False
-    if service.errors and part.evidence(differences.repeated).has_started_over:
+    if service.errors and part.evidence(differences.duplicated).has_started_over:
         return False
     is_disturbed = service.summary.has_failures or service.exit is not None
-    if scenario.exempts(Exemption.REPEATS) or is_disturbed or part.repeated_in:
+    if scenario.exempts(Exemption.DUPLICATES) or is_disturbed or part.duplicated_in:
         return True
-    repeats, traces = differences.repeated or differences.additional, part.traces
-    if traces and all(traces.is_left_over(part.observed, each) for each in repeats[:TRACED_MAX]):
+    duplicates, traces = differences.duplicated or differences.additional, part.traces
+    if traces and all(traces.is_left_over(part.observed, each) for each in duplicates[:TRACED_MAX]):
         return True
-    return part.observed.is_system and part.evidence(repeats).trace.upstream_repeat is not None
+    return (
+        part.observed.is_system and part.evidence(duplicates).trace.upstream_duplicate is not None
+    )
 
 
 def _set_aside(part: Part) -> Iterator[Case]:

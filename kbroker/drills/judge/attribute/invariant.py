@@ -40,7 +40,7 @@ def suspect_of(violation: Violation, whole: Part, blame: Blame) -> Suspect | Non
     others.
     """
     handovers, differences = blame.handovers, whole.differences
-    missing, extra = differences.other_missing, [*differences.other_extra, *differences.repeated]
+    missing, extra = differences.other_missing, [*differences.other_extra, *differences.duplicated]
     printed = (Output(LINES, None, each.encode()) for each in violation.lines)
     differing = dict.fromkeys(filter(None, map(handovers.record_of, [*extra, *missing])))
     named = [each for each in map(handovers.record_of, printed) if each in differing]
@@ -75,8 +75,8 @@ def _suspect_for_record(
 
     for each in sorted(extra, key=lambda each: not is_of_lines(each.source)):
         service = handovers.writer_of(observed, each)
-        evidence = evidence_of(service, [each], Differences(repeated=[each]))
-        has_come_again = evidence.trace.upstream_repeat or evidence.trace.until_redelivery()
+        evidence = evidence_of(service, [each], Differences(duplicated=[each]))
+        has_come_again = evidence.trace.upstream_duplicate or evidence.trace.until_redelivery()
         if has_come_again and _is_surplus(handovers, each) and not is_passed_on(each):
             return Suspect(service, "handled twice", evidence)
     unusual = [each for each in extra if not handovers.is_usual(each)]

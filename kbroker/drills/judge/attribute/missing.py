@@ -107,6 +107,6 @@ def _unreplaced(differences: Differences) -> list[Output]:
     left = list(differences.missing)
     for each in differences.wrong[: len(left)]:
         left.remove(replaced_by(each, left) or left[0])
-    # A wrong total that happens to equal another right one is taken for a repeat.
-    is_coincidence = bool(differences.wrong) and len(left) <= len(differences.repeated)
+    # A wrong total that happens to equal another right one is taken for a duplicate.
+    is_coincidence = bool(differences.wrong) and len(left) <= len(differences.duplicated)
     return [] if is_coincidence else left

@@ -35,8 +35,10 @@ class Part:
     promise: Promise = field(default_factory=Promise)
     differences: Differences = field(default_factory=Differences)
     traces: Traces | None = None  # without them, findings have no story
-    allowed_repeats: Sequence[Output] = ()  # repeats for which the service is not to blame
-    repeated_in: Sequence[str] = ()  # the topics in which earlier services have repeated records
+    allowed_duplicates: Sequence[Output] = ()  # duplicates for which the service is not to blame
+    duplicated_in: Sequence[
+        str
+    ] = ()  # the topics in which earlier services have duplicated records
     # The missing results whose records were never seen to reach the service.
     unseen: Collection[Output] = ()
 
@@ -44,12 +46,12 @@ class Part:
     def rereads_all(self) -> bool:
         """True if the service has processed its partitions from offset 0 again.
 
-        There must be more repeats than rewound partitions. Otherwise the service may only have
-        repeated the last record of each partition, which happened to be at offset 0.
+        There must be more duplicates than rewound partitions. Otherwise the service may only have
+        duplicated the last record of each partition, which happened to be at offset 0.
         """
         rewinds, differences = self.service.summary.rewinds, self.differences
-        is_more = len(differences.repeated) > len(rewinds) > 0
-        return differences.repeats_start and is_more and not any(rewinds.values())
+        is_more = len(differences.duplicated) > len(rewinds) > 0
+        return differences.duplicates_start and is_more and not any(rewinds.values())
 
     def is_overtaken(self, output: Output) -> bool:
         """Return True if a later record in the partition of this result's input has a result."""
@@ -85,5 +87,5 @@ class Part:
             topic=topic,
             rereads_all=self.rereads_all,
             is_of_surplus=is_of_surplus,
-            repeated_in=self.repeated_in,
+            duplicated_in=self.duplicated_in,
         )

@@ -63,7 +63,7 @@ class SystemTraces(Traces):
         delivered_s = trace.delivered_s
         is_cut_off = delivered_s is not None and bool(trace.of(ProcessChanged, delivered_s))
         is_skipped = delivered_s is None and bool(trace.of(Skipped))
-        came_twice = trace.upstream_repeat is not None
+        came_twice = trace.upstream_duplicate is not None
         return (came_twice, *super()._preference(trace), is_skipped, is_cut_off)
 
     def _traced(self, observed: Observations, subject: Subject, until_s: float) -> Trace:
@@ -78,7 +78,7 @@ class SystemTraces(Traces):
         return replace(
             trace,
             service=service,
-            upstream_repeat=handovers.upstream_repeat(service, record),
+            upstream_duplicate=handovers.upstream_duplicate(service, record),
             unanswered_link=next(failed, None),
             hops=self._hops(observed, subject, record, until_s),
         )

@@ -112,7 +112,7 @@ class Traces:
         return any(self._expected_results.owner_in(page, each) == position for each in own)
 
     def is_left_over(self, observed: Observations, output: Output) -> bool:
-        """Return True if a repeat may be late work of an earlier round that excuses repeats.
+        """Return True if a duplicate may be late work of an earlier round that excuses duplicates.
 
         The service got its input in that round for the last time. An outbox publishes such a result
         again when the lease of a killed instance ends.
@@ -122,7 +122,7 @@ class Traces:
         return bool(deliveries) and any(
             each.began_s <= deliveries[-1].time_s <= each.ended_s
             for each in earlier
-            if each.scenario.exempts(Exemption.REPEATS)
+            if each.scenario.exempts(Exemption.DUPLICATES)
         )
 
     def _location_of(self, page: Page, output: Output) -> Location | None:

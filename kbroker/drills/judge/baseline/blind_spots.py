@@ -1,6 +1,6 @@
 """Finds out, before any fault is run, which harm the drills would not notice.
 
-It plants a loss, a changed value, a repeat and a swap in a copy of the baseline run's results in
+It plants a loss, a changed value, a duplicate and a swap in a copy of the baseline run's results in
 each place, and judges each copy with the user's options.
 """
 
@@ -110,11 +110,12 @@ def unverifiable(
     options: Options, reference: Reference, unnoticed: Unnoticed
 ) -> Iterator[DrillFinding]:
     """Yield an error for each stated promise whose breach would show in none of its places."""
-    # In a table a repeat is harmless in itself. It matters, and shows, if it changes a last value.
+    # In a table a duplicate is harmless in itself. It matters, and shows, if it changes a last
+    # value.
     tables = reference.expected_results.sources.intersection(
         reference.expected_results.expected.tables
     )
-    hides_repeats = unnoticed["duplicate"] - (tables - unnoticed["changed value"])
+    hides_duplicates = unnoticed["duplicate"] - (tables - unnoticed["changed value"])
     for promise, places, service in _stated(options, reference):
         if promise == "ordered" and unnoticed["swap"].issuperset(places):
             yield setup_error(
@@ -124,7 +125,7 @@ def unverifiable(
                 f"{_ORDER_FIX}. Or leave out --ordered",
                 service,
             )
-        elif promise == "exactly-once" and hides_repeats.issuperset(places):
+        elif promise == "exactly-once" and hides_duplicates.issuperset(places):
             why = "another service reads each topic with results"
             fix = "give the last service a command for its results, or name a topic with "
             fix += "--exactly-once"

@@ -177,7 +177,7 @@ def baseline_difference(
         expected_results.translated(second.page, second.outputs),
     )
     difference = expected.compare(outputs)
-    odd = [*difference.missing, *difference.unexpected, *difference.repeated]
+    odd = [*difference.missing, *difference.unexpected, *difference.duplicated]
     if not odd or (expected_results.may_differ and not _has_harm(expected_results, second.page)):
         return None
     sources = {each.source for each in odd}
@@ -228,10 +228,10 @@ def _has_harm(expected_results: ExpectedResults, page: Page) -> bool:
     differences = expected_results.differences_in(page, page.outputs)
     # Without any fault, equal results of a record with another outcome belong to that outcome.
     unusual = {expected_results.owner_in(page, each) for each in differences.other_extra}
-    repeated = [
-        e for e in differences.repeated if expected_results.owner_in(page, e) not in unusual
+    duplicated = [
+        e for e in differences.duplicated if expected_results.owner_in(page, e) not in unusual
     ]
-    return bool(differences.missing or repeated)
+    return bool(differences.missing or duplicated)
 
 
 def _never_read(baseline: BaselineRound, topic: str) -> DrillFinding:

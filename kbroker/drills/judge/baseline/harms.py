@@ -56,16 +56,16 @@ def losses(options: Options, run: BaselineRun, reference: Reference) -> Verdict 
         distinct = dict.fromkeys(each._replace(partition=0) for each in usual)
         lost = [each for each in distinct if expected_results.owner(each) not in present]
         named = [each for each in own if expected_results.owner(each) is not None]
-        repeated = without(expected.repeats_among(named), expected.repeats_among(usual))
+        duplicated = without(expected.duplicates_among(named), expected.duplicates_among(usual))
         # A record may be part of a batch's result, or be known to the service from the run before.
         may_be_merged = {e.source for e in lost} <= {e.source for e in without(own, named)}
         may_be_known = one.lines_before > other.lines_before
-        if lost and (repeated or (one.is_committed and not (may_be_merged or may_be_known))):
+        if lost and (duplicated or (one.is_committed and not (may_be_merged or may_be_known))):
             harm = Differences(
                 missing=expected_results.as_in(one.page, lost),
-                repeated=expected_results.as_in(one.page, repeated),
+                duplicated=expected_results.as_in(one.page, duplicated),
             )
-            why = _OVERWRITES if repeated else _SKIPS
+            why = _OVERWRITES if duplicated else _SKIPS
             return Verdict(one.observed, [*_findings(options, reference, one, harm, why)])
     return None
 
@@ -74,7 +74,7 @@ def duplicates(options: Options, run: BaselineRun, reference: Reference) -> list
     """Return findings for the places in which two equal baseline rounds have each result
     repeatedly.
     """
-    harm = Differences(repeated=[*_copies(reference.expected_results, run)])
+    harm = Differences(duplicated=[*_copies(reference.expected_results, run)])
     return [*_findings(options, reference, run.rounds[0], harm, _MULTIPLIES)]
 
 
@@ -109,6 +109,6 @@ def _findings(
     for part in Blame(options, reference, baseline.as_start()).parts(baseline.observed, harm):
         own, is_once = part.differences, part.promise.is_exactly_once
         facts = Fact.of({Fact.EXACTLY_ONCE: is_once, Fact.NEEDS_NO_FAULT: harm.missing})
-        cases = Case(Kind.LOST, own.missing, facts), Case(Kind.REPEATED, own.repeated, facts)
+        cases = Case(Kind.LOST, own.missing, facts), Case(Kind.DUPLICATED, own.duplicated, facts)
         for case, level in graded(options, (each for each in cases if each.outputs)):
             yield with_cause(explain(part, case, level), *why)

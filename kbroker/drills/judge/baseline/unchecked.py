@@ -112,7 +112,7 @@ def _fields_text(masked: Sequence[tuple[str, str]]) -> str:
 def alike(expected: ExpectedCounts) -> list[str]:
     """Return a sentence for the report if two expected results are indistinguishable.
 
-    A repeat of one of them would then hide the loss of the other.
+    A duplicate of one of them would then hide the loss of the other.
     """
     outputs = expected.judged(expected.outputs)
     counts = Counter(map(expected.identify, outputs))

@@ -19,7 +19,7 @@ T = TypeVar("T")
 @dataclass(slots=True)
 class Comparison:
     missing: list[Output] = field(default_factory=list)
-    repeated: list[Output] = field(default_factory=list)  # occurrences beyond the expected number
+    duplicated: list[Output] = field(default_factory=list)  # occurrences beyond the expected number
     unexpected: list[Output] = field(
         default_factory=list
     )  # results that the baseline run did not have
@@ -49,7 +49,7 @@ class ExpectedCounts:
         # A key that was deleted is the same as one that was never written.
         return others + [each for each in last.values() if each.value is not None]
 
-    def repeats_among(
+    def duplicates_among(
         self, outputs: Iterable[Output], allowed: Callable[[Output], int] = lambda _: 1
     ) -> list[Output]:
         """Return each result that comes after the `allowed` number of results with its identity."""
@@ -71,7 +71,7 @@ class ExpectedCounts:
             elif left[identity]:
                 left[identity] -= 1
             else:
-                found.repeated.append(each)
+                found.duplicated.append(each)
         for each in wanted:
             if left[identity := self.identify(each)]:
                 left[identity] -= 1

@@ -39,7 +39,7 @@ class Differences:
 
     missing: list[Output] = field(default_factory=list)
     wrong: list[Output] = field(default_factory=list)  # these came in place of missing ones
-    repeated: list[Output] = field(default_factory=list)
+    duplicated: list[Output] = field(default_factory=list)
     additional: list[Output] = field(default_factory=list)
     set_aside: list[Output] = field(default_factory=list)  # dead letters
     # The missing results of the input that became dead letters.
@@ -55,7 +55,7 @@ class Differences:
     # True if the missing results include that of the last input record, or one that cannot be tied
     # to a record. The service may then have stopped, and not have skipped records.
     lacks_end: bool = False
-    repeats_start: bool = False  # the result of the first record is repeated
+    duplicates_start: bool = False  # the result of the first record is duplicated
     sets_end_aside: bool = False  # the last record has a dead letter, and not its results
 
     def add_new(self, now: Differences, before: Differences, final: Differences) -> None:
@@ -75,8 +75,8 @@ class Differences:
         extra = [*now.wrong, *now.additional], [*before.wrong, *before.additional]
         self.wrong += lasting(*extra, final.wrong)
         self.additional += lasting(*extra, final.additional)
-        self.repeated += lasting(now.repeated, before.repeated, final.repeated)
-        self.repeats_start |= now.repeats_start and not before.repeats_start
+        self.duplicated += lasting(now.duplicated, before.duplicated, final.duplicated)
+        self.duplicates_start |= now.duplicates_start and not before.duplicates_start
         self.other_missing += lasting(now.other_missing, before.other_missing, final.other_missing)
         self.other_extra += lasting(now.other_extra, before.other_extra, final.other_extra)
         self.exempt += lasting(now.exempt, before.exempt, final.exempt)

@@ -49,7 +49,8 @@ class ExpectedResults:
 
         `names` are the fields given with --identify, and `tables` the topics in which only the last
         record of each key counts. With `may_differ`, an input record that has a result unknown to
-        the baseline run is checked only for repeats, because the user's invariant judges the rest.
+        the baseline run is checked only for duplicates, because the user's invariant judges the
+        rest.
         """
         self.may_differ = may_differ
         self._ids = ids
@@ -195,10 +196,12 @@ class ExpectedResults:
         replaced = {each.source for each in missing}
         # Another outcome is allowed, but the very same result twice is still a duplicate.
         own_places = (each for each in unusual if each.source in self.sources)
-        again = self.expected.repeats_among(own_places, self._usual_copies)
+        again = self.expected.duplicates_among(own_places, self._usual_copies)
         uncounted = doubtful | (free & {None})
-        repeated = [each for each in (*found.repeated, *again) if self.owner(each) not in uncounted]
-        surplus = [*found.repeated, *(e for e in found.unexpected if e.source in self.sources)]
+        duplicated = [
+            each for each in (*found.duplicated, *again) if self.owner(each) not in uncounted
+        ]
+        surplus = [*found.duplicated, *(e for e in found.unexpected if e.source in self.sources)]
         # A request that was never acknowledged can take effect at any later time.
         unplaced = {*page.unacknowledged, None} if page.unacknowledged else set()
         placed = [e for e in translated if not unplaced or self.owner(e) not in unplaced]
@@ -212,23 +215,25 @@ class ExpectedResults:
         return Differences(
             exempt=[
                 *exempt(without(found.missing, missing), is_missing=True),
-                *exempt(without(surplus, [*new, *repeated]), is_missing=False),
+                *exempt(without(surplus, [*new, *duplicated]), is_missing=False),
             ],
             missing=own(missing),
             wrong=own(each for each in new if each.source in replaced),
-            repeated=own(repeated),
+            duplicated=own(duplicated),
             additional=own(each for each in new if each.source not in replaced),
             set_aside=own(dead),
             given_up=own(each for each in found.missing if self.owner(each) in given_up),
             other_missing=own(each for each in found.missing if self.owner(each) in free),
-            other_extra=own(without(unusual, repeated)),
+            other_extra=own(without(unusual, duplicated)),
             overtakings=[Overtaking(*own(e)) for e in self.ordering.overtakings(placed)],
             scattered=own(self.ordering.scattered(translated)),
             lacks_end=not page.is_extra
             and any(self.owner(each) in (self._last_owner, None) for each in missing),
             sets_end_aside=bool(dead)
             and all(self._last_owner in map(self.owner, each) for each in (dead, found.missing)),
-            repeats_start=any(self.owner(each) == self._first_owner for each in found.repeated),
+            duplicates_start=any(
+                self.owner(each) == self._first_owner for each in found.duplicated
+            ),
         )
 
     def _usual_copies(self, output: Output) -> int:

@@ -1,7 +1,7 @@
 """Finds results that are out of order within a key.
 
 Only the first occurrence of a result counts, because a redelivery repeats earlier results after
-later ones, and a reader that drops repeats still sees them in order. A result is assigned to the
+later ones, and a reader that drops duplicates still sees them in order. A result is assigned to the
 key of the seed that appears in it. An output record without such a key is assigned to the key of
 the input record that it was made from. Kafka keeps no order between partitions, so the results of a
 key must lie in one partition. `last_values.py` covers the tables that have one result for each key.

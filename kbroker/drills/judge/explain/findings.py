@@ -14,16 +14,17 @@ from kbroker.drills.judge.compare.outputs import ARCHIVED, SHOWN_MAX, is_too_hig
 from kbroker.drills.judge.compare.varying import difference_text
 from kbroker.drills.judge.grade.cases import Kind
 from kbroker.drills.judge.grade.facts import Fact
+from kbroker.drills.old_words import DUPLICATED
 from kbroker.drills.own_findings import command_error, own_finding
 from kbroker.drills.report_types import Diagnosis
 
+from .diagnosis.duplicates import why_duplicated, why_wrong
 from .diagnosis.losses import lost_on_the_way, why_lost
 from .diagnosis.mistakes import Mistake
 from .diagnosis.order import KEYLESS, REKEYED, why_reordered
-from .diagnosis.repeats import why_repeated, why_wrong
 from .diagnosis.shares import DELIVERIES_USED_UP, REJECTS
 from .diagnosis.stalls import why_held_back, why_stuck, why_uncommitted
-from .story import NO_RESULT, errors_text, silence_text, story_of, upstream_repeat_text
+from .story import NO_RESULT, errors_text, silence_text, story_of, upstream_duplicate_text
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
@@ -37,7 +38,7 @@ if TYPE_CHECKING:
     from kbroker.harness.check.findings import Level
 
 RESULTS_MAX: Final = 100  # how many results a finding lists
-_ALLOWED_REPEAT: Final = Mistake(
+_ALLOWED_DUPLICATE: Final = Mistake(
     "allowed-repeat", "At-least-once delivery allows duplicates in these scenarios.", ""
 )
 _SET_ASIDE: Final = Mistake("gives-up", "The service gives up on a record during such faults.", "")
@@ -46,13 +47,13 @@ _SET_ASIDE: Final = Mistake("gives-up", "The service gives up on a record during
 def explain(part: Part, case: Case, level: Level) -> DrillFinding:
     """Write the finding for a harm whose level is known.
 
-    An allowed repeat, which is only a note, gets no diagnosis, since there is nothing to fix.
+    An allowed duplicate, which is only a note, gets no diagnosis, since there is nothing to fix.
     """
     if isinstance(case.subject, Waited):
         found = _held_back(part.observed, case, case.subject, level)
         return with_id(part.observed, replace(found, level=level))
-    if case.subject is Kind.REPEATED:
-        found = _repeated(part, case, level)
+    if case.subject is Kind.DUPLICATED:
+        found = _duplicated(part, case, level)
     elif isinstance(case.subject, Kind):
         found = _WRITERS[case.subject](part, case.outputs)
     else:
@@ -125,16 +126,19 @@ def _wrong(part: Part, wrong: Sequence[Output]) -> DrillFinding:
     return finding_of("wrong", message, mistake, wrong, **story, **_of([*wrong, *missing]))
 
 
-def _repeated(part: Part, case: Case, level: Level) -> DrillFinding:
-    outputs, mistake, story = case.outputs, _ALLOWED_REPEAT, {}
+def _duplicated(part: Part, case: Case, level: Level) -> DrillFinding:
+    outputs, mistake, story = case.outputs, _ALLOWED_DUPLICATE, {}
     what = (
         "additional to those of the baseline run" if Fact.ADDITIONAL in case.facts else "duplicated"
     )
     if level != "note":
         evidence = part.evidence(outputs)
-        mistake, story = why_repeated(evidence), story_fields(evidence, "has a result too many", [])
+        mistake, story = (
+            why_duplicated(evidence),
+            story_fields(evidence, "has a result too many", []),
+        )
     message = f"{_are(outputs)} {what}: {_some(outputs)}"
-    return finding_of("repeated", message, mistake, outputs, **story, **_of(outputs))
+    return finding_of(DUPLICATED, message, mistake, outputs, **story, **_of(outputs))
 
 
 def _overtaken(part: Part, late: Sequence[Output]) -> DrillFinding:
@@ -267,12 +271,12 @@ def story_fields(evidence: Evidence, what: str, remarks: Sequence[str]) -> dict[
         headline = "A record of an aborted transaction has a result."
     elif not subject.is_exact:
         headline = f"A record {what}. {subject.name} has its key, and may be the one."
-    if trace.upstream_repeat is not None and evidence.is_of_surplus:
-        headline += f" {upstream_repeat_text(trace)}"
+    if trace.upstream_duplicate is not None and evidence.is_of_surplus:
+        headline += f" {upstream_duplicate_text(trace)}"
     return {
         "headline": headline,
         "story": story_of(trace, evidence.observed.began_s, remarks, evidence.service.errors),
-        "repeated_in": list(evidence.repeated_in),
+        "repeated_in": list(evidence.duplicated_in),
     }
 
 

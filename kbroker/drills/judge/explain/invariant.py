@@ -9,9 +9,9 @@ from kbroker.drills.bug_keys import with_id
 from kbroker.drills.report_types import StoryLine
 from kbroker.drills.wording import INVARIANT
 
+from .diagnosis.duplicates import why_duplicated
 from .diagnosis.losses import why_lost
 from .diagnosis.mistakes import UNKNOWN, Mistake
-from .diagnosis.repeats import why_repeated
 from .findings import finding_of, story_fields
 
 if TYPE_CHECKING:
@@ -50,7 +50,7 @@ def with_output(finding: DrillFinding, violation: Violation) -> DrillFinding:
 
 def _mistake_of(suspect: Suspect) -> Mistake:
     if suspect.sign == "handled twice":
-        return why_repeated(suspect.evidence)
+        return why_duplicated(suspect.evidence)
     if suspect.sign == "has no result":
         return why_lost(suspect.evidence)
     return Mistake(

@@ -104,18 +104,18 @@ def _of_hop(trace: Trace, hop: Trace) -> Iterator[tuple[float, tuple[str, bool]]
         yield time_s, (f"{hop.service}: {text}" if hop.service else text, is_fault)
 
 
-def upstream_repeat_text(trace: Trace) -> str:
+def upstream_duplicate_text(trace: Trace) -> str:
     """Return a sentence that says which earlier service sent a record twice, and why."""
-    assert trace.upstream_repeat is not None
-    sender, topic = trace.upstream_repeat
+    assert trace.upstream_duplicate is not None
+    sender, topic = trace.upstream_duplicate
     why = next((_ending(hop) for hop in trace.hops if hop.service == sender), "")
     what = "made its call" if topic is None else f"wrote it to {topic}"
     earlier = (hop for hop in trace.hops if hop.service not in (sender, trace.service))
-    if not why and (origin := next(filter(None, map(_repeat_after_ending, earlier)), "")):
-        repeats = f"{origin}, and {sender} {what} again, as they may"
+    if not why and (origin := next(filter(None, map(_duplicate_after_ending, earlier)), "")):
+        duplicates = f"{origin}, and {sender} {what} again, as they may"
     else:
-        repeats = f"{sender} {why}{what} again, as it may"
-    return f"{repeats}; {trace.service} handled it twice."
+        duplicates = f"{sender} {why}{what} again, as it may"
+    return f"{duplicates}; {trace.service} handled it twice."
 
 
 def _ending(hop: Trace) -> str:
@@ -123,7 +123,7 @@ def _ending(hop: Trace) -> str:
     return next((f"{_ENDINGS[each]} and " for each in changes if each in _ENDINGS), "")
 
 
-def _repeat_after_ending(hop: Trace) -> str:
+def _duplicate_after_ending(hop: Trace) -> str:
     """Return a clause such as "orders was killed and wrote it to paid again", if that is so."""
     topics = [e.where[0] for e in hop.of(Wrote) if e.offset is not None and not e.is_void]
     topic = next((each for each in topics if topics.count(each) > 1), None)

@@ -17,11 +17,11 @@ class Fact(Flag):
     ORDERED = auto()
     # The service has promised nothing for these results: they are in a topic that another service
     # reads, or exactly-once is promised only for other topics. This fact also holds if an earlier
-    # service has caused the repeat by breaking its own promise.
+    # service has caused the duplicate by breaking its own promise.
     NO_PROMISE_THERE = auto()
 
     # What even a correct service may do after the round's faults. Their definitions say so.
-    MAY_REPEAT = auto()  # as after a crash, a rebalance or a failed request
+    MAY_DUPLICATE = auto()  # as after a crash, a rebalance or a failed request
     MAY_REORDER = auto()
     MAY_CHANGE_RESULTS = auto()  # the fault changes what the right results are
     MAY_DROP = auto()  # the fault may cost some records
@@ -51,10 +51,10 @@ class Fact(Flag):
     COMMITS_ALL = auto()  # it has committed its input to the very end
     MAY_RESEND = auto()  # it has a transactional producer, or one with acks but no idempotence
 
-    # Facts about a repeat.
+    # Facts about a duplicate.
     ADDITIONAL = auto()  # unlike any result of the baseline run, such as a total that is counted on
     OF_ABORTED_INPUT = auto()  # additional, in a round with input in an aborted transaction
-    # The repeat follows from a fault with MAY_REPEAT, even one of an earlier round, or from a
+    # The duplicate follows from a fault with MAY_DUPLICATE, even one of an earlier round, or from a
     # failed request, an exit or an earlier service. This fact does not hold if the service has
     # changed its group id, has no group, or has read its input from the beginning again.
     UNAVOIDABLE = auto()
@@ -75,7 +75,7 @@ class Fact(Flag):
     # These become known after a round has been graded.
     ACCEPTED = auto()  # an entry of [[accept]] covers the error or the warning
     NOT_CONFIRMED = auto()  # the error has not come again on a fresh service
-    NEEDS_NO_FAULT = auto()  # the loss or the repeat also came in rounds without any fault
+    NEEDS_NO_FAULT = auto()  # the loss or the duplicate also came in rounds without any fault
 
     @classmethod
     def of(cls, conditions: Mapping[Fact, object]) -> Fact:

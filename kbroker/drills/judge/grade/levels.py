@@ -11,6 +11,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Final, Literal, NamedTuple
 
 from kbroker.config.parsers.allowances import RULE_NAMES
+from kbroker.drills import old_words
 from kbroker.drills.wording import COMMAND_FAILED, OWN_RULES, mistake_of
 
 from .facts import Fact
@@ -42,11 +43,12 @@ class Row(NamedTuple):
 # The checker's rules see a risk in the requests. The drill's own rules see harm in the results.
 CHECKER: Final = tuple(RULE_NAMES)
 ANY: Final = (*OWN_RULES, *CHECKER)
-LOST, WRONG, REPEATED, REORDERED = ("lost",), ("wrong",), ("repeated",), ("reordered",)
+LOST, WRONG, REORDERED = ("lost",), ("wrong",), ("reordered",)
+DUPLICATED = (old_words.DUPLICATED,)
 STUCK, UNCOMMITTED = ("stuck",), ("uncommitted",)
 RISK_OF_DISORDER: Final = ("retry-overtaken", "key-in-two-partitions")
 # A foreign commit can also lose records, but the results would show that.
-RISK_OF_REPEATS: Final = (
+RISK_OF_DUPLICATES: Final = (
     *("stored-twice", "commit-one-short", "input-outside-transaction", "foreign-commit"),
 )
 
@@ -68,18 +70,19 @@ TABLE: Final = (
     Row(REORDERED + RISK_OF_DISORDER, "unreported", unless=Fact.ORDERED),
     Row(REORDERED, "excused", Fact.MAY_REORDER),
     #
-    Row(REPEATED, "note", Fact.NO_PROMISE_THERE),
-    # The service may have a result for the bad record too. Without ids, it can look like a repeat.
-    Row(REPEATED, "unreported", Fact.BAD_RECORD | Fact.ADDITIONAL),
-    Row(REPEATED, "unreported", Fact.BAD_RECORD | Fact.MAY_SHIFT, unless=Fact.FETCHED_AGAIN),
-    Row(REPEATED, "excused", Fact.EXACTLY_ONCE | Fact.BAD_RECORD | Fact.MAY_SHIFT),
-    Row(REPEATED, "excused", Fact.EXACTLY_ONCE | Fact.HIT_BY_FAULT),
-    Row(REPEATED, "error", Fact.EXACTLY_ONCE),
-    # Nothing allows a result for an aborted record, but it can look like an allowed repeat.
-    Row(REPEATED, "error", Fact.OF_ABORTED_INPUT, unless=Fact.MAY_REPEAT),
-    Row(REPEATED, "warning", Fact.OF_ABORTED_INPUT),
-    Row(REPEATED, "note", Fact.UNAVOIDABLE),
-    Row(REPEATED, "warning"),
+    Row(DUPLICATED, "note", Fact.NO_PROMISE_THERE),
+    # The service may have a result for the bad record too. Without ids, it can look like a
+    # duplicate.
+    Row(DUPLICATED, "unreported", Fact.BAD_RECORD | Fact.ADDITIONAL),
+    Row(DUPLICATED, "unreported", Fact.BAD_RECORD | Fact.MAY_SHIFT, unless=Fact.FETCHED_AGAIN),
+    Row(DUPLICATED, "excused", Fact.EXACTLY_ONCE | Fact.BAD_RECORD | Fact.MAY_SHIFT),
+    Row(DUPLICATED, "excused", Fact.EXACTLY_ONCE | Fact.HIT_BY_FAULT),
+    Row(DUPLICATED, "error", Fact.EXACTLY_ONCE),
+    # Nothing allows a result for an aborted record, but it can look like an allowed duplicate.
+    Row(DUPLICATED, "error", Fact.OF_ABORTED_INPUT, unless=Fact.MAY_DUPLICATE),
+    Row(DUPLICATED, "warning", Fact.OF_ABORTED_INPUT),
+    Row(DUPLICATED, "note", Fact.UNAVOIDABLE),
+    Row(DUPLICATED, "warning"),
     # After a start, a stream processor may need a record of each topic to know its time.
     Row(
         STUCK + UNCOMMITTED,
@@ -108,7 +111,7 @@ TABLE: Final = (
     Row(("commit-goes-back",), "unreported", Fact.CHECKER_WARNS | Fact.MAY_COMMIT_BACKWARDS),
     Row(CHECKER, "note", Fact.CHECKER_NOTES),
     Row(("stored-twice",), "note", Fact.MAY_RESEND, unless=Fact.EXACTLY_ONCE),
-    Row(RISK_OF_REPEATS, "warning", unless=Fact.EXACTLY_ONCE),
+    Row(RISK_OF_DUPLICATES, "warning", unless=Fact.EXACTLY_ONCE),
     Row(CHECKER, "warning", Fact.CHECKER_WARNS),
     Row(RISK_OF_DISORDER, "excused", Fact.MAY_REORDER),
     Row(("restart-loop",), "excused", Fact.MAY_KEEP_EXITING | Fact.KEEPS_EXITING),

@@ -93,7 +93,7 @@ async def conclude(live: LiveSystem, rounds: Sequence[Observations]) -> list[Obs
 def is_fit_to_go_on(observed: Observations, differences: Differences) -> bool:
     """Return True if the service has recovered from a round, so the next needs no restart."""
     hit = observed.hit
-    rereads = hit.has_new_group or (differences.repeats_start and not hit.summary.commits)
+    rereads = hit.has_new_group or (differences.duplicates_start and not hit.summary.commits)
     is_broken = observed.end != "finished" or observed.violation is not None
     return not (is_broken or differences.lacks_end or differences.wrong or rereads)
 

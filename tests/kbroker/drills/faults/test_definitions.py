@@ -98,9 +98,9 @@ def test_a_fault_that_takes_time_has_a_size_for_it_unless_it_never_ends():
 def test_each_fault_excuses_the_harm_that_a_correct_service_cannot_avoid():
     for each in FAULTS.values():
         if Does.KILL in each.does:
-            assert Exemption.REPEATS | Exemption.ABANDONED_WRITES in each.exemptions, each
+            assert Exemption.DUPLICATES | Exemption.ABANDONED_WRITES in each.exemptions, each
         if Does.FAIL_WRITES_FOR_GOOD in each.does:
-            assert Exemption.REPEATS | Exemption.RESTARTS in each.exemptions, each
+            assert Exemption.DUPLICATES | Exemption.RESTARTS in each.exemptions, each
         if each.bad_record:
             is_valid = each.name in ("awkward-text", "largest-record")
             assert (Exemption.STOPS not in each.exemptions) == is_valid, each
@@ -110,7 +110,7 @@ def test_each_fault_excuses_the_harm_that_a_correct_service_cannot_avoid():
 def test_a_service_may_exit_and_repeat_records_after_any_outage_of_its_calls():
     outages = [e for e in FAULTS.values() if e.call_fault and e.call_fault.timing is Timing.OUTAGE]
     assert [
-        e.name for e in outages if Exemption.REPEATS | Exemption.RESTARTS not in e.exemptions
+        e.name for e in outages if Exemption.DUPLICATES | Exemption.RESTARTS not in e.exemptions
     ] == []
 
 
@@ -129,4 +129,6 @@ def test_a_graceful_stop_and_the_loads_excuse_no_harm():
 def test_an_outage_beyond_the_timeouts_of_clients_excuses_their_retries(name):
     short, long = (scenario(f"write+{name}:lasts={each}s").faults[0] for each in (1, 7))
     assert short.exemptions == FAULTS[name].exemptions
-    assert long.exemptions == Exemption.REPEATS | Exemption.RESTARTS | Exemption.COMMITS_GOING_BACK
+    assert (
+        long.exemptions == Exemption.DUPLICATES | Exemption.RESTARTS | Exemption.COMMITS_GOING_BACK
+    )

@@ -52,7 +52,7 @@ CHARGED_TWICE = finding(
     "repeated",
     service="payments",
     sources=["payments:results"],
-    repeated_in=["placed"],
+    duplicated_in=["placed"],
     headline="o17 was charged twice.",
     story=[
         StoryLine(time=0.2, text="orders: wrote it to placed"),

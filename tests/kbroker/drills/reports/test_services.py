@@ -29,10 +29,10 @@ def test_a_bugs_heading_names_the_service_that_is_to_blame(form):
 
 
 def test_a_drills_line_its_test_case_and_the_json_name_the_service_that_is_to_blame():
-    result = replace(failed(SCENARIO, CHARGED_TWICE), reason="repeated: 1 result")
-    assert line(result) == f"{SCENARIO} FAILED  payments: repeated: 1 result"
+    result = replace(failed(SCENARIO, CHARGED_TWICE), reason="duplicated: 1 result")
+    assert line(result) == f"{SCENARIO} FAILED  payments: duplicated: 1 result"
     assert line(replace(result, same_as="a+b")) == f"{SCENARIO} FAILED  payments: as in a+b"
-    assert cases(system(result))[SCENARIO][0].get("message") == "payments: repeated: 1 result"
+    assert cases(system(result))[SCENARIO][0].get("message") == "payments: duplicated: 1 result"
     assert json.loads(json_text(system(result)))["bugs"][0]["service"] == "payments"
 
 

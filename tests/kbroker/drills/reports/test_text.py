@@ -12,7 +12,7 @@ from kbroker.drills.wording import conclusion
 from .outcomes import AWKWARD, drill, finding, missed, report, report_with
 
 LOST = finding("lost", count=2, results=["7", "8"])
-REPEATED = finding("repeated", "note")
+DUPLICATED = finding("repeated", "note")
 
 
 def above_summary(text):
@@ -25,11 +25,11 @@ def above_summary(text):
         (drill("calm"), "baseline            ok"),
         (drill("calm", reason="84 records/s"), "baseline            ok      84 records/s"),
         (drill("eviction", LOST, reason="it broke"), "eviction            FAILED  it broke"),
-        (drill("a", REPEATED, LOST, finding("stuck")), f"{'a':20}FAILED  lost: harm of lost"),
+        (drill("a", DUPLICATED, LOST, finding("stuck")), f"{'a':20}FAILED  lost: harm of lost"),
         (missed("aborted"), "aborted             not reached: no transaction was made"),
         (drill("aborted", result="not reached"), "aborted             not reached"),
         (drill("a-name-beyond-the-column"), "a-name-beyond-the-column ok"),
-        (drill("a", REPEATED), f"{'a':20}ok      repeated: harm of repeated"),
+        (drill("a", DUPLICATED), f"{'a':20}ok      duplicated: harm of repeated"),
         (drill("a", finding("x", "warning"), finding("y", "note")), f"{'a':20}ok      1 warning"),
         (drill("a", finding("lost", "warning")), f"{'a':20}ok      warning: lost: harm of lost"),
         (drill("a", finding("x", "warning"), reason="x: y"), f"{'a':20}ok      warning: x: y"),
@@ -234,7 +234,7 @@ def test_a_failure_opens_with_its_story_and_the_mistake_follows():
 
 def test_the_brief_form_sums_up_all_but_the_bugs():
     warnings = [finding(f"x{at}", "warning") for at in range(5)]
-    warned = drill("a", *warnings, REPEATED)
+    warned = drill("a", *warnings, DUPLICATED)
     outcome = report(drill("calm", reason="3 gave 3"), warned, drill("b", LOST), missed("c"))
     assert above_summary(brief(outcome)) == [
         "Bug 1 of 1: records are lost",

@@ -17,9 +17,9 @@ from kbroker.drills.faults.events import Settled
 from kbroker.drills.faults.moments import Phase, Site, site_of
 from kbroker.drills.judge.attribute.evidence import Evidence
 from kbroker.drills.judge.compare.ledger import Ledger
+from kbroker.drills.judge.explain.diagnosis.duplicates import why_duplicated
 from kbroker.drills.judge.explain.diagnosis.losses import why_lost
 from kbroker.drills.judge.explain.diagnosis.order import why_reordered
-from kbroker.drills.judge.explain.diagnosis.repeats import why_repeated
 from kbroker.drills.judge.explain.story import story_of
 from kbroker.drills.plan.planning import plan, why_impossible
 from kbroker.drills.run.results.results_command import Lines
@@ -237,7 +237,7 @@ def test_the_heartbeat_with_which_a_member_joins_is_a_moment():
         (why_lost, "acquire release kill", ""),
         (why_lost, "acquire accept-next kill", ""),
         (why_lost, "acquire failed-accept kill", ""),
-        (why_repeated, "acquire call kill acquire call accept", "again until it is accepted"),
+        (why_duplicated, "acquire call kill acquire call accept", "again until it is accepted"),
         (why_reordered, "acquire call accept", "in no order"),
     ],
 )

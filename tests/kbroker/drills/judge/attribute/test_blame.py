@@ -39,16 +39,16 @@ def test_a_called_service_has_lost_a_record_only_if_it_has_responded(is_answered
     assert errors(shop.findings("bank")) == [(service, "lost", ["bank:results"])]
 
 
-def test_a_repeat_fails_only_at_the_end_of_the_chain_and_names_both_services():
+def test_a_duplicate_fails_only_at_the_end_of_the_chain_and_names_both_services():
     found = repeating(Shop(expect="exactly-once"), charges_again=False)
     assert errors(found) == [("payments", "repeated", ["paid"])]
-    assert found[0].repeated_in == ["placed"]
+    assert found[0].duplicated_in == ["placed"]
     assert found[0].headline.endswith(
         "orders was killed and wrote it to placed again, as it may; payments handled it twice."
     )
 
 
-def test_at_least_once_allows_repeats_everywhere():
+def test_at_least_once_allows_duplicates_everywhere():
     assert {each.level for each in repeating(Shop(), charges_again=True)} == {"note"}
 
 
@@ -61,12 +61,12 @@ def test_a_promise_of_one_service_holds_only_for_its_own_results():
 @pytest.mark.parametrize(
     "promise", [{"exactly_once": ["placed"]}, {"own": {"orders": {"expect": "exactly-once"}}}]
 )
-def test_a_repeat_in_a_promised_topic_is_blamed_on_its_writer_and_not_on_later_services(promise):
+def test_a_duplicate_in_a_promised_topic_is_blamed_on_its_writer_and_not_on_later_services(promise):
     found = repeating(Shop(expect="exactly-once", **promise), charges_again=True)
     assert errors(found) == [("orders", "repeated", ["placed"])]
 
 
-def test_two_services_in_a_circle_do_not_excuse_each_others_repeats():
+def test_two_services_in_a_circle_do_not_excuse_each_others_duplicates():
     shop = Shop(exactly_once=["placed", "paid"])
     circle = SERVICES | {"orders": Connections({"in", "paid"}, {"placed"})}
     shop.topology = replace(shop.topology, services=circle)

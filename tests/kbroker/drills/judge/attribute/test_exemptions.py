@@ -155,7 +155,7 @@ def test_an_http_status_excuses_the_loss_only_of_the_records_in_the_call_that_go
         ("idle+tombstone", 0, "error"),
     ],
 )
-def test_exactly_once_allows_repeats_only_of_the_records_that_a_fault_brings_again(
+def test_exactly_once_allows_duplicates_only_of_the_records_that_a_fault_brings_again(
     name, again, level
 ):
     asked = {"expect": "exactly-once"}

@@ -14,7 +14,7 @@ from tests.kbroker.drills.judge.attribute.shop import (
 )
 
 
-def test_the_headline_of_a_repeat_that_was_passed_on_names_the_service_where_it_began():
+def test_the_headline_of_a_duplicate_that_was_passed_on_names_the_service_where_it_began():
     shop = Shop(expect="exactly-once")
     services = {
         **SERVICES,
@@ -29,9 +29,9 @@ def test_the_headline_of_a_repeat_that_was_passed_on_names_the_service_where_it_
     )
 
 
-def test_a_write_of_an_aborted_transaction_does_not_excuse_the_next_services_repeat():
+def test_a_write_of_an_aborted_transaction_does_not_excuse_the_next_services_duplicate():
     shop = Shop()
-    shop.scenario, order = "write+sigterm", shop.orders[0]  # a graceful stop excuses no repeat
+    shop.scenario, order = "write+sigterm", shop.orders[0]  # a graceful stop excuses no duplicate
     shop.add("orders", Wrote, shop.time_s, ("placed", 0), {order: 0}, 0, is_void=True)
     shop.ends["placed"] = 2  # behind the aborted record and its marker
     shop.handle(order)

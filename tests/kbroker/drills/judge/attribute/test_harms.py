@@ -1,4 +1,4 @@
-"""The facts that a round supplies on repeats, disorder, waits and the checker's findings."""
+"""The facts that a round supplies on duplicates, disorder, waits and the checker's findings."""
 
 from dataclasses import replace
 
@@ -28,7 +28,7 @@ NO_IDS = {"separates_copies": False}
 
 @pytest.mark.parametrize("extra", ["2", "new"])
 @pytest.mark.parametrize(("asked", "level"), [({}, "note"), (ONCE, "error")])
-def test_a_repeat_after_a_crash_fails_only_exactly_once(extra, asked, level):
+def test_a_duplicate_after_a_crash_fails_only_exactly_once(extra, asked, level):
     (found,) = judged(outcome(BASELINE + records(extra)), **asked)
     assert (found.rule, found.level, found.results) == ("repeated", level, [f"out: k = {extra}"])
 
@@ -48,7 +48,7 @@ def test_a_repeat_after_a_crash_fails_only_exactly_once(extra, asked, level):
         ("idle+aborted-input", {}, "warning"),
     ],
 )
-def test_a_repeat_is_a_note_if_the_fault_explains_it_and_otherwise_a_warning(name, facts, level):
+def test_a_duplicate_is_a_note_if_the_fault_explains_it_and_otherwise_a_warning(name, facts, level):
     assert summary(judged(outcome(BASELINE + records("2"), name, **facts))) == [("repeated", level)]
 
 
@@ -79,7 +79,7 @@ def test_a_service_that_keeps_its_own_offsets_is_not_said_to_read_everything_aga
     assert summary(judged(left, pace=NEVER)) == [("repeated", "note")]
 
 
-def test_a_failed_call_explains_the_repeats_of_a_service_that_has_read_nothing_again():
+def test_a_failed_call_explains_the_duplicates_of_a_service_that_has_read_nothing_again():
     left = outcome(BASELINE * 2, "start.db.5+reset")
     assert summary(judged(left, pace=NEVER)) == [("repeated", "note")]
 
@@ -94,12 +94,12 @@ def test_at_least_once_does_not_allow_starting_over_after_a_failed_offset_fetch(
     facts = {"errors": [("OffsetFetch", "X")], "summary": RoundSummary((), rewinds={IN: 0})}
     round_ = observed("start.offsets+old-coordinator", **facts)
     monkeypatch.setattr(Traces, "behind", lambda *_: trace(words))
-    verdict = verdict_on(options(), round_, Differences(repeated=BASELINE))
+    verdict = verdict_on(options(), round_, Differences(duplicated=BASELINE))
     assert summary(verdict.findings) == [("repeated", level)]
 
 
-def test_a_result_of_an_aborted_record_is_an_error_unless_it_may_be_a_repeat():
-    for exemptions, level in ((Exemption.NOTHING, "error"), (Exemption.REPEATS, "warning")):
+def test_a_result_of_an_aborted_record_is_an_error_unless_it_may_be_a_duplicate():
+    for exemptions, level in ((Exemption.NOTHING, "error"), (Exemption.DUPLICATES, "warning")):
         _, round_ = excusing(exemptions, BASELINE)
         fault = replace(round_.scenario.faults[0], does=Does.ABORT_INPUT)
         round_ = replace(round_, scenario=replace(round_.scenario, faults=(fault,)))
@@ -112,14 +112,14 @@ def test_a_result_for_the_bad_record_itself_is_no_finding(value):
     assert judged(outcome(BASELINE + records(value), "idle+tombstone"), seen=NO_IDS, **ONCE) == []
 
 
-def test_records_that_come_again_because_of_a_bad_one_are_repeated():
+def test_records_that_come_again_because_of_a_bad_one_are_duplicated():
     left = outcome(
         BASELINE + records("2"), "idle+tombstone", summary=RoundSummary((), rewinds={("in", 0): 1})
     )
     assert summary(judged(left, seen=NO_IDS, **ONCE)) == [("repeated", "warning")]
 
 
-def test_a_dead_letter_is_a_note_and_neither_a_loss_nor_a_repeat():
+def test_a_dead_letter_is_a_note_and_neither_a_loss_nor_a_duplicate():
     left = outcome([*records("1", "3"), record("2", topic="dead")])
     assert summary(judged(left, **ONCE)) == [("set-aside", "note")]
 

@@ -37,7 +37,7 @@ def test_a_failed_invariant_that_no_difference_explains_blames_no_service():
     assert errors(found) == [("", "wrong", ["--invariant"])]
 
 
-def test_an_invariant_is_broken_by_the_service_that_handles_a_repeat_as_a_new_record():
+def test_an_invariant_is_broken_by_the_service_that_handles_a_duplicate_as_a_new_record():
     shop = Shop(invariant="check")
     shop.handle(shop.orders[0])
     shop.kill("orders")

@@ -34,7 +34,7 @@ def test_a_service_with_all_results_is_not_stuck():
     assert judged(outcome(BASELINE, **STALLED)) == []
 
 
-def test_a_total_that_has_changed_is_wrong_and_neither_lost_nor_repeated():
+def test_a_total_that_has_changed_is_wrong_and_neither_lost_nor_duplicated():
     (wrong,) = judged(outcome(lines("bob|12")), lines("bob|10"), **ONCE)
     assert (wrong.rule, wrong.level) == ("wrong", "error")
     assert wrong.message == "1 result is wrong: bob|12, in place of bob|10"

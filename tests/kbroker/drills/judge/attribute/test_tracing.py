@@ -199,14 +199,14 @@ def test_without_ids_a_result_too_many_amid_aborted_input_is_blamed_on_the_clien
     results = [record("bill o1")]
     books, steps = books_without_ids(results), [Fetched(1, IN, range(3))]
     findings = findings_on(
-        books, steps, observed("idle+aborted-input"), Differences(repeated=results)
+        books, steps, observed("idle+aborted-input"), Differences(duplicated=results)
     )
     assert "aborted transactions" in findings[0].cause
 
 
-def test_a_repeat_does_not_get_the_story_of_an_unrelated_record_that_is_waiting():
+def test_a_duplicate_does_not_get_the_story_of_an_unrelated_record_that_is_waiting():
     books, waiting = Books(), STALLED | {"behind": [("g", IN, 1)]}
-    finding = found(books, [Fetched(1, IN, range(3))], observed(**waiting), repeated=lines("7"))
+    finding = found(books, [Fetched(1, IN, range(3))], observed(**waiting), duplicated=lines("7"))
     assert (finding.rule, finding.headline) == ("repeated", "")
 
 
@@ -216,11 +216,11 @@ def test_a_record_that_is_merely_waiting_is_not_said_to_lack_its_result():
     assert [each.text for each in finding.story] == ["fetched from in-0, offset 1"]
 
 
-def test_a_repeat_is_not_explained_by_the_steps_of_a_later_round():
+def test_a_duplicate_is_not_explained_by_the_steps_of_a_later_round():
     books = Books()
     _, orders = books.open()
     steps = Fetched(1, IN, range(10, 13)), Called(2, DB, {orders[0]}), Fetched(9, IN, range(10, 13))
-    finding = found(books, steps, observed(ended_s=5), repeated=[invoice(orders[0])])
+    finding = found(books, steps, observed(ended_s=5), duplicated=[invoice(orders[0])])
     assert (finding.cause, len(finding.story)) == ("", 2)
 
 

@@ -6,7 +6,7 @@ def test_results_in_another_order_do_not_differ():
     assert expected(lines("a", "b")).compare(lines("b", "a")) == Comparison()
 
 
-def test_missing_repeated_and_unexpected_results_are_told_apart():
+def test_missing_duplicated_and_unexpected_results_are_told_apart():
     found = expected(lines("a", "b", "c")).compare(lines("b", "b", "x", "b", "c"))
     assert found == Comparison(lines("a"), lines("b", "b"), lines("x"))
 
@@ -15,7 +15,7 @@ def test_equal_results_of_the_baseline_run_are_counted():
     twice = expected(lines("a", "a"))
     assert twice.compare(lines("a", "a")) == Comparison()
     assert twice.compare(lines("a")) == Comparison(missing=lines("a"))
-    assert twice.compare(lines("a", "a", "a")) == Comparison(repeated=lines("a"))
+    assert twice.compare(lines("a", "a", "a")) == Comparison(duplicated=lines("a"))
 
 
 def test_in_a_table_only_the_last_record_of_each_key_counts():

@@ -49,7 +49,7 @@ def test_a_timestamp_that_differs_between_baseline_rounds_is_ignored_and_hides_n
     page, (first, second, third) = books.open()
     books.add(result(first, 3), result(third, 3), result(third, 4))
     harm = harm_of(books, page)
-    assert harm == Differences(missing=[result(second, 1)], repeated=[result(third, 4)])
+    assert harm == Differences(missing=[result(second, 1)], duplicated=[result(third, 4)])
 
 
 def test_ignoring_a_timestamp_does_not_hide_a_wrong_value_in_another_field():
@@ -62,12 +62,12 @@ def test_ignoring_a_timestamp_does_not_hide_a_wrong_value_in_another_field():
     assert harm_of(books, page).wrong == [invoice(orders[0], at=3, total=6)]
 
 
-def test_a_total_that_differs_from_the_baseline_run_is_wrong_and_not_repeated():
+def test_a_total_that_differs_from_the_baseline_run_is_wrong_and_not_duplicated():
     books = Books(lambda orders: lines(f"{orders[0] - 1}|30"))
     page, orders = books.open()
     books.add(*lines(f"{orders[0] - 1}|40"))
     harm = harm_of(books, page)
-    assert (harm.wrong, harm.repeated, harm.additional) == (page.outputs, [], [])
+    assert (harm.wrong, harm.duplicated, harm.additional) == (page.outputs, [], [])
 
 
 @pytest.mark.parametrize(
@@ -125,15 +125,15 @@ def test_a_result_that_comes_in_a_later_round_is_not_lost():
     ]
 
 
-def test_a_repeat_of_an_earlier_copy_is_charged_to_the_round_that_has_made_it():
+def test_a_duplicate_of_an_earlier_copy_is_charged_to_the_round_that_has_made_it():
     books = Books()
     _, orders = books.open()
     for number, results in enumerate([orders, orders[1:2], [], orders[2:]], 1):
         books.add(*map(invoice, results))
         books.ledger.end_round(number)
     assert charged(books) == {
-        2: Differences(repeated=[invoice(orders[1])]),
-        4: Differences(repeated=[invoice(orders[2])]),
+        2: Differences(duplicated=[invoice(orders[1])]),
+        4: Differences(duplicated=[invoice(orders[2])]),
     }
 
 
@@ -163,13 +163,13 @@ def test_a_copy_of_the_seed_that_is_not_judged_has_no_missing_results():
     assert charged(books) == {}
 
 
-def test_a_repeat_of_the_first_result_is_charged_only_to_the_round_that_made_it():
+def test_a_duplicate_of_the_first_result_is_charged_only_to_the_round_that_made_it():
     books = Books()
     _, orders = books.open()
     for number, results in enumerate([orders, orders[:1], orders[2:]], 1):
         books.add(*map(invoice, results))
         books.ledger.end_round(number)
-    assert {n: each.repeats_start for n, each in charged(books).items()} == {2: True, 3: False}
+    assert {n: each.duplicates_start for n, each in charged(books).items()} == {2: True, 3: False}
 
 
 def test_the_order_is_checked_only_among_acknowledged_records():

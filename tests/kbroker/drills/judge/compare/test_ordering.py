@@ -11,13 +11,13 @@ def test_two_results_of_a_key_that_change_places_are_named():
     assert found == ["out: k = 3 came before out: k = 2"]
 
 
-def test_repeated_missing_and_unexpected_results_are_not_out_of_order():
+def test_duplicated_missing_and_unexpected_results_are_not_out_of_order():
     baseline = records("1", "2", "3", "4")
     assert not overtakings(baseline, records("1", "2", "3", "2", "3", "4", "1"))
     assert not overtakings(baseline, records("1", "x", "4"))
 
 
-def test_a_result_that_comes_too_early_is_out_of_order_even_if_it_is_repeated_later():
+def test_a_result_that_comes_too_early_is_out_of_order_even_if_it_is_duplicated_later():
     assert overtakings(records("1", "2"), records("2", "1", "2"))
 
 

@@ -6,9 +6,9 @@ from kbroker.drills.catalogue import NAMED
 from kbroker.drills.events.summary import RoundSummary
 from kbroker.drills.faults.scenarios import why_illegal
 from kbroker.drills.judge.compare.differences import Differences
+from kbroker.drills.judge.explain.diagnosis.duplicates import why_duplicated
 from kbroker.drills.judge.explain.diagnosis.libraries import FACTS
 from kbroker.drills.judge.explain.diagnosis.losses import why_lost
-from kbroker.drills.judge.explain.diagnosis.repeats import why_repeated
 from kbroker.drills.judge.explain.diagnosis.stalls import why_stuck
 from kbroker.drills.report_types import Accepted
 from kbroker.harness.check.libraries import FRAMEWORKS, LIBRARIES
@@ -62,7 +62,7 @@ PLATFORMATIC = using("", "platformatic-kafka 2.15.0", "commit+sigkill")
     [
         (why_stuck, "fetch exit", KAFKA_GO | PANIC, "may be a known bug of kafka-go 0.4.51"),
         (why_stuck, "fetch exit", KAFKA_GO | PANIC, "No fix is known."),
-        (why_repeated, "fetch write commit fetch write", GAPS | AT_1, "goes back to offset 1"),
+        (why_duplicated, "fetch write commit fetch write", GAPS | AT_1, "goes back to offset 1"),
         (why_stuck, "join term start", KAFKAJS, "may be a known bug of KafkaJS 2.2.4"),
         (why_stuck, "fetch dropped", SILENT, "metadataMaxAge"),
         (why_stuck, "join", RDKAFKA | NO_FETCH, "is a known bug of librdkafka 2.16"),
@@ -71,7 +71,7 @@ PLATFORMATIC = using("", "platformatic-kafka 2.15.0", "commit+sigkill")
         (why_stuck, "fetch", DAMAGED | {"output": SEEK}, "after a batch with a wrong checksum"),
         (why_stuck, "fetch void", HANGING, "may be a known bug of librdkafka 2.16, which hangs"),
         (why_lost, "fetch refused end", AIOKAFKA, "is a known bug of aiokafka 0.15.0"),
-        (why_repeated, TWICE, REBALANCED, "on_partitions_revoked"),
+        (why_duplicated, TWICE, REBALANCED, "on_partitions_revoked"),
         (why_stuck, "join", AIOKAFKA | at("idle+recreated-input"), "creates a missing topic"),
         (why_lost, "fetch duplicate commit", FRANZ, "use 1.22.3"),
         (why_stuck, "kill exit", PLATFORMATIC | FENCED, "cannot restart a transactional"),
@@ -97,7 +97,7 @@ def test_a_known_bug_is_named_if_library_fault_and_symptom_fit(why, words, facts
         (why_stuck, "join term start", KAFKAJS | {"unreached": "it never came"}),
         # A mistake of the service in the same scenario.
         (why_stuck, "fetch exit", KAFKA_GO | PANIC | {"output": "panic: nil map"}),
-        (why_repeated, "fetch write exit fetch write", GAPS | AT_1),
+        (why_duplicated, "fetch write exit fetch write", GAPS | AT_1),
         (why_stuck, "term start join", KAFKAJS),
         (why_stuck, "fetch dropped write", SILENT),
         (why_stuck, "join", RDKAFKA | NO_FETCH | {"has_members": False}),
@@ -107,10 +107,10 @@ def test_a_known_bug_is_named_if_library_fault_and_symptom_fit(why, words, facts
         (why_stuck, "fetch void abort", HANGING),
         (why_lost, "fetch refused commit", AIOKAFKA),
         (why_lost, "fetch refused abort end", AIOKAFKA),
-        (why_repeated, TWICE, REBALANCED | saw("commit-one-short")),
-        (why_repeated, "fetch write end join fetch write", REBALANCED),
-        (why_repeated, "fetch write join end join fetch write", REBALANCED),
-        (why_repeated, "join fetch write fetch write end", REBALANCED),
+        (why_duplicated, TWICE, REBALANCED | saw("commit-one-short")),
+        (why_duplicated, "fetch write end join fetch write", REBALANCED),
+        (why_duplicated, "fetch write join end join fetch write", REBALANCED),
+        (why_duplicated, "join fetch write fetch write end", REBALANCED),
         (why_lost, "fetch refused commit", FRANZ),
     ],
 )

@@ -67,7 +67,7 @@ def test_a_record_is_followed_through_a_retry_topic():
     ]
 
 
-def test_a_step_that_repeats_is_counted_and_a_long_story_is_shortened():
+def test_a_step_that_duplicates_is_counted_and_a_long_story_is_shortened():
     assert told("fetch reset reset reset")[1:] == ["its call to db was reset, 3 times"]
     long = told("fetch reset " * 50)
     assert (len(long), long[FIRST_LINES]) == (FIRST_LINES + 1 + LAST_LINES, "(85 more steps)")

@@ -25,7 +25,7 @@ A rejected record is a plain warning, although the fault has hit it.
 The service has written a record to a topic for dead letters.
     set-aside -> note
 A total has changed after a crash.
-    wrong MAY_REPEAT -> error
+    wrong MAY_DUPLICATE -> error
 A total has changed after a fault that changes what the right results are.
     wrong MAY_CHANGE_RESULTS -> excused
 The fault has added offsets, and the results depend on offsets.
@@ -43,45 +43,45 @@ Results are out of order against a promise.
 Results are out of order against a promise, after a fault that reorders them.
     reordered ORDERED MAY_REORDER -> excused
 """
-REPEATED = """
-A service with at-least-once repeats a result after a crash.
-    repeated MAY_REPEAT UNAVOIDABLE -> note
-A service with at-least-once repeats a result that it could have avoided.
-    repeated -> warning
-A service with exactly-once repeats a result.
-    repeated EXACTLY_ONCE -> error
-Exactly-once forbids a repeat, although a crash explains it.
-    repeated EXACTLY_ONCE MAY_REPEAT UNAVOIDABLE -> error
-A service with exactly-once repeats the very record that the fault has delivered twice.
-    repeated EXACTLY_ONCE HIT_BY_FAULT -> excused
-A service with exactly-once repeats a result in a topic for which it has promised nothing.
-    repeated EXACTLY_ONCE NO_PROMISE_THERE -> note
+DUPLICATED = """
+A service with at-least-once duplicates a result after a crash.
+    duplicated MAY_DUPLICATE UNAVOIDABLE -> note
+A service with at-least-once duplicates a result that it could have avoided.
+    duplicated -> warning
+A service with exactly-once duplicates a result.
+    duplicated EXACTLY_ONCE -> error
+Exactly-once forbids a duplicate, although a crash explains it.
+    duplicated EXACTLY_ONCE MAY_DUPLICATE UNAVOIDABLE -> error
+A service with exactly-once duplicates the very record that the fault has delivered twice.
+    duplicated EXACTLY_ONCE HIT_BY_FAULT -> excused
+A service with exactly-once duplicates a result in a topic for which it has promised nothing.
+    duplicated EXACTLY_ONCE NO_PROMISE_THERE -> note
 There is one further result, which may be that of the bad record.
-    repeated BAD_RECORD ADDITIONAL -> unreported
+    duplicated BAD_RECORD ADDITIONAL -> unreported
 The bad record's own result stays unreported, although exactly-once was promised.
-    repeated BAD_RECORD ADDITIONAL EXACTLY_ONCE -> unreported
+    duplicated BAD_RECORD ADDITIONAL EXACTLY_ONCE -> unreported
 It also stays unreported, although a record that the fault has hit would be excused.
-    repeated BAD_RECORD ADDITIONAL EXACTLY_ONCE HIT_BY_FAULT -> unreported
+    duplicated BAD_RECORD ADDITIONAL EXACTLY_ONCE HIT_BY_FAULT -> unreported
 A further result in a topic without a promise is listed, although it may be the bad record's.
-    repeated BAD_RECORD ADDITIONAL NO_PROMISE_THERE -> note
-A repeat in a topic without a promise is listed, although without ids it may be the bad record's.
-    repeated BAD_RECORD MAY_SHIFT NO_PROMISE_THERE -> note
-Without ids, the bad record's result looks like a repeat, but no input was fetched twice.
-    repeated BAD_RECORD MAY_SHIFT EXACTLY_ONCE -> unreported
+    duplicated BAD_RECORD ADDITIONAL NO_PROMISE_THERE -> note
+A duplicate in a topic without a promise is listed, although without ids it may be the bad record's.
+    duplicated BAD_RECORD MAY_SHIFT NO_PROMISE_THERE -> note
+Without ids, the bad record's result looks like a duplicate, but no input was fetched twice.
+    duplicated BAD_RECORD MAY_SHIFT EXACTLY_ONCE -> unreported
 Without ids, a service with exactly-once has fetched input twice because of a bad record.
-    repeated BAD_RECORD MAY_SHIFT EXACTLY_ONCE FETCHED_AGAIN -> excused
-With ids, a service with exactly-once repeats another record because of a bad one.
-    repeated BAD_RECORD EXACTLY_ONCE FETCHED_AGAIN -> error
+    duplicated BAD_RECORD MAY_SHIFT EXACTLY_ONCE FETCHED_AGAIN -> excused
+With ids, a service with exactly-once duplicates another record because of a bad one.
+    duplicated BAD_RECORD EXACTLY_ONCE FETCHED_AGAIN -> error
 A record of an aborted transaction has a result.
-    repeated OF_ABORTED_INPUT -> error
+    duplicated OF_ABORTED_INPUT -> error
 A service is not blamed for what an earlier one has passed on, although that input was aborted.
-    repeated OF_ABORTED_INPUT NO_PROMISE_THERE -> note
-An aborted record must have no result, although a failed request would explain a repeat.
-    repeated OF_ABORTED_INPUT UNAVOIDABLE -> error
-What looks like the result of an aborted record may be a repeat after a crash.
-    repeated OF_ABORTED_INPUT MAY_REPEAT UNAVOIDABLE -> warning
-With exactly-once that result is an error, although it may be a repeat after a crash.
-    repeated OF_ABORTED_INPUT MAY_REPEAT EXACTLY_ONCE -> error
+    duplicated OF_ABORTED_INPUT NO_PROMISE_THERE -> note
+An aborted record must have no result, although a failed request would explain a duplicate.
+    duplicated OF_ABORTED_INPUT UNAVOIDABLE -> error
+What looks like the result of an aborted record may be a duplicate after a crash.
+    duplicated OF_ABORTED_INPUT MAY_DUPLICATE UNAVOIDABLE -> warning
+With exactly-once that result is an error, although it may be a duplicate after a crash.
+    duplicated OF_ABORTED_INPUT MAY_DUPLICATE EXACTLY_ONCE -> error
 """
 STUCK_OR_UNCOMMITTED = """
 The service makes no progress.
@@ -216,8 +216,8 @@ An unconfirmed loss is a plain warning, although it was only excused before.
     lost NOT_CONFIRMED HIT_BY_FAULT -> warning
 Any unconfirmed finding is a warning, although its rule alone would make it a note.
     set-aside NOT_CONFIRMED -> warning
-A repeat has also come in rounds without any fault.
-    repeated NEEDS_NO_FAULT -> error
+A duplicate has also come in rounds without any fault.
+    duplicated NEEDS_NO_FAULT -> error
 A loss without any fault is an error, although it has not come again in its own scenario.
     lost NEEDS_NO_FAULT NOT_CONFIRMED -> error
 """
@@ -231,7 +231,7 @@ def situations(*tables):
 
 
 SITUATIONS = [
-    *situations(LOST_OR_WRONG, OUT_OF_ORDER, REPEATED, STUCK_OR_UNCOMMITTED),
+    *situations(LOST_OR_WRONG, OUT_OF_ORDER, DUPLICATED, STUCK_OR_UNCOMMITTED),
     *situations(OF_THE_CHECKER, OUTSIDE_A_ROUND),
 ]
 # What a finding gets by default, and with --fail-on warning.

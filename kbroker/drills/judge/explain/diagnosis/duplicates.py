@@ -1,4 +1,4 @@
-"""Names the mistake behind a repeated result, or a total that is too high."""
+"""Names the mistake behind a duplicated result, or a total that is too high."""
 
 from __future__ import annotations
 
@@ -17,6 +17,7 @@ from kbroker.drills.faults.events import (
     Step,
 )
 from kbroker.drills.faults.moments import Site
+from kbroker.drills.old_words import DUPLICATED
 
 from .libraries import unless_of_library
 from .mistakes import (
@@ -58,8 +59,8 @@ _OUTDATED: Final = Mistake(
     "offset only after its value is stored",
 )
 _OTHER_VALUE: Final = UNKNOWN._replace(
-    fix="look for an update that was lost, repeated or overwritten by an older one. Leave a field "
-    "out of the comparison only if it does not depend on the input, like the name of a host"
+    fix="look for an update that was lost, duplicated or overwritten by an older one. Leave a "
+    "field out of the comparison only if it does not depend on the input, like the name of a host"
 )
 
 
@@ -68,8 +69,10 @@ def why_wrong(evidence: Evidence, *, is_too_high: bool, is_outdated: bool = Fals
     trace = evidence.trace
     if is_too_high and evidence.service.has_new_group:
         return new_group("counts", "so every restart and every instance counts the whole topic")
-    if is_too_high and (trace.upstream_repeat or (evidence.repeated_in and not trace.subject.name)):
-        return _handles_upstream_repeat(evidence, "counts")
+    if is_too_high and (
+        trace.upstream_duplicate or (evidence.duplicated_in and not trace.subject.name)
+    ):
+        return _handles_upstream_duplicate(evidence, "counts")
     has_come_again = (
         trace.until_redelivery() if trace.subject.name else evidence.service.summary.rewinds
     )
@@ -100,8 +103,8 @@ def _has_aborted(evidence: Evidence) -> bool:
     return any(each.is_void for each in evidence.writes) or (is_untraced and has_error)
 
 
-@unless_of_library("repeated")
-def why_repeated(evidence: Evidence) -> Mistake:
+@unless_of_library(DUPLICATED)
+def why_duplicated(evidence: Evidence) -> Mistake:
     observed, trace = evidence.observed, evidence.trace
     if evidence.service.has_new_group:
         return new_group("handles", "so every restart and every instance handles the whole topic")
@@ -125,8 +128,8 @@ def why_repeated(evidence: Evidence) -> Mistake:
             "The client delivers records of aborted transactions, although it is told not to.",
             "upgrade the client, or use one that supports transactions",
         )
-    if trace.upstream_repeat is not None:
-        return _handles_upstream_repeat(evidence, "handles")
+    if trace.upstream_duplicate is not None:
+        return _handles_upstream_duplicate(evidence, "handles")
     if evidence.never_commits and evidence.rereads_all:
         return Mistake(
             "rereads-without-commits",
@@ -138,7 +141,7 @@ def why_repeated(evidence: Evidence) -> Mistake:
         return failed_offset_fetch("beginning", "at the beginning")
     if not trace.subject.is_exact:
         return _why_come_again(evidence)
-    # A retry in an earlier round does not explain a repeat that was made in this round.
+    # A retry in an earlier round does not explain a duplicate that was made in this round.
     attempts = evidence.stored if evidence.topic is not None else trace.own_calls()
     since_s = (
         observed.began_s if any(each.time_s > observed.began_s for each in attempts) else -EVER
@@ -156,13 +159,13 @@ def _why_come_again(evidence: Evidence) -> Mistake:
     return UNKNOWN
 
 
-def _handles_upstream_repeat(evidence: Evidence, verb: str) -> Mistake:
+def _handles_upstream_duplicate(evidence: Evidence, verb: str) -> Mistake:
     """Blame a service for not skipping a duplicate that an upstream service was allowed to send."""
-    repeat = evidence.trace.upstream_repeat
-    topic = evidence.repeated_in[0] if repeat is None else repeat.topic
+    duplicate = evidence.trace.upstream_duplicate
+    topic = evidence.duplicated_in[0] if duplicate is None else duplicate.topic
     kind, what = f"record:{topic}", f"A record in {topic}"
-    if repeat and topic is None:
-        kind, what = f"call:{repeat.service}", f"A call of {repeat.service}"
+    if duplicate and topic is None:
+        kind, what = f"call:{duplicate.service}", f"A call of {duplicate.service}"
     return Mistake(
         f"{verb}-repeated-{kind}",
         f"{what} may come twice, and the service {verb} both.",
@@ -222,7 +225,7 @@ def _why_late(evidence: Evidence) -> Mistake | None:
         given_up_s = min((each for each in again if held.time_s < each < until_s), default=None)
         if given_up_s is None or trace.changes(*_SIGNALS, after_s=held.time_s, before_s=given_up_s):
             continue
-        if not trace.of(Joined, held.time_s, given_up_s):  # a rebalance would explain the repeat
+        if not trace.of(Joined, held.time_s, given_up_s):  # a rebalance would explain the duplicate
             fix = _UNIQUE
             if evidence.topic is not None:
                 fix = (
@@ -238,7 +241,7 @@ def _why_late(evidence: Evidence) -> Mistake | None:
 
 
 def _why_redelivered(evidence: Evidence) -> Mistake:
-    """Name the mistake behind a result that is repeated because its input was fetched again."""
+    """Name the mistake behind a result that is duplicated because its input was fetched again."""
     trace, stopping = evidence.trace, evidence.service.stopping
     first_s, last_s = trace.deliveries[0].time_s, trace.deliveries[-1].time_s
     fix = _IDEMPOTENT if evidence.topic is None else _transactional(evidence)
