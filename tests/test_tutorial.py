@@ -131,6 +131,6 @@ def test_the_example_passes_its_drills_after_the_change_of_the_tutorial(tmp_path
     with ThreadPoolExecutor() as pool:  # drills mostly wait
         again, essential, _ = pool.map(run, ("again", "essential", "nightly"))
     assert "It no longer fails in commit+sigkill." in again
-    assert "\nThey include all the basic ones" in essential
+    assert "\nThey include all the essential ones" in essential
     reports = (tmp_path / "essential" / FOLDER / each for each in ("drill.html", "drill.xml"))
     assert all(each.stat().st_size for each in reports)

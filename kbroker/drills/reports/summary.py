@@ -30,7 +30,7 @@ ITEM_LINES_MAX: Final = 4
 
 def summary_lines(report: DrillReport) -> list[str]:
     """Return at most LINES_MAX lines of at most WIDTH characters."""
-    head = [*_wrapped(_verdict(report)), *_wrapped(_basics_text(report))]
+    head = [*_wrapped(_verdict(report)), *_wrapped(_essentials_text(report))]
     head += [f"  {each.name:<{NAME_WIDTH}} {each.text}" for each in promise_lines(report)]
     order = "" if report.order is None else f" To rerun these scenarios: --order {report.order}"
     tail = [
@@ -60,12 +60,12 @@ def _verdict(report: DrillReport) -> str:
     return f"PASSED: {tried}."
 
 
-def _basics_text(report: DrillReport) -> str:
+def _essentials_text(report: DrillReport) -> str:
     """Say that the essential faults have all happened, or return an empty string."""
     states = {each.state for each in report.essential if not each.is_kept} - {"not applicable"}
     if states != {"happened"} or not scenarios_tried(report):
         return ""
-    return "They include all the basic ones, such as crashes, deployments and outages."
+    return "They include all the essential ones, such as crashes, deployments and outages."
 
 
 def _found_text(report: DrillReport) -> str:

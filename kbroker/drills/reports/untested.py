@@ -68,7 +68,7 @@ def _left_out(report: DrillReport, names_max: int) -> Iterator[str]:
     else:
         advice = _UNRESTRICTED
     if skipped := [each.name for each in report.missing_essentials if each.state == "skipped"]:
-        yield f"{_names(skipped, 'basic scenario', names_max)}. {_UNRESTRICTED}"
+        yield f"{_names(skipped, 'essential scenario', names_max)}. {_UNRESTRICTED}"
     if count := len(report.untried):
         yield f"{count:,} other scenario{'s' * (count > 1)}. {advice}"
     elif not report.drills[1:] and not skipped:

@@ -48,7 +48,7 @@ def test_the_headline_is_not_green_while_an_essential_fault_is_missing(state):
     assert headline(outcome) == ("failed" if state == "not reached" else "warning")
     assert "covers 1 of the 2 essential faults" in coverage(outcome)
     assert "it says nothing about a deployment." in coverage(outcome)
-    assert "all the basic ones" not in details(outcome)
+    assert "all the essential ones" not in details(outcome)
     assert f"a deployment {state} its reason" in words(page_of(outcome))
 
 

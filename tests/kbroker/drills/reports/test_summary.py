@@ -118,7 +118,7 @@ def test_a_passing_run_says_what_held_and_what_was_not_tested():
     outcome = run(PASSED, promises=promises, untried=[f"a.{at}" for at in range(1009)], order=7)
     assert summary_lines(outcome) == [
         "PASSED: tried 2 scenarios and found no bug.",
-        "They include all the basic ones, such as crashes, deployments and outages.",
+        "They include all the essential ones, such as crashes, deployments and outages.",
         "  at-least-once  held: no record was lost, stuck or given a wrong result",
         "  ordered        held: the results of each key kept their order",
         "Not tested:",
