@@ -195,7 +195,7 @@ def test_a_run_that_hangs_is_stopped_and_fails():
 def test_the_limit_of_a_drill_comes_from_the_baseline_run(monkeypatch):
     monkeypatch.setattr(suite, "LIMIT_SLACK_S", 0)
     monkeypatch.setattr(suite, "LIMIT_FACTOR", 1)
-    script = f'[ $KBROKER_TEST_DRILL = baseline ] || sleep 300; exec {sys.executable} -c "$0"'
+    script = f'[ $KBROKER_TEST_DRILL = calm ] || sleep 300; exec {sys.executable} -c "$0"'
     report = drill([*shell(script), PRODUCER], only=["lost-response"])
     assert [each.rule for each in report.drills[1].findings] == ["stuck"]
 
