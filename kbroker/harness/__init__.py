@@ -1,1 +1,1 @@
-"""Drives and watches a broker in tests: the test operations, chaos and the checker."""
+"""Drives and watches a broker in tests: test operations, fault injection and client checks."""

@@ -1,1 +1,4 @@
-"""Finds an application's mistakes in the requests of its clients. No I/O, and no clock."""
+"""The checker, which finds an application's mistakes in the Kafka requests that it sends.
+
+This package does no I/O and reads no clock.
+"""

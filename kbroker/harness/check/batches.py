@@ -1,4 +1,4 @@
-"""A produced batch, whose records are decoded only if a rule asks for them."""
+"""Wraps a produced record batch, and decodes its records only if a checker rule needs them."""
 
 from __future__ import annotations
 
@@ -67,7 +67,7 @@ class Batch:
             yield from records(self._content, self.header)
 
     def keys(self) -> list[bytes]:
-        """Return the keys that are neither null nor empty, of a batch that was stored."""
+        """Return the record keys that are neither null nor empty. Use only on a stored batch."""
         if not self.header.attributes & CODEC_MASK:
             return _keys(self._bytes, HEADER, self.header.record_count)
         try:
@@ -77,9 +77,9 @@ class Batch:
 
 
 def _keys(section: bytes, end: int, record_count: int) -> list[bytes]:
-    """Return the keys of the records from position `end` on, or none if they are cut off.
+    """Return the non-empty keys of the records at byte `end` onward, or [] if they are truncated.
 
-    This is most of what the checker costs. It takes a third of the time of `record.keyed`, because
+    This is most of the checker's CPU time. It takes a third of the time of `record.keyed`, because
     it skips the deltas without decoding them, and leaves validation to the broker.
     """
     keys = []
@@ -115,7 +115,7 @@ def _keys(section: bytes, end: int, record_count: int) -> list[bytes]:
 
 
 def _converted(messages: bytes) -> bytes:
-    """Put the records of formats 0 and 1 into one batch, as the broker does."""
+    """Convert messages of the legacy formats 0 and 1 to one record batch, as the broker does."""
     builder = BatchBuilder()
     with suppress(StorageError):
         for header, message in any_format.batches(memoryview(messages), partial_tail=True):

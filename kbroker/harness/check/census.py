@@ -1,4 +1,7 @@
-"""Counts what the checker has seen, so that a report without findings shows what it rests on."""
+"""Counts the clients, records, commits and transactions that the checker has seen.
+
+The counts show how much traffic a report without findings is based on.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +17,7 @@ if TYPE_CHECKING:
 
 @dataclass(slots=True)
 class Seen:
-    """The counts since the broker's start. `results.Seen` describes them."""
+    """Counts of client traffic since the broker started. `results.Seen` describes the fields."""
 
     clients: int = 0
     records_produced: int = 0

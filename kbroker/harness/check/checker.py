@@ -45,7 +45,7 @@ class CheckOutcome(NamedTuple):
     listeners: Sequence[str] = ()  # of each finding
 
     def findings_of(self, listener: str) -> list[CheckFinding]:
-        """Return the findings whose evidence is a request on a listener."""
+        """Return the findings that were revealed by requests to the given broker listener."""
         pairs = zip(self.findings, self.listeners, strict=True)
         return [finding for finding, own in pairs if own == listener]
 
@@ -60,7 +60,7 @@ class Tally:
         self._allowances = allowances
 
     def add(self, finding: CheckFinding) -> bool:
-        """Count a finding. Return True if it is the first of its kind and is kept."""
+        """Count a finding. Return True if it is stored as new, not merged, allowed or dropped."""
         if any(a.covers(finding.rule, finding.topic, finding.group) for a in self._allowances):
             self.allowed += finding.count
             return False
@@ -80,10 +80,10 @@ class Tally:
 
 
 class Checker:
-    """Runs the rules.
+    """Runs the rules that detect client mistakes, and collects their findings.
 
-    The caller passes events to `feed`, looks up `questions` in the logs, and passes the resulting
-    findings to `add`.
+    The caller passes events to `feed`, runs the log queries in `questions`, and passes the
+    resulting findings to `add`.
     """
 
     def __init__(
@@ -118,7 +118,7 @@ class Checker:
                 self._fail(rule, error)
 
     def pass_time(self, now_s: float) -> None:
-        """Collect what the rules have claimed up to now."""
+        """Advance the rules to `now_s`, and collect their new findings and log queries."""
         for rule in self._rules:
             try:
                 rule.pass_time(now_s)
@@ -137,7 +137,7 @@ class Checker:
             self.note_unchecked(f"Only {QUESTIONS_MAX:,} suspicions at a time are looked up.")
 
     def final_claims(self) -> list[Claim]:
-        """Return what would be added if the clients had finished now."""
+        """Return the findings and log queries that would be added if the clients finished now."""
         claims = []
         for rule in self._rules:
             try:
@@ -150,7 +150,7 @@ class Checker:
         self._unchecked[sentence] = None
 
     def forget(self) -> None:
-        """Start afresh, because the data was replaced. The findings stay."""
+        """Reset the rules because the broker's data was replaced. Keep the findings so far."""
         for finding in self._provisional():
             self.add(finding)
         self._use([rule.successor() for rule in self._rules])
@@ -168,7 +168,7 @@ class Checker:
         self._switch_off(rules, "The cluster has brokers that were started separately")
 
     def do_without(self, kinds: Collection[str], reason: str) -> None:
-        """Switch off the rules that need events of these kinds, because some are now missing."""
+        """Switch off the rules that handle the named event types, which are now incomplete."""
         needy = [
             rule
             for kind, handlers in self._handlers.items()
@@ -182,14 +182,14 @@ class Checker:
         self._switch_off(self._rules, reason)
 
     def clear(self) -> None:
-        """Drop the findings, and whatever could become one."""
+        """Drop all findings, including pending ones, and reset the rules."""
         self.forget()
         self.questions.clear()
         self._tally = Tally(self._allowances)
         self._unchecked.clear()
 
     def outcome(self, final: Iterable[CheckFinding] = ()) -> CheckOutcome:
-        """Return the findings so far, together with those of `final_claims`."""
+        """Return the findings so far plus `final`, the findings that result from `final_claims`."""
         tally = Tally(self._allowances)
         for each in (*self._tally.findings(), *self._provisional(), *final):
             tally.add(each)

@@ -1,4 +1,4 @@
-"""Names a client, and spells a fix for its framework or library."""
+"""Text for findings: a client's name, and fixes worded for its framework or library."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
 
 def advice(by: Origin, change: Change) -> str:
-    """Return a clause that tells this client's user how to make a change."""
+    """Return advice on making `change`, worded for the client's framework or library."""
     return spelled(change, framework_behind(by), by.library)
 
 

@@ -1,4 +1,4 @@
-"""The base of rules about a single commit. A commit in an aborted transaction is not reported."""
+"""Base class of rules that check one offset commit. Aborted commits are not reported."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ class CommitRule(CheckRule):
         )
 
     def claim_once_stored(self, commit: Committed, claim: Claim) -> None:
-        """Make the claim now, or when the transaction that carries the offset is committed."""
+        """Report `claim` now or, if `commit` is in a transaction, when that transaction commits."""
         name = commit.transactional_id
         if name is None:
             self.claims.append(claim)

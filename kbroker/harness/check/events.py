@@ -1,4 +1,4 @@
-"""What the checker learns of the requests of clients, in the order in which it happened."""
+"""The events that describe client requests to the checker, which gets them in time order."""
 
 from __future__ import annotations
 
@@ -16,7 +16,10 @@ ClientKey: TypeAlias = tuple[str, str]
 
 
 class Origin(NamedTuple):
-    """The request behind an event. `faults` are the commands of the fault rules that hit it."""
+    """The time, client and API of the request that caused an event.
+
+    `faults` holds the commands of the fault rules that were applied to the request.
+    """
 
     time_s: float
     client_id: str = ""
@@ -31,17 +34,17 @@ class Origin(NamedTuple):
 
     @property
     def service(self) -> str:
-        """The listener if it is that of one service, or else "": any other may be shared."""
+        """The listener's name if it is dedicated to one service under test, or else ""."""
         return self.listener if self.listener.startswith(SERVICE_LISTENER) else ""
 
     @property
     def client(self) -> ClientKey:
-        """What tells clients apart across their connections, since services may share an id."""
+        """A key that identifies a client across connections, even if services share client ids."""
         return self.service, self.client_id
 
 
 class Place(NamedTuple):
-    """A partition. A topic that is deleted and created again has other places."""
+    """A topic partition. `topic_id` tells a recreated topic from the deleted one."""
 
     topic: str
     partition: int
@@ -72,7 +75,10 @@ class Failed(Event):
 
 @dataclass
 class Written(Event):
-    """The end of a Produce, for one partition. A batch can be stored although it has failed."""
+    """The outcome of a Produce request for one partition.
+
+    The batch may have been stored even if the client got an error or no response.
+    """
 
     place: Place
     content: bytes
@@ -99,18 +105,24 @@ class Written(Event):
 
 
 class Subjects(Protocol):
-    """The content of a schema registry."""
+    """A read-only view of the subjects and schema ids in a schema registry."""
 
     def registered_ms(self, subject: str) -> int | None:
         """Return the Unix time of a subject's oldest version, or None if it has none."""
 
     def has_given(self, schema_id: int | str) -> bool:
-        """Return True for an id or a GUID of any context, even if its schema is deleted."""
+        """Return True if the registry has ever issued this schema id or GUID, in any context.
+
+        Deleted schemas count too.
+        """
 
 
 @dataclass
 class Registered(Event):
-    """The hub's schema registry, ahead of writes. `subjects` is None if it cannot be read."""
+    """The schema registry's contents, passed to the rules before the writes that they check.
+
+    `subjects` is None if the registry cannot be read.
+    """
 
     subjects: Subjects | None
 
@@ -132,7 +144,7 @@ class Polled(Event):
 
 @dataclass
 class Served(Event):
-    """A consumer was sent records from `offset` on. It could read up to `end_offset`."""
+    """A consumer was sent records from `offset` on. The readable log ended at `end_offset`."""
 
     place: Place
     offset: int
@@ -163,7 +175,7 @@ class Listed(Event):
 
 @dataclass
 class Resumed(Event):
-    """A client was told a group's committed offset, or NO_OFFSET, for a partition that it named."""
+    """A client has fetched a group's committed offset (or NO_OFFSET) for a named partition."""
 
     group: str
     place: Place
@@ -173,7 +185,7 @@ class Resumed(Event):
 
 @dataclass
 class Committed(Event):
-    """An offset was stored, or is pending in a transaction."""
+    """A group's offset was committed, or is pending in a transaction."""
 
     group: str
     member: str  # empty for a commit from outside the group
@@ -214,7 +226,7 @@ class Fenced(Event):
 
 @dataclass
 class TransactionEnded(Event):
-    """A producer has ended its transaction, or has aborted any by a new InitProducerId."""
+    """A producer has ended its transaction, or sent InitProducerId, which aborts any open one."""
 
     transactional_id: str
     is_committed: bool
@@ -255,7 +267,7 @@ class Dropped(Event):
 
 @dataclass
 class Disturbed(Event):
-    """The test or the broker has done something that can cost members their place."""
+    """The test or the broker has done something that can remove members from their group."""
 
     group: str | None = None  # None stands for all groups
 
@@ -334,7 +346,7 @@ class ShareAcknowledged(Event):
 
 @dataclass
 class ShareStarts(Event):
-    """The offsets below which a share group has finished the partitions that a broker serves it."""
+    """A share group's start offsets on one broker. All records below them are finished."""
 
     group: str
     offsets: dict[tuple[str, int], int]
@@ -353,7 +365,10 @@ def pack(event: Event) -> Packed:
 
 
 def unpack(packed: Packed, faults: tuple[str, ...]) -> Event:
-    """Undo `pack`, with these commands in place of the ids of the fault rules."""
+    """Rebuild an event from the result of `pack`.
+
+    `faults` are the commands of the fault rules, and replace their ids in `Origin.faults`.
+    """
     kind, by, values = packed
     named = zip(_NAMES[kind], values, strict=True)
     origin = Origin._make((*by[:-1], faults))

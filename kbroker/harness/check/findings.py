@@ -1,4 +1,4 @@
-"""A mistake of a client, as data and as text."""
+"""The findings in which the checker reports the mistakes of Kafka clients."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ LEVELS: Final[tuple[Level, ...]] = ("error", "warning", "note")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CheckFinding:
-    """A mistake of a client. The evidence is that of the first of its `count` occurrences."""
+    """A client's mistake that occurred `count` times. The details describe the first time."""
 
     rule: str
     level: Level
@@ -27,12 +27,12 @@ class CheckFinding:
     partition: int | None
     group: str | None
     offsets: list[int]
-    provoked_by: list[str]  # the commands of the fault rules that hit its requests
+    provoked_by: list[str]  # the commands of the fault rules applied to its requests
     count: int = 1
 
     @property
     def kind(self) -> tuple[str | None, ...]:
-        """What the occurrences that are counted as one finding have in common."""
+        """The key by which occurrences of the same mistake are merged into one finding."""
         return self.rule, self.level, self.client_id, self.topic, self.group
 
     def __str__(self) -> str:
@@ -43,7 +43,7 @@ class CheckFinding:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class TracedFinding(CheckFinding):
-    """A finding as rules make it: with the request of its evidence, which is not reported."""
+    """A finding plus the request that revealed it, which is left out of reports."""
 
     by: Origin
 
@@ -53,5 +53,5 @@ class TracedFinding(CheckFinding):
 
 
 def untraced(finding: CheckFinding) -> CheckFinding:
-    """Return a finding with only the fields that are reported."""
+    """Return a copy of a finding without the internal field `TracedFinding.by`."""
     return CheckFinding(**{each.name: getattr(finding, each.name) for each in fields(CheckFinding)})

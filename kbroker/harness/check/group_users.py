@@ -1,4 +1,4 @@
-"""Knows which services of a system use a group, since a Fetch names none."""
+"""Tracks which services use each consumer group, since a Fetch request names no group."""
 
 from __future__ import annotations
 
@@ -18,5 +18,5 @@ class GroupUsers:
             self._users.put((event.group, event.by.service), None)
 
     def may_read_for(self, group: str, by: Origin) -> bool:
-        """Return False for the request of a service that has nothing to do with a group."""
+        """Return False if the request `by` is from a service that has never used `group`."""
         return not by.service or (group, by.service) in self._users or self._users.has_overflowed

@@ -1,6 +1,6 @@
-"""Keeps an account of what the application was put through, whether or not it made a mistake.
+"""Records the failures, evictions and redeliveries that an application's clients experienced.
 
-The account is data. `control/reports.py` puts it into words.
+They are recorded even if the application handled them well. `control/reports.py` formats them.
 """
 
 from __future__ import annotations
@@ -34,7 +34,10 @@ _COMMITS: Final = ("OffsetCommit", "TxnOffsetCommit")
 
 @dataclass(slots=True, kw_only=True)
 class Incident:
-    """Something that happened to a client or a group. `results.Incident` describes the fields."""
+    """A failure or disruption that a client or group experienced, such as a failed commit.
+
+    `results.Incident` describes the fields.
+    """
 
     kind: Kind
     client_id: str | None = None
@@ -50,7 +53,7 @@ class Incident:
 
 @dataclass(slots=True)
 class _Start:
-    """A client was told where its group resumes, and has yet to get records from there."""
+    """A client that has fetched its group's committed offset, but no records from there yet."""
 
     group: str | None  # None if several groups share the client id and the offset
     cause: str
@@ -76,7 +79,7 @@ class IncidentAccount:
         self._end_offsets: Table[tuple[Place, str | None], int] = Table(ENTRIES_MAX)  # of groups
 
     def incidents(self) -> list[Incident]:
-        """Return the incidents in the order of KINDS, and within a kind as they first happened."""
+        """Return the incidents in the order of KINDS, and within a kind by first occurrence."""
         return [replace(each) for kind in KINDS for each in self._incidents[kind].values()]
 
     def feed(self, event: Event) -> None:
@@ -147,7 +150,10 @@ class IncidentAccount:
             self._add(_of_offsets("short-fetch", served, reader, served.next_offset))
 
     def _note_repeat(self, served: Served, reader: _Reader, cause: str | None) -> None:
-        """Note the records that were sent before. A seek without a known cause is no incident."""
+        """Record a redelivery if a fetch response has records that were delivered before.
+
+        Without a known `cause`, as after a plain seek, no new incident is recorded.
+        """
         before = max(reader.end_offset, self._end_offsets.get((served.place, reader.group), 0))
         end_offset = min(before, served.next_offset)
         if served.offset >= end_offset:

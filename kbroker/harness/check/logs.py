@@ -1,4 +1,4 @@
-"""Questions that rules ask about logs, and the answers of the leaders."""
+"""The queries that the checker's rules make about partition logs, and their results."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ class Span(NamedTuple):
 
 
 class LogBatch(NamedTuple):
-    """A batch of records in a log. Markers are not listed."""
+    """A batch of records in a partition's log. Transaction markers are not listed."""
 
     base_offset: int
     last_offset: int
@@ -31,7 +31,7 @@ class LogBatch(NamedTuple):
 
 
 class LogPart(NamedTuple):
-    """The first few readable batches in a span, and the first aborted one."""
+    """The first few non-aborted batches in a queried offset range, and the first aborted one."""
 
     log_end_offset: int
     batches: list[LogBatch]
@@ -42,7 +42,10 @@ class LogPart(NamedTuple):
 
 
 class LogQuestion(NamedTuple):
-    """A finding that depends on logs. `judge` takes the part of each span."""
+    """A possible finding that must be checked against the contents of partition logs.
+
+    `judge` receives one `LogPart` for each range in `spans`, and returns the finding or None.
+    """
 
     spans: list[Span]
     judge: Callable[[list[LogPart]], CheckFinding | None]

@@ -1,12 +1,12 @@
-"""The base of rules that relate a producer's output to a group's input.
+"""Base class of rules that relate a producer's output to a consumer group's input.
 
 No request says that a producer and a consumer belong to one application. A producer's writes to a
-topic are taken for the output of a group only if all of this holds:
+topic count as the output of a group only if all of this holds:
 
-- When the first of them arrived, the group was at work on its input, and no other consumer was.
+- When the first write arrived, the group was processing input, and no other consumer was.
 - No member has left the group since it was last sent records.
-- In a system, they are of the same service.
-- Their libraries and client ids fit together.
+- If several services are under test, the producer and the group belong to the same one.
+- Their libraries and client ids suggest one application.
 - The group does not read that topic, and the producer's connection has not written its input.
 """
 
@@ -43,7 +43,7 @@ _STOCK_IDS: Final = re.compile(
 
 
 class Round(NamedTuple):
-    """A time in which a group had input that it had not committed."""
+    """A period in which a consumer group had fetched records that it had not yet committed."""
 
     start_s: float
     end_s: float
@@ -52,7 +52,7 @@ class Round(NamedTuple):
 
 @dataclass(slots=True, eq=False)
 class Source:
-    """A group, or a client id that reads without one."""
+    """The fetch and commit progress of a consumer group, or of a consumer without a group."""
 
     group: str | None
     by: Origin  # of its last fetch
@@ -67,7 +67,7 @@ class Source:
     has_left: bool = False  # whether a member has left since the last fetch
 
     def round_at(self, time_s: float) -> Round | None:
-        """Return the last finished round that began before a time."""
+        """Return the latest finished period of uncommitted input that began by `time_s`."""
         return next((each for each in reversed(self.rounds) if each.start_s <= time_s), None)
 
     def was_busy_at(self, time_s: float, margin_s: float = 0.0) -> bool:
@@ -125,7 +125,7 @@ class PipelineRule(CheckRule):
         self._written.put((write.by.connection, write.place.topic), None)
 
     def busy_sources(self, write: Written) -> list[Source]:
-        """Return the consumers whose input can have caused a write."""
+        """Return the consumers that may have been processing the input for `write`."""
         topic, client_id = write.place.topic, write.by.client_id
         busy = [
             each
@@ -138,7 +138,10 @@ class PipelineRule(CheckRule):
         return namesakes if namesakes and _own_words(client_id) else busy
 
     def source_of(self, write: Written) -> Source | None:
-        """Return the group whose output a producer's first write to a topic clearly is."""
+        """Return the consumer group whose input led to `write`, or None if that is unclear.
+
+        Call it with a producer's first write to a topic.
+        """
         topic, writer, busy = write.place.topic, write.by, self.busy_sources(write)
         if len(busy) != 1 or busy[0].has_left:
             return None
@@ -158,7 +161,7 @@ class PipelineRule(CheckRule):
 
 
 def _own_words(name: str) -> set[str]:
-    """Return the words of a client id that name its application."""
+    """Return the words of a client id, without library defaults and roles such as "producer"."""
     return set(re.findall("[a-z]+", _STOCK_IDS.sub("", name.lower()))) - _ROLES
 
 

@@ -1,4 +1,4 @@
-"""The last batches. A request that is held up can end after its own retry."""
+"""Keeps recently produced batches, because a delayed request can finish after its own retry."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 WRITES_MAX: Final = 1000
 BYTES_MAX: Final = 8 << 20
-EARLIER_BATCHES: Final = 16  # searched for records that the application itself repeats
+EARLIER_BATCHES: Final = 16  # searched for records that the application duplicates on purpose
 
 
 class RecentWrites:
@@ -33,12 +33,15 @@ class RecentWrites:
             self.forgotten_until_s = oldest.by.time_s
 
     def of_writer(self, write: Written) -> list[Written]:
-        """Return the batches of a write's client in its topic."""
+        """Return the recent batches that have the same client and topic as `write`."""
         key = writer_of(write)
         return [each for each in self.writes if writer_of(each) == key]
 
     def acknowledged_before(self, write: Written) -> Iterator[Digest]:
-        """Yield the records that a writer had last finished. If it repeats one, it means to."""
+        """Yield hashes of the last acknowledged records of a client and topic before `write`.
+
+        If the client sends one of these records again, that is deliberate and not a retry.
+        """
         others = self.of_writer(write)
         before = [e for e in others if failure_of(e) is None and e.arrived_s <= write.arrived_s]
         for earlier in before[-EARLIER_BATCHES:]:
@@ -50,6 +53,6 @@ def writer_of(write: Written) -> tuple[str, ClientKey]:
 
 
 def failure_of(write: Written) -> str | None:
-    """Return why the client will send a batch again."""
+    """Return the failure that will make the client retry a batch, or None if there is none."""
     is_whole = LIBRARIES[write.by.library].retries_whole_requests
     return write.failure or (write.request_failure if is_whole else None)

@@ -1,4 +1,4 @@
-"""Notices input that is read again, which explains why an application repeats its output."""
+"""Detects that an application has read input again, which can explain duplicate output."""
 
 from __future__ import annotations
 
@@ -25,7 +25,10 @@ class Rereads:
         self._end_offsets.put(key, max(end_offset, served.next_offset))
 
     def add_acquired(self, acquired: ShareAcquired) -> None:
-        """Note records of a share group. A new leader may count their deliveries anew."""
+        """Note a reread if a share group was given records that it has had before.
+
+        Offsets are compared as well as the delivery count, which a new leader may reset.
+        """
         key = (acquired.place, acquired.group)
         end_offset = self._end_offsets.get(key, 0)
         if acquired.delivery_count > 1 or acquired.offset < end_offset:
@@ -33,7 +36,10 @@ class Rereads:
         self._end_offsets.put(key, max(end_offset, acquired.end_offset))
 
     def may_explain(self, writer: Origin, output_topic: str, since_s: float) -> bool:
-        """Return True if the writer's service has read another topic again since a time."""
+        """Return True if the writer's service has reread input after `since_s`.
+
+        Any topic other than `output_topic` counts as input.
+        """
         for service, topic in reversed(self._times_s):
             if service == writer.service and topic != output_topic:
                 return self._times_s[service, topic] > since_s

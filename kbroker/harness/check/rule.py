@@ -1,4 +1,4 @@
-"""What all rules have in common: bounded tables, and the ways to make a claim."""
+"""The base class of the checker's rules, and the size-limited dicts that hold their state."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ V = TypeVar("V")
 
 
 class Table(OrderedDict[K, V]):
-    """A dict whose `put` drops the entry that was put longest ago when it is full."""
+    """A size-limited dict. When it is full, `put` evicts the least recently written entry."""
 
     def __init__(self, limit: int, on_overflow: Callable[[], None] = lambda: None) -> None:
         super().__init__()
@@ -45,10 +45,12 @@ class Table(OrderedDict[K, V]):
 
 
 class CheckRule:
-    """A state machine whose methods `on_written`, `on_committed` and so on take the events.
+    """Base class of the rules, each of which detects one kind of client mistake.
 
-    A rule adds what is certain to `claims`. It can `suspect` what the client may yet explain, and
-    it yields from `verdicts` what can be judged only when the clients have finished.
+    Events arrive in methods such as `on_written`. A rule reports a `Claim`: a finding, or a log
+    query that may produce one. It appends to `claims` if it is certain, calls `suspect` if later
+    requests may clear the client, and yields from `verdicts` if it must wait until the clients have
+    finished.
     """
 
     NAME: ClassVar[str]
@@ -64,7 +66,7 @@ class CheckRule:
         self._suspicions: Table[Hashable, tuple[float, Claim]] = self.table("suspicions")
 
     def successor(self) -> CheckRule:
-        """Return the instance to use after a reset, or after events were lost."""
+        """Return the rule instance to use after the broker was reset or events were lost."""
         if not self.KEEPS_TABLES:
             return type(self)()
         self._suspicions.clear()
@@ -75,7 +77,7 @@ class CheckRule:
         return Table(limit, lambda: self.unchecked.setdefault(sentence))
 
     def suspect(self, key: Hashable, time_s: float, claim: Claim) -> None:
-        """Make a claim after GRACE_S or at the end, unless it is dismissed before."""
+        """Report `claim` after GRACE_S or at the end, unless `dismiss(key)` is called first."""
         if key in self._suspicions:
             self.confirm(key)
         self._suspicions.put(key, (time_s, claim))
@@ -95,7 +97,7 @@ class CheckRule:
             self.confirm(key)
 
     def final_claims(self) -> Iterator[Claim]:
-        """Yield what would be claimed if the clients had finished now. Nothing changes."""
+        """Yield what the rule would report if the clients finished now, without changing state."""
         yield from (claim for _, claim in self._suspicions.values())
         yield from self.verdicts()
 
@@ -103,7 +105,7 @@ class CheckRule:
         return ()
 
     def provisional(self) -> Iterable[CheckFinding]:
-        """Return findings whose harm is certain, but whose cause later events may correct."""
+        """Return findings that are certain, but whose stated cause later events may correct."""
         return ()
 
     def finding(
@@ -118,7 +120,10 @@ class CheckRule:
         group: str | None = None,
         offsets: Iterable[int] = (),
     ) -> CheckFinding:
-        """Build a finding about the client of `by`, in a partition or a topic."""
+        """Build a finding about the client that sent the request `by`.
+
+        `where` is the affected partition or topic, if any.
+        """
         return TracedFinding(
             by=by,
             rule=self.NAME,

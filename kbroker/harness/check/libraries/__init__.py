@@ -1,4 +1,4 @@
-"""The table of client libraries and frameworks: recognition, quirks and the spelling of fixes.
+"""Known client libraries and frameworks: how to recognize them, their quirks, and fix advice.
 
 No other module of the checker names a library. A rule reads a quirk from `LIBRARIES[by.library]`.
 """

@@ -1,4 +1,4 @@
-"""The changes that a fix can ask for, each with a clause that fits any client."""
+"""The changes to an application that findings recommend, each with library-neutral wording."""
 
 from __future__ import annotations
 

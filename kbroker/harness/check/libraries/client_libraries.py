@@ -1,6 +1,7 @@
-"""One row for each client library. If the patterns of two rows match, the first counts.
+"""The known client libraries, with the patterns that recognize them, quirks and fix advice.
 
-Java before 2.4 names no software and fits no dialect, so it is an unknown library.
+If the patterns of two libraries match, the first wins. The Java client before 2.4 counts as
+unknown: it sends no software name, and its API versions match no entry.
 """
 
 from __future__ import annotations

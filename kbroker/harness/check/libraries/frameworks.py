@@ -1,7 +1,7 @@
-"""One row for each framework. If the patterns of two rows match, the first counts.
+"""The known frameworks, with the patterns that recognize them and their fix advice.
 
-No row advises a setting that is its framework's default. If the library's spelling would, the row
-has one of its own.
+If the patterns of two frameworks match, the first wins. Advice never recommends a setting that is
+the framework's default: where the library's advice would, the framework overrides it.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
-"""One row for each finding in a published library. Reports, docs/found.md and tests read it.
+"""The known bugs in published client libraries, used by reports, docs/found.md and tests.
 
-If two rows fit a finding, the first counts.
+If two entries match a finding, the first wins.
 """
 
 from __future__ import annotations

@@ -36,14 +36,17 @@ def framework_of(client_ids: Iterable[str], output: str) -> str:
 
 
 def framework_behind(by: Origin) -> str:
-    """Return the framework of a client, unless it cannot run on that client's library."""
+    """Return the name of the framework of the client that sent `by`, or "" if it is unknown.
+
+    A framework that cannot run on the client's library is ruled out.
+    """
     name = framework_of([by.client_id], "") or by.framework
     is_unknown = not (by.library or by.software)
     return name if name and (is_unknown or by.library in FRAMEWORKS[name].libraries) else ""
 
 
 def is_inner_topic(topic: str, groups: Iterable[str]) -> bool:
-    """Return True if a framework keeps the state of one of these groups in this topic."""
+    """Return True if `topic` is a framework's internal state topic for one of `groups`."""
     return any(
         re.fullmatch(row.inner_topics.replace("GROUP", re.escape(group)), topic, re.IGNORECASE)
         for group in groups
@@ -87,5 +90,5 @@ def _library_named(name: str) -> str:
 
 
 def _matches(pattern: str, text: str) -> bool:
-    """Search a text for a pattern of the table, where an empty one matches nothing."""
+    """Return True if the regex `pattern` is found in `text`. An empty pattern never matches."""
     return bool(pattern and re.search(pattern, text))

@@ -1,4 +1,4 @@
-"""The columns of the table: how a library or framework is recognized, and its quirks."""
+"""The dataclasses that describe client libraries, frameworks and their known bugs."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ DIALECT_APIS: Final = (
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Library:
-    """A client library. The default of each quirk is the behaviour of Java's client."""
+    """A Kafka client library and its quirks. The defaults describe the Java client."""
 
     name: str
     spellings: Mapping[Change, str]  # only where it differs from the general clause
@@ -71,7 +71,7 @@ class Library:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Framework:
-    """A framework, whose spelling of a change comes before that of its library."""
+    """A framework built on a client library. Its fix advice overrides the library's."""
 
     name: str
     libraries: tuple[str, ...]  # those that it can run on
@@ -112,7 +112,7 @@ Fact: TypeAlias = Literal[
 
 @dataclass(frozen=True, slots=True)
 class Product:
-    """A library or a framework with known bugs, and how a trace shows it."""
+    """A library or framework with known bugs, and how to recognize it and its version."""
 
     name: str  # as its makers write it
     row: str  # the name of its `Library` or `Framework`; empty if only `version` identifies it
@@ -122,7 +122,10 @@ class Product:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Sign:
-    """What tells a known bug from a mistake of the service with the same harm. All must hold."""
+    """Conditions that tell a known library bug from an application bug with the same symptom.
+
+    All of them must hold.
+    """
 
     side: Literal["reader", "writer"] = "reader"  # the client that has the bug
     prints: str = ""  # a pattern for the service's output
@@ -133,7 +136,7 @@ class Sign:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class KnownBug:
-    """A finding in a published library. Its texts are Markdown."""
+    """A known bug in a published client library or framework. Text fields are Markdown."""
 
     id: str = ""  # which reports print and `[[accept]]` takes; each bug with a `sign` has one
     product: Product

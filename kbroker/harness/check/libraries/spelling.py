@@ -1,4 +1,4 @@
-"""Spells a change for a framework or a library."""
+"""Words a recommended fix in the terms of a particular framework or client library."""
 
 from __future__ import annotations
 
@@ -13,9 +13,9 @@ if TYPE_CHECKING:
 
 
 def spelled(change: Change, *names: str) -> str:
-    """Return the clause of the first named row that spells a change, or else the general one.
+    """Return the advice for `change` from the first framework or library in `names` that has any.
 
-    Empty and unknown names are skipped.
+    Empty and unknown names are skipped. The fallback is the generic advice.
     """
     for name in names:
         row = FRAMEWORKS.get(name) or LIBRARIES.get(name)

@@ -1,4 +1,7 @@
-"""The rules, one in each module. A new one must be named in `config/parsers/allowances.py`."""
+"""The checker's rules, one per module, each of which detects one kind of client mistake.
+
+The name of a new rule must be added to `config/parsers/allowances.py`.
+"""
 
 from typing import Final
 

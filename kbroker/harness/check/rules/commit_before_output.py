@@ -1,9 +1,9 @@
 """A group commits its input while the output for it is still unacknowledged.
 
-A correct application also commits while output is on its way, namely that of later input. So the
-rule judges only a commit that covers everything that the group was sent. Output that is made only
-after the commit marks the relay of an outbox or a periodic writer, whose other writes meet a commit
-by chance.
+A correct application also commits while output for later input is in flight, so the rule checks
+only commits that cover everything the group has fetched. A producer that creates records after such
+a commit is taken for an outbox relay or a periodic writer, whose writes overlap commits only by
+chance.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ TICK_S: Final = 0.001  # timestamps are rounded down to this
 
 @dataclass(slots=True)
 class _Output:
-    """The writes of a client to a topic."""
+    """The state of one client's writes to one topic, relative to the commits of its input."""
 
     source: Source | None  # None if they are not known to be the output of a group
     connection: str = ""  # of the last write, unless that has failed
@@ -96,7 +96,7 @@ class CommitBeforeOutput(PipelineRule):
     def _finding(
         self, write: Written, source: Source, passed: Round, *, was_queued: bool
     ) -> CheckFinding | None:
-        """Describe the mistake, unless the write may belong to another consumer."""
+        """Build the finding, or return None if `write` may be the output of another consumer."""
         if any(each is not source for each in self.busy_sources(write)):
             return None
         commit = passed.commit
@@ -121,7 +121,7 @@ class CommitBeforeOutput(PipelineRule):
 
 
 def _is_evidence(output: _Output, source: Source, last: Round) -> bool:
-    """Return False if a round's commit shows nothing about the output that follows it."""
+    """Return True if output acknowledged after `last.commit` shows that the commit was early."""
     commit = last.commit
     # A former owner may still be writing output for input that its successor has committed.
     may_be_zombie = (output.has_rivals or len(source.services) > 1) and source.reread_s > -inf

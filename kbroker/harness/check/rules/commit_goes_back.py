@@ -1,4 +1,4 @@
-"""A member commits less than the stored offset, without having gone back to read from there."""
+"""A group member commits an offset below the committed one, without having sought back to it."""
 
 from __future__ import annotations
 
@@ -87,9 +87,10 @@ class CommitGoesBack(CheckRule):
             self._failed.put((commit.group, commit.member, commit.place, commit.offset), None)
 
     def _note_attempt(self, commit: Committed | CommitFailed) -> bool:
-        """Judge the order of two commits if one has failed, as all do after an eviction.
+        """Record a commit attempt, and suspect a lower offset if it or the previous attempt failed.
 
-        Returns True if a second delivery explains a lower offset.
+        All commits fail after an eviction. Returns True if the client has fetched records again,
+        which explains a lower offset.
         """
         key, reader = (commit.group, commit.by.connection, commit.place), _reader(commit)
         attempts = self._attempts.put(key, self._attempts.get(key) or _Attempts())

@@ -34,7 +34,11 @@ GROUPS_MAX: Final = 1000
 
 
 class _Round(NamedTuple):
-    """A commit at which a member stopped, and the end of what had been sent by then."""
+    """A commit that may be one too low, with the offset range to look up in the log.
+
+    `span` starts at the committed offset. For a member's last commit, it ends where the readable
+    log ended at the member's last fetch.
+    """
 
     by: Origin
     span: Span
@@ -42,7 +46,7 @@ class _Round(NamedTuple):
 
 @dataclass(slots=True)
 class _Start:
-    """A client has begun to read a partition."""
+    """A client's first offset in a partition, and how many commits have counted up from it."""
 
     offset: int = NO_OFFSET  # of the first record that it was sent
     commits: int = 0  # with which it has counted up from there
@@ -132,7 +136,10 @@ class CommitOneShort(CheckRule):
                 yield LogQuestion([each.span for each in (*rounds, *counted)], judge)
 
     def _up_to_now(self, last: _Round) -> _Round:
-        """Add what was sent since a commit, which a timer may have made amid the work."""
+        """Return `last` with its offset range extended to the log end at the client's latest fetch.
+
+        A timer may have made the commit while the client was still processing.
+        """
         place, offset, end_offset = last.span
         served = self._served.get((place, last.by.client)) or 0
         return _Round(last.by, Span(place, offset, max(end_offset, served)))

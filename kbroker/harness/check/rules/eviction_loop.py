@@ -27,18 +27,18 @@ GROUPS_MAX: Final = 1000
 
 
 class _Start(NamedTuple):
-    """The offset at which a partition was resumed, and the group's losses up to then."""
+    """The offset at which a group resumed a partition, and how many members it had lost by then."""
 
     offset: int
     losses: int
     certain_losses: int
     repeats: int = 0
-    is_certain: bool = True  # that each repeat followed an eviction
+    is_certain: bool = True  # that each reread followed an eviction
 
 
 @dataclass(slots=True)
 class _Group:
-    """A group since its last progress."""
+    """The members that a group has lost, and where it resumed, since its offsets last changed."""
 
     losses: int = 0
     certain_losses: int = 0  # the others may be members that chose to leave

@@ -52,7 +52,7 @@ class _Writer:
 
 
 class _Copy(NamedTuple):
-    """One of the two places of a key."""
+    """One of the two partitions in which a key was found, and the producer that wrote it there."""
 
     writer: _Writer
     partition: int
@@ -60,7 +60,10 @@ class _Copy(NamedTuple):
     hashes: list[str]  # those that put the key there
 
     def hash_name(self, count: int) -> str | None:
-        """Return the hash that explains where the writer has put its keys, if one does."""
+        """Return the name of the hash function that fits the producer's partition choices, or None.
+
+        `count` is the topic's partition count.
+        """
         samples = sorted(self.writer.samples)
         default = LIBRARIES[self.writer.by.library].key_hash
         for name in (default, *(_HASHES if len(samples) >= SAMPLES_ENOUGH else ())):
@@ -83,7 +86,7 @@ class _Split:
 
     @property
     def is_settled(self) -> bool:
-        """Whether more keys would not change the cause."""
+        """Whether enough keys were sampled that more would not change the reported cause."""
         writers = (self.first.writer, self.second.writer)
         return writers[0] is writers[1] or all(len(e.samples) >= SAMPLES_ENOUGH for e in writers)
 
@@ -116,7 +119,10 @@ class KeyInTwoPartitions(CheckRule):
         self._doubtful: dict[tuple[_Writer, _Writer], _Split] = {}
 
     def successor(self) -> CheckRule:
-        """Keep the first partition counts, since a producer may still use them after a reset."""
+        """Return a fresh rule that keeps each topic's original partition count.
+
+        A producer may still use that count after the broker is reset.
+        """
         fresh = KeyInTwoPartitions()
         fresh._first_counts.update(self._first_counts)
         return fresh

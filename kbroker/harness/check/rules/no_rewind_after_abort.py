@@ -1,6 +1,6 @@
-"""After an abort, an application goes on from where it was, so that the aborted input is lost.
+"""An application aborts a transaction but does not seek back, so that its input is lost.
 
-It is only a warning: later output with other keys and values may include that input.
+This is only a warning: later output with other keys and values may include that input.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 
 PRODUCERS_MAX: Final = 1000
 GROUPS_MAX: Final = 100  # of one partition
-OUTPUTS_MAX: Final = 200  # the first records of a transaction, by which a repeat is recognised
+OUTPUTS_MAX: Final = 200  # the first records of a transaction, by which a rerun is recognised
 
 
 @dataclass(slots=True)
@@ -85,7 +85,7 @@ class NoRewindAfterAbort(CheckRule):
         if len(outputs) < OUTPUTS_MAX:
             producer.open.topics.add(write.place.topic)
             outputs.update(each.content for each in write.batch.digests[:OUTPUTS_MAX])
-        # The application may repeat the transaction from memory.
+        # The application may rerun the transaction from memory.
         digests = write.batch.digests if aborted and write.is_stored else ()
         if aborted and any(each.content in aborted.outputs for each in digests):
             self._make_up(write.transactional_id)
@@ -140,7 +140,10 @@ class NoRewindAfterAbort(CheckRule):
     def _judge_without_offsets(
         self, ended: TransactionEnded, aborted: _Transaction, done: _Transaction
     ) -> None:
-        """Judge an abort that came before the offsets were sent, as after a failed write."""
+        """Check for skipped input after a transaction was aborted before it had sent any offsets.
+
+        That happens after a failed write. `done` is the producer's next committed transaction.
+        """
         # Output to another topic, or none, may have set the input aside on purpose.
         if not done.inputs or done.topics != aborted.topics:
             return
@@ -175,5 +178,8 @@ class NoRewindAfterAbort(CheckRule):
 
 
 def _scopes(event: Committed | Resumed) -> list[tuple[str, str]]:
-    """Return the service and the group of an event. A new owner in either may redo input."""
+    """Return lookup keys for an event's service and for its consumer group.
+
+    A consumer that takes over a partition in either may reprocess aborted input.
+    """
     return [("service", event.by.service), ("group", event.group)]

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 class _Told(NamedTuple):
-    """The partition counts of a topic that a client id was told. Clients can share an id."""
+    """A topic's partition counts in the Metadata responses to one, possibly shared, client id."""
 
     # The lowest count while the topic existed. The group's leader may still use it.
     fewest: int = 0
@@ -78,7 +78,7 @@ class PartitionWithoutOwner(CheckRule):
             self._suspect(level, assigned, found, is_misassigned=found[0] in everything)
 
     def _known(self, by: Origin, topic: str, count: int, given: set[str]) -> tuple[int, bool]:
-        """Return how many partitions the leader knew of, and whether that is certain."""
+        """Return the partition count that the group leader knew, and whether that is certain."""
         if self._told.has_overflowed or self._has_listed_all.has_overflowed:
             return 0, True
         told = self._told.get((by.client, topic))

@@ -1,4 +1,4 @@
-"""A topic has a value subject, but a client writes a value without a known schema id."""
+"""A client writes a value without a known schema id to a topic with a registered value schema."""
 
 from __future__ import annotations
 

@@ -37,7 +37,7 @@ ANSWERS_MAX: Final = 4  # kafka-go asks twice, and the log may grow in between
 
 @dataclass(slots=True)
 class _Reset:
-    """A client that needs a position."""
+    """A consumer that may be about to reset its offset, and the finding's details if it does."""
 
     time_s: float
     level: Level
@@ -49,7 +49,7 @@ class _Reset:
 
 
 class _Reading(NamedTuple):
-    """How a group first came to a topic."""
+    """The partition count and connection with which a group first read a topic."""
 
     partition_count: int
     connection: str
@@ -178,7 +178,11 @@ class ResetSkipsRecords(CheckRule):
             self.suspect(key, fetch.by.time_s, self._question(reset, latest, start_offset))
 
     def _start_run(self, reset: _Reset, group: str, fetch: Fetching) -> None:
-        """Note a start at the end. If the group was already reading, say so in `reset`."""
+        """Record that a group without a committed offset starts reading at the end of the log.
+
+        If it was reading the partition before an eviction or a rebalance, raise the severity in
+        `reset` and set its cause and first skipped offset.
+        """
         last = self._runs.get((fetch.place, group))
         run = self._runs.put((fetch.place, group), _Run(fetch.by.time_s, *[fetch.offset] * 2))
         self._runs_of_clients.put((fetch.place, fetch.by.client), run)

@@ -1,4 +1,4 @@
-"""A consumer starts again and again at the same offset, and never gets past it."""
+"""A consumer restarts again and again at the same offset, and never gets past it."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ MEMBERS_MAX: Final = 1000
 
 @dataclass(slots=True)
 class _Group:
-    """Counts the rebalances that a restart has caused. Members are known by their connections."""
+    """Counts a group's rebalances caused by consumer restarts. Members are keyed by connection."""
 
     members: set[str] = field(default_factory=set)
     joining: set[str] = field(default_factory=set)
@@ -117,7 +117,10 @@ class RestartLoop(CheckRule):
         self._starts.put((resumed.group, served.place), start)
 
     def _has_worked(self, start: _Start) -> bool:
-        """Return True if a run advanced in another partition, as a job with a quota may."""
+        """Return True if the consumer has advanced another partition's offset since `start`.
+
+        A batch job that handles a limited number of records per run may do that.
+        """
         group, by = start.resumed.group, start.resumed.by
         keys = ((group, by.connection), (group, ""))
         return any(self._advanced_s.get(key, -inf) > by.time_s for key in keys)

@@ -1,4 +1,4 @@
-"""Without a producer id, a batch fails, a later one is stored, and then the first is."""
+"""A non-idempotent producer's retry is stored after a later batch, which reorders records."""
 
 from __future__ import annotations
 
@@ -123,7 +123,7 @@ class RetryOvertaken(CheckRule):
             self._failures.put(key, failures).put(sent_s, failure)
 
     def _is_over(self, failed: _Failure, write: Written) -> bool:
-        """Return True if equal records can no longer be taken for a retry."""
+        """Return True if `write` cannot be a retry of `failed`, even if it has the same records."""
         if LIBRARIES[write.by.library].restamps_retries:
             is_redone = self._rereads.may_explain(write.by, write.place.topic, failed.sent_s)
             return is_redone or write.by.time_s - failed.by.time_s > RESTAMPED_RETRY_S

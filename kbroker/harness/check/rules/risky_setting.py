@@ -1,4 +1,4 @@
-"""A producer has a setting that can lose or repeat records, although nothing has happened yet."""
+"""A producer has a setting that can lose or duplicate records, even if none has been yet."""
 
 from __future__ import annotations
 

@@ -39,7 +39,7 @@ NO_END: Final = 2**63 - 1
 
 @dataclass(slots=True)
 class _Failure:
-    """The last commit of a partition, which has failed."""
+    """A partition's latest offset commit, which failed, and the member's activity since."""
 
     commit: CommitFailed
     offset: int  # from which the member has yet to work

@@ -55,7 +55,7 @@ class _Doubt:
         self.untimed = {each.untimed: at for at, each in enumerate(digests) if may_restamp}
 
     def may_be_retried_by(self, write: Written) -> bool:
-        """Return False for a batch that is known to be new, whichever records it has."""
+        """Return False if `write` cannot be a stored retry of this batch, whatever its records."""
         header = write.batch.header
         if not write.is_stored or header.producer_id != self.producer_id:
             return False
@@ -86,14 +86,17 @@ class _Doubt:
 
 
 class _Match(NamedTuple):
-    """The records of a doubtful batch that a write repeats."""
+    """The records of a stored but unacknowledged batch that a later write duplicates."""
 
     indexes: list[tuple[int, int]]  # in the doubtful batch, and in the write
     is_restamped: bool
 
 
 class _Suspect(NamedTuple):
-    """A repeat with new timestamps, which a third copy would show to be the application's own."""
+    """A duplicate with new timestamps, which may be a retry.
+
+    If the record is written a third time, the application is taken to send it on purpose.
+    """
 
     time_s: float
     untimed: int  # the digest of its first record
@@ -186,7 +189,10 @@ class StoredTwice(CheckRule):
         return _Match(same, is_restamped=True) if same else None
 
     def _is_repeated(self, doubt: _Doubt, write: Written) -> bool:
-        """Claim the records that `write` repeats, and return True if there are any."""
+        """Return True if `write` duplicates records of the unacknowledged batch `doubt`.
+
+        The duplicates are reported, at once or after further checks.
+        """
         match = self._match(doubt, write)
         if match is None:
             return False
