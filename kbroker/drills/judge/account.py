@@ -1,8 +1,10 @@
-"""Accounts for every promise of a round, for each record and place: held, broken or not checked.
+"""Counts, for one round, how often each delivery guarantee held, broke or was not checked.
 
-The account starts from all differences between the round and the baseline run, and not from the
-findings. A difference that no error reports therefore counts as not checked, even if a later step
-of the judge has dropped it without giving a reason.
+The guarantees ("promises") are at-least-once, exactly-once and ordered. Each is counted once per
+input record and per topic or --results command. The tally (`Account`) starts from all differences
+between the round and the baseline run, and not from the findings. A difference that no error
+reports therefore counts as not checked, even if a later stage of the judge has dropped it without
+giving a reason.
 """
 
 from __future__ import annotations
@@ -81,7 +83,7 @@ class _Entry(NamedTuple):
 
 
 def promised_places(options: Options, reference: Reference) -> dict[PromiseName, set[str]]:
-    """Return the places with results to which each promise applies."""
+    """Map each delivery guarantee to the output topics and --results commands that it covers."""
     topology, places = reference.topology, reference.expected_results.sources
     written = [(each, writer) for each in places for writer in topology.writers_of(each)]
     once = {each for each, by in written if topology.is_once(options, each, by)}
@@ -93,7 +95,10 @@ def promised_places(options: Options, reference: Reference) -> dict[PromiseName,
 
 
 class Accountant:
-    """Makes the account of any round of one start."""
+    """Counts for how many records of a round each delivery guarantee held, broke or was unchecked.
+
+    One instance serves all rounds that ran since the services were started.
+    """
 
     def __init__(self, options: Options, reference: Reference, start: Start) -> None:
         self._expected_results, self._ledger = reference.expected_results, start.ledger
@@ -105,7 +110,7 @@ class Accountant:
                 self._pages.setdefault(min(each.history), []).append(each)
 
     def unjudged(self, observed: Observations) -> Account:
-        """Return the account of a round whose results mean nothing, such as a void one."""
+        """Count all records of a round as not checked, because the round could not be judged."""
         pages = self._pages.get(observed.number, ())
         entries = (each for page in pages for each in self._entries_of(page))
         return Counter((each.promise, NOT_JUDGED, each.place) for each in entries)
@@ -113,9 +118,11 @@ class Accountant:
     def account(
         self, observed: Observations, differences: Differences, cases: Sequence[tuple[Case, Level]]
     ) -> Account:
-        """Return the account of a round, given all its differences and the cases that are reported.
+        """Count a round's records by guarantee, outcome (held, broken or unchecked) and output.
 
-        It has the records of the round's own input, and those of earlier rounds that it has harmed.
+        `differences` are all differences from the baseline run, and `cases` are the reported
+        problems. The count covers the round's own input, and earlier input whose results went wrong
+        in this round.
         """
         states = {
             entry: state
@@ -151,11 +158,11 @@ class Accountant:
     def _broken_by_wrong(
         self, case: Case, missing: Sequence[Output]
     ) -> Iterator[tuple[PromiseName, Output]]:
-        """Yield each wrong result of a case with each promise that it breaks.
+        """Yield (guarantee, result) for each delivery guarantee that a wrong result breaks.
 
         A total that is too high has counted a record twice. One that is too low has lost a record,
-        or has subtracted one twice if input came again. An outdated last value has lost a record or
-        taken it too early. If the cause is open, both promises are broken.
+        or has subtracted one twice if input was redelivered. An outdated last value of a key has
+        lost a record or handled it too early. If the cause is unclear, both guarantees are broken.
         """
         replaced: dict[tuple[Page | None, str], list[Output]] = {}
         for each in missing:
@@ -187,7 +194,7 @@ class Accountant:
                     yield _Entry(promise, page.copy.number, position, place)
 
     def _without_harm(self, page: Page) -> Iterator[tuple[_Entry, str]]:
-        """Yield each entry of a page with the state that it has unless its results differ."""
+        """Yield each guarantee to check for an input batch, with its outcome if nothing differs."""
         expected_results = self._expected_results
         has_order = self._with_order(page) if page.is_judged and self._places["ordered"] else ()
         for each in self._entries_of(page):
@@ -203,7 +210,7 @@ class Accountant:
                 yield each, HELD
 
     def _with_order(self, page: Page) -> Collection[tuple[int | None, str]]:
-        """Return the positions and places of those results of a page whose order can be checked."""
+        """Return (input position, output name) for each result whose order can be checked."""
         expected_results, outputs = self._expected_results, page.outputs
         # The pages of a backlog have the same results in the same partitions, so one will do.
         is_right = expected_results.differences_in(page, outputs) == Differences()
@@ -225,7 +232,7 @@ class Accountant:
 
 
 def unreported_in(account: Account) -> list[str]:
-    """Return a sentence for "Not checked" on each kind of difference that has no finding."""
+    """Return a line for the report's "Not checked" list per kind of unreported difference."""
     found = dict.fromkeys((name, state) for name, state, _ in account if state in _UNREPORTED)
     return [
         f"{promise} was not checked for some records, since {EXPLANATIONS[reason]}"

@@ -1,8 +1,9 @@
-"""Judges the results of awkward but valid records, which have no equal in the baseline run.
+"""Checks the results of valid records with unusual text, such as non-ASCII letters or quotes.
 
-A service may reject such a record, and may hash, lower-case, transliterate or strip its text. So
-an error needs damage that nobody intends: the traces of a wrong charset, or JSON that an unescaped
-character has broken. Two texts that merely become equal are a warning.
+The baseline run has no such ("awkward") records to compare with. A service may reject one, and may
+hash, lower-case, transliterate or strip its text. So only damage that nobody intends is an error:
+signs of a wrong charset, or JSON that an unescaped character has broken. Two texts that merely
+become equal are a warning.
 """
 
 from __future__ import annotations
@@ -47,7 +48,11 @@ class _Harm(NamedTuple):
 
 
 class _Sent(NamedTuple):
-    """An awkward record, with its renderings in the places where its control has some."""
+    """A record with unusual characters inserted, and how those appear in its results.
+
+    `control` is the same record with harmless text inserted. `renderings` covers only the outputs
+    in which the control has results.
+    """
 
     characters: str
     page: Page
@@ -56,7 +61,7 @@ class _Sent(NamedTuple):
 
 
 def garbled_in(awkward: Sequence[Page]) -> list[Case]:
-    """Return a case for each mistake that the results of a round's awkward records show."""
+    """Return a `Case` for each bug, such as a wrong charset, revealed by unusual input text."""
     sent = [*_sent_in(awkward)]
     harms = [harm for each in sent for harm in _harms_of(each)]
     harms = harms or [harm for pair in combinations(sent, 2) for harm in _merged(*pair)]
@@ -72,7 +77,7 @@ def garbled_in(awkward: Sequence[Page]) -> list[Case]:
 
 
 def uncompared_in(observed: Observations, awkward: Sequence[Page]) -> list[str]:
-    """Return a sentence for "Not checked" if some awkward records have no usual result."""
+    """Return a line for the report's "Not checked" list if the service rejected unusual texts."""
     sent = [*_sent_in(awkward)]
     rejected = [each for each in sent if not _usual_results(each)]
     if not rejected or observed.end != "finished":
@@ -143,7 +148,7 @@ def _harms_of(sent: _Sent) -> Iterator[_Harm]:
 
 
 def _merged(one: _Sent, other: _Sent) -> Iterator[_Harm]:
-    """Yield a harm for each place in which two changes of one text have the same renderings."""
+    """Yield a problem for each output in which two different inserted texts came out the same."""
     if one.control is not other.control:
         return
     for source in dict.fromkeys(each.output.source for each in one.renderings):
@@ -160,7 +165,7 @@ def _is_letter(characters: str) -> bool:
 
 
 def _misread(letter: str) -> set[str]:
-    """Return what the UTF-8 of a letter looks like in the usual charsets of one byte."""
+    """Return what a letter's UTF-8 bytes look like when decoded as Latin-1 or Windows-1252."""
     return {letter.encode().decode(each, "replace") for each in ("latin-1", "cp1252")}
 
 

@@ -1,4 +1,4 @@
-"""Defines the judge's input: everything that it is given besides the user's options."""
+"""Defines the observations by which rounds are judged: all input besides the user's options."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ class BaselineRound:
         return self.page.outputs
 
     def as_start(self) -> Start:
-        """Return a start with only this round, so that it can be judged like any other."""
+        """Wrap this round alone in a `Start`, so that it can be judged like a round with faults."""
         ledger, observed = Ledger(None), self.observed
         ledger.open_page(self.page)
         steps = {name: self.steps.get(name, Steps()) for name in observed.services}
@@ -79,7 +79,7 @@ class Reference:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Start:
-    """Everything that was observed since the services were started: rounds, results and steps."""
+    """Everything observed since the services were started: rounds, results and event logs."""
 
     rounds: Sequence[Observations]
     ledger: Ledger  # the results of all these rounds

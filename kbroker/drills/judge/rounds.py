@@ -60,18 +60,18 @@ def judge_start(options: Options, reference: Reference, start: Start) -> list[Ve
 def judge_round(
     options: Options, observed: Observations, differences: Differences, blame: Blame
 ) -> Verdict:
-    """Return the verdict on a round by its results so far. It has no account yet."""
+    """Return the verdict on a round's results so far, without counts per delivery guarantee."""
     return _judged(options, observed, differences, blame)[0]
 
 
 def _judged(
     options: Options, observed: Observations, differences: Differences, blame: Blame
 ) -> tuple[Verdict, list[tuple[Case, Level]] | None]:
-    """Return the verdict on a round and its reported cases, or None if it cannot be judged."""
+    """Return a round's verdict and its reported problems, which are None if it cannot be judged."""
     observed = replace(observed, unreached=observed.unreached or why_not_happened(observed))
     if observed.is_void:
         return Verdict(observed), None
-    if observed.results_failures and observed.awkward:  # that is no fault of the service
+    if observed.results_failures and observed.awkward:  # the service is not to blame
         return Verdict(replace(observed, unreached="--results failed after the record")), None
     if observed.results_failures:
         return Verdict(observed, [results_failed(observed.results_failures)]), None
@@ -103,7 +103,11 @@ def _judged(
 def _with_violation(
     options: Options, observed: Observations, whole: Part, blame: Blame, found: list[DrillFinding]
 ) -> list[DrillFinding]:
-    """Add a failed invariant to the worst error in the results, or else as a finding of its own."""
+    """Return `found` with any failure of the user's --invariant command added.
+
+    The command's output joins the worst finding if that is an error of one of the drill's own
+    rules. Otherwise the failure becomes a separate finding.
+    """
     if (violation := observed.violation) is None:
         return found
     if found and found[0].level == "error" and found[0].rule in OWN_RULES:
@@ -117,7 +121,7 @@ def _with_violation(
 
 
 def _findings_of(options: Options, part: Part, case: Case, level: Level) -> list[DrillFinding]:
-    """Return the findings for a graded case, which is usually a single finding.
+    """Return the findings for one problem (`case`), which is usually a single finding.
 
     Lost or duplicated results can have several causes. They are split into several findings, so
     that an `[[accept]]` entry for one cause does not hide the other causes.

@@ -1,4 +1,4 @@
-"""Describes how the services of a system pass records to each other, and what each promises."""
+"""Describes how the services of a drill pass records to each other, and what each guarantees."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 
 class Connections(NamedTuple):
-    """The topics and links that one service used in the baseline run."""
+    """The topics that one service used in the baseline run, and its calls to other services."""
 
     reads: Collection[str] = ()
     writes: Collection[str] = ()
@@ -34,7 +34,7 @@ class Write(NamedTuple):
 class Promise(NamedTuple):
     """The guarantees that the user expects of one service: exactly-once, order, or both.
 
-    They apply to places. A place is a topic, or the output of a service's `--results` command.
+    Each applies to certain outputs ("places"): topics, or the service's `--results` command.
     """
 
     is_exactly_once: bool = False  # in at least one place
@@ -45,7 +45,7 @@ class Promise(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Topology:
-    """The topics and links that connect the services, as observed in the baseline run."""
+    """The topics and proxied calls that connect the services, as observed in the baseline run."""
 
     services: Mapping[str, Connections] = field(default_factory=lambda: {UNNAMED: Connections()})
     # Who wrote each baseline result, and when.
@@ -64,7 +64,7 @@ class Topology:
         return [name for name, each in self.services.items() if source in each.writes]
 
     def sources_of(self, service: str, sources: Iterable[str]) -> set[str]:
-        """Filter `sources` down to those in which the service had results in the baseline run."""
+        """Return the `sources` (topics, --results) with baseline results of the service."""
         return {each for each in {*sources} if service in self.writers_of(each)}
 
     def callers_of(self, service: str) -> list[str]:
@@ -85,13 +85,13 @@ class Topology:
         return any(source in each.reads for name, each in self.services.items() if name != writer)
 
     def is_once(self, options: Options, source: str, writer: str) -> bool:
-        """Return True if `writer` promises exactly-once for its results in `source`."""
+        """Return True if the service `writer` must be exactly-once in the output `source`."""
         own = next((each.expect for each in options.named_services if each.name == writer), None)
         shared = None if self.is_between(source, writer) else options.expect
         return source in options.exactly_once or (own or shared) == "exactly-once"
 
     def is_ordered(self, options: Options, source: str, writer: str) -> bool:
-        """Return True if `writer` promises to keep the order of its results in `source`."""
+        """Return True if the service `writer` must preserve order in the output `source`."""
         own = next((e.is_ordered for e in options.named_services if e.name == writer), None)
         return options.is_ordered and not self.is_between(source, writer) if own is None else own
 

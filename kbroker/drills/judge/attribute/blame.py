@@ -1,8 +1,8 @@
-"""Divides the differences of a round among the services of a system.
+"""Decides which service caused each difference between a round and the baseline run.
 
-A loss belongs to the first service on a record's way whose result is missing, since the results
-that later services lack follow from it. A duplicate belongs to the service that wrote it. The only
-service of a drill without [services] gets everything.
+A loss is blamed on the first service on the record's path whose result is missing, since the
+results that later services lack follow from it. A duplicate is blamed on the service that wrote it.
+In a drill without [services], the only service is blamed for everything.
 """
 
 from __future__ import annotations
@@ -31,9 +31,10 @@ TRACED_MAX: Final = 100  # how many records of a round are followed through call
 
 
 class Blame:
-    """Assigns the differences of each round to the services that caused them.
+    """Assigns each missing, duplicated or reordered result to the service that caused it.
 
-    One instance serves all rounds of a start, and caches the traces of their input records.
+    One instance serves all rounds since the services were started, and caches the events that it
+    has looked up for each input record.
     """
 
     def __init__(self, options: Options, reference: Reference, start: Start) -> None:
@@ -48,7 +49,7 @@ class Blame:
         }
 
     def whole(self, observed: Observations, differences: Differences) -> Part:
-        """Return an undivided `Part` for the round, for findings that blame no single service."""
+        """Return all of a round's differences as one `Part`, for findings that blame no service."""
         return Part(
             observed=observed,
             service=observed.hit,
@@ -58,7 +59,7 @@ class Blame:
         )
 
     def parts(self, observed: Observations, whole: Differences) -> list[Part]:
-        """Split a round's differences into one `Part` per service, the fault's target first."""
+        """Split a round's differences by the service to blame, listing the fault's target first."""
         missing = {observed.target: list(whole.missing)}
         if observed.is_system:
             lacking = [*whole.missing, *self._missing_beside_dead_letters(observed, whole)]
@@ -72,7 +73,7 @@ class Blame:
     def part_with(
         self, observed: Observations, whole: Differences, service: str, own: Differences
     ) -> Part:
-        """Build the `Part` of one service, given the round's differences and its `own` share."""
+        """Return one service's view of a round: `own` is its share of the differences `whole`."""
         duplicates = [*whole.duplicated, *whole.additional]
         topics = (
             each.source for each, _ in self._upstream_duplicates(observed, duplicates, service)
@@ -124,9 +125,10 @@ class Blame:
         )
 
     def _unseen(self, service: str, missing: Sequence[Output]) -> set[Output]:
-        """Return the missing results whose records may never have reached a service.
+        """Return the missing results whose input records may never have reached the service.
 
-        That is possible if it gets its input only by calls to its port that pass through no link.
+        That is possible if the service gets its input only by direct calls to its port, which no
+        proxy of the drill (`--link`) observes.
         """
         topology, handovers = self._topology, self.handovers
         profile = self._reference.profile.of(service)
@@ -153,12 +155,11 @@ class Blame:
         surplus: Sequence[Output],
         places: Collection[str],
     ) -> set[Output]:
-        """Return the duplicated or additional results in `surplus` that are not the service's
-        fault.
+        """Return the duplicated or extra results in `surplus` that the service is not blamed for.
 
-        Such a result lies in one of the `places`, where duplicates are allowed. Or an earlier
-        service has caused it, by breaking its own promise or by passing on the input of an aborted
-        transaction.
+        Such a result is in one of `places`, the outputs where duplicates are allowed. Or an
+        upstream service has caused it, by breaking its own exactly-once guarantee or by passing on
+        the input of an aborted transaction.
         """
         topology, handovers = self._topology, self.handovers
         relied_on = {
@@ -200,7 +201,7 @@ class Blame:
     def _overtakings(
         self, observed: Observations, whole: Differences
     ) -> dict[str, list[Overtaking]]:
-        """Return the out-of-order results that break a promise, by the service to blame.
+        """Return the out-of-order results that break an ordering guarantee, by service to blame.
 
         The blame goes to the service furthest upstream that has reordered any result. A service
         with `ordered = false` is never blamed, since the services after it must restore the order.
@@ -219,7 +220,7 @@ class Blame:
     def _with_own_end(
         self, observed: Observations, part: Part, losing: Collection[str]
     ) -> Observations:
-        """Return a copy of the round that has ended badly only if this service is to blame."""
+        """Return a copy of `observed` whose `end` is a failure only if this service caused it."""
         name, own = part.service.name, replace(observed, is_consumed=part.service.has_caught_up)
         if observed.end == "finished":
             return own
@@ -236,7 +237,7 @@ class Blame:
         services = observed.services.values()
         exiting = [each.name for each in services if each.exit and observed.end == "exits"]
         waiting = [each.name for each in services if not each.has_caught_up]
-        # A service is not at fault if it waits for another service that keeps exiting.
+        # A service is not to blame if it waits for another service that keeps exiting.
         callers = {name for each in exiting for name in self._topology.callers_of(each)}
         found = [each for each in waiting if each in exiting or each not in callers]
         return found or ([] if observed.is_consumed else [observed.target])
@@ -325,7 +326,7 @@ class Blame:
     def _where_it_stopped(
         self, observed: Observations, service: str, record: Record, unfinished: Sequence[str]
     ) -> str:
-        """Return the service at which a record got lost on its way to `service`.
+        """Return the name of the service that lost a record on its way to `service`.
 
         That is `service` itself if the record reached it. Otherwise the calls are followed
         backwards, to the caller that had the record but did not pass it on.

@@ -1,4 +1,4 @@
-"""Defines `Evidence`: the facts about one harmed input record, from which its cause is found."""
+"""Defines `Evidence`: the facts used to diagnose why one input record was mishandled."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ class Evidence:
 
     @property
     def is_of_one_input(self) -> bool:
-        """True if the trace surely follows the harmed record, and only one group reads it."""
+        """True if the events in `trace` surely belong to the affected record, read by one group."""
         subject = self.trace.subject
         return bool(subject.name) and subject.is_exact and not self.trace.is_shared
 
@@ -69,17 +69,17 @@ class Evidence:
 
     @property
     def stored(self) -> list[Wrote]:
-        """The writes of the harmed result that were stored and are visible to consumers."""
+        """The writes of the affected result that Kafka stored and that consumers can see."""
         return [each for each in self.writes if each.offset is not None and not each.is_void]
 
     @property
     def writes(self) -> list[Wrote]:
-        """The service's attempts to write the harmed result, without deduplicated retries."""
+        """The service's attempts to produce the affected result, without deduplicated retries."""
         return [e for e in self.trace.of(Wrote) if e.where[0] == self.topic and not e.is_duplicate]
 
     @property
     def is_idempotent(self) -> bool:
-        """True if an idempotent producer has written the harmed result."""
+        """True if an idempotent producer has written the affected result."""
         return any(each.is_idempotent for each in self.writes)
 
     def has_noticed(self, write: Wrote) -> bool:

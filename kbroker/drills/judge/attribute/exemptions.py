@@ -1,8 +1,9 @@
-"""Finds out which harm even a correct service may show after a round's faults.
+"""Decides which losses, duplicates or stalls even a correct service may show after a fault.
 
-Results without ids may depend on other records or on offsets. A wrong one is then excused after a
-bad record, `gaps`, `transactions`, `aborted-input` or `compaction`. Totals may also differ if an
-input record went to a dead-letter topic, or --feed could not deliver it.
+Results that contain no input record's id may depend on other records or on offsets. A wrong one is
+then excused after a bad record, or after the faults `gaps`, `transactions`, `aborted-input` and
+`compaction`. Totals may also differ if an input record went to a dead-letter topic, or --feed could
+not deliver it.
 """
 
 from __future__ import annotations
@@ -36,7 +37,7 @@ _FACTS: Final = {
 
 
 def exemptions_in(part: Part) -> Fact:
-    """Return the `MAY_*` facts: the kinds of harm that the round's faults excuse."""
+    """Return `MAY_*` flags for the misbehaviour, such as duplicates, that the faults excuse."""
     scenario, profile = part.observed.scenario, part.profile
     found = Fact.of({fact: scenario.exempts(exemption) for exemption, fact in _FACTS.items()})
     # A backlog can cause evictions without any bad record, and they are no orderly stop at one.
@@ -56,9 +57,9 @@ def exemptions_in(part: Part) -> Fact:
 
 
 def hit_by_fault(part: Part, exemption: Exemption, outputs: Sequence[Output]) -> set[Output]:
-    """Return the `outputs` whose input records a fault may itself have lost or doubled.
+    """Return the `outputs` whose input records the fault itself may have lost or duplicated.
 
-    `exemption` says which of the two is asked for: `Exemption.LOSS` or `Exemption.REPLAYS`.
+    Pass `Exemption.LOSS` to ask about lost records, or `Exemption.REPLAYS` about duplicated ones.
     """
     tests = [
         _test_of(part, exemption, each.concerns, outputs)
@@ -71,7 +72,7 @@ def hit_by_fault(part: Part, exemption: Exemption, outputs: Sequence[Output]) ->
 def _test_of(
     part: Part, exemption: Exemption, concerns: Concerns, outputs: Sequence[Output]
 ) -> Callable[[Output], bool]:
-    """Return a predicate that is true for a result whose input the fault may have hit."""
+    """Return a predicate that is true for a result whose input the fault may have affected."""
     observed, traces = part.observed, part.traces
     if concerns is Concerns.UNREAD and exemption is Exemption.LOSS:
         dropped = {each for each in outputs[:TRACED_MAX] if _was_dropped(part, each)}
@@ -93,9 +94,9 @@ def _test_of(
 def _was_dropped(part: Part, output: Output) -> bool:
     """Return True if the service surely got a missing result's input, and then committed it.
 
-    A client may discard what it has fetched at a restart, a rebalance or a reset, and may send a
-    commit that was meant for the old topic. So the record must have met none of the first three,
-    and the service must have gone on with its work.
+    A client may discard what it has fetched at a restart, a rebalance or an offset reset, and may
+    send a commit that was meant for a topic's deleted predecessor. So no restart, rebalance or
+    reset may have affected the record, and the service must have gone on with its work.
     """
     evidence, observed = part.evidence([output]), part.observed
     trace, got_s = evidence.trace, evidence.trace.delivered_s
@@ -109,7 +110,7 @@ def _was_dropped(part: Part, output: Output) -> bool:
 
 
 def _of_hit_calls(part: Part, outputs: Sequence[Output]) -> set[Output]:
-    """Return the results whose input record's id appeared in a call that a fault hit."""
+    """Return the results whose input record's id appeared in a call with an injected fault."""
     if outputs[TRACED_MAX:]:  # the call may be that of a large batch
         return set()
     traces = ((each, part.evidence([each]).trace) for each in outputs)

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 
 class Record(NamedTuple):
-    """Identifies one input record by its copy of the seed and its position in that copy."""
+    """Identifies one input record: which replay of the --seed file, and its position in there."""
 
     copy: int  # the number of its copy of the seed
     position: int
@@ -47,7 +47,7 @@ class Handovers:
 
     @cached_property
     def _stored(self) -> dict[int, list[tuple[Wrote, str | None]]]:
-        """Maps each mark to the visible writes that contain it and their writers, oldest first."""
+        """Maps each record id or hash to its visible writes and their writers, oldest first."""
         writes = [
             (each, name)
             for name, log in ((None, self._start.outside), *self._start.steps.items())
@@ -77,7 +77,7 @@ class Handovers:
         return self._results[record.copy].get(record.position, ())
 
     def marks_of(self, record: Record) -> set[int]:
-        """Return the marks by which an input record and its results are recognized in steps."""
+        """Return the ids and hashes that identify an input record and its results in event logs."""
         ids, _ = self.expected_results.marks_in(
             self._start.ledger.pages[record.copy], record.position
         )
@@ -85,7 +85,7 @@ class Handovers:
         return {*ids, *(mark_of(each.key, each.value) for each in written)}
 
     def marks_shown_by(self, service: str) -> set[int]:
-        """Return the marks in all writes and calls of a service, whether or not they succeeded."""
+        """Return the record ids and hashes in a service's writes and calls, even failed ones."""
         steps = (
             e for e in self._start.steps[service].steps if isinstance(e, Wrote | Called | Held)
         )
@@ -98,7 +98,7 @@ class Handovers:
         )
 
     def write_of(self, output: Output) -> Write | None:
-        """Return when and by which service a result was last written, or None if by none."""
+        """Return when and by which service a result was last written, or None if no service did."""
         for write, name in reversed(self._stored.get(mark_of(output.key, output.value), ())):
             if write.where[0] == output.source and name is not None:
                 return Write(write.time_s, name)
@@ -127,7 +127,7 @@ class Handovers:
         return self.writer_of(observed, min(outputs, key=rank))
 
     def _in_baseline_run(self, output: Output) -> Output | None:
-        """Return a result with the ids that it would have had in the baseline run."""
+        """Return `output` with its record ids rewritten to those of the baseline run, or None."""
         page = self._start.ledger.page_of(output)
         return None if page is None else self.expected_results.translated(page, [output])[0]
 
@@ -156,7 +156,7 @@ class Handovers:
     def was_answered(self, caller: str, callee: str, record: Record) -> bool | None:
         """Return whether a call from `caller` to `callee` for an input record has succeeded.
 
-        Returns None if that cannot be told, because no successful call between them contains any
+        Returns None if that is unknown, because no successful call between them contains a record
         id.
         """
         callees, steps = self.topology.services[caller].callees, self._start.steps[caller].steps
@@ -167,8 +167,9 @@ class Handovers:
         return not shown.isdisjoint(self.marks_of(record)) if shown else None
 
     def upstream_duplicate(self, service: str, record: Record) -> UpstreamDuplicate | None:
-        """Return the service that sent a record to `service` more often than in the baseline
-        run.
+        """Return the upstream service that sent a duplicate of a record to `service`, or None.
+
+        A record counts as duplicated if it was sent more often than in the baseline run.
         """
         usual = Counter(each.source for each in self.expected_results.results_of(record.position))
         writers: dict[str, list[str]] = {}

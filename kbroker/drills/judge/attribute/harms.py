@@ -1,4 +1,7 @@
-"""Turns one service's differences into cases: harms with the facts that decide their levels."""
+"""Turns one service's lost, duplicated or reordered results into `Case`s that can be graded.
+
+A `Case` is one problem, with the facts that decide whether it is an error, a warning or a note.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +25,7 @@ if TYPE_CHECKING:
 
 
 def cases_in(part: Part) -> list[Case]:
-    """Return a case for each harm that one service has done in a round with faults."""
+    """Return a `Case` for each problem, such as a loss, of one service in a round with faults."""
     observed, summary, unfinished = part.observed, part.service.summary, unfinished_work(part)
     of_round = {
         Fact.FINISHED: observed.end == "finished",
@@ -53,7 +56,7 @@ def disorder(part: Part) -> list[Case]:
 
 
 def checker_cases(part: Part) -> list[Case]:
-    """Return a case for each finding that the checker has about the service's requests."""
+    """Wrap each of the checker's findings on the service's Kafka requests in a `Case`."""
     cases = []
     for each in part.service.findings:
         facts = {
@@ -66,7 +69,7 @@ def checker_cases(part: Part) -> list[Case]:
 
 
 def held_back(observed: Observations) -> Iterator[Case]:
-    """Yield a case for each idle input topic that made the service hold back other work."""
+    """Yield a `Case` for each idle input topic that made the service delay its other input."""
     for each in observed.waits:
         facts = {
             Fact.HELD_BACK: True,
@@ -104,9 +107,7 @@ def _duplicates(part: Part) -> Iterator[Case]:
 
 
 def _is_unavoidable(part: Part) -> bool:
-    """Return True if a service that promises at-least-once could not have avoided its
-    duplicates.
-    """
+    """Return True if a correct at-least-once service could have written these duplicates too."""
     scenario, service, differences = part.observed.scenario, part.service, part.differences
     if service.has_new_group or service.shares_no_group:
         return False

@@ -1,7 +1,7 @@
-"""Looks for the service that has broken an invariant.
+"""Looks for the service to blame when the user's --invariant command fails.
 
-The invariant only says that something is wrong. The way in which the round differs from the
-baseline run often tells where: a record came to a service twice, or its way ended early.
+The command only says that something is wrong. The way in which the round differs from the baseline
+run often tells where: a record reached a service twice, or was not passed on.
 """
 
 from __future__ import annotations
@@ -34,10 +34,9 @@ class Suspect(NamedTuple):
 
 
 def suspect_of(violation: Violation, whole: Part, blame: Blame) -> Suspect | None:
-    """Return the service that has probably broken the invariant, or None if none stands out.
+    """Return the service that probably made the --invariant command fail, or None if unclear.
 
-    Input records whose ids the invariant's command has printed are examined in preference to
-    others.
+    Input records whose ids the command has printed are examined in preference to others.
     """
     handovers, differences = blame.handovers, whole.differences
     missing, extra = differences.other_missing, [*differences.other_extra, *differences.duplicated]
@@ -97,7 +96,7 @@ def _suspect_for_record(
 
 
 def _is_surplus(handovers: Handovers, output: Output) -> bool:
-    """Return True if a result's input has more results in the same source than it should."""
+    """Return True if the input record behind `output` has too many results in that output."""
     if (record := handovers.record_of(output)) is None:
         return False
     now, usual = (

@@ -23,7 +23,7 @@ UNFINISHED: Final = (Kind.LOST, Kind.WRONG, Kind.STUCK, Kind.UNRECOVERED, Kind.U
 
 
 def unfinished_work(part: Part) -> list[Case]:
-    """Return the cases of a service that lacks results or commits at the end of a round."""
+    """Return a `Case` for each way in which a service lacks results or commits after a round."""
     observed, differences, missing = part.observed, part.differences, part.differences.missing
     if observed.end == "uncommitted":
         return [Case(Kind.UNCOMMITTED)]
@@ -48,7 +48,7 @@ def unfinished_work(part: Part) -> list[Case]:
 
 
 def _lost(part: Part, missing: Sequence[Output]) -> list[Case]:
-    """Return a case for the service's own losses, and one for those on the way to it."""
+    """Return a `Case` for records that the service lost, and one for any not seen to reach it."""
     hit = hit_by_fault(part, Exemption.LOSS, missing)
     own = [each for each in missing if each not in part.unseen]
     unseen = [each for each in missing if each in part.unseen]
@@ -56,9 +56,9 @@ def _lost(part: Part, missing: Sequence[Output]) -> list[Case]:
 
 
 def _behind_wrong_results(part: Part) -> list[Output]:
-    """Return the missing results to report as lost even though wrong results are excused.
+    """Return the missing results to report as lost even though the fault excuses wrong results.
 
-    Otherwise the exemption for the wrong results would also hide a real loss in the same round.
+    Otherwise excusing the wrong results would also hide a real loss in the same round.
     """
     exemptions = exemptions_in(part)
     if Fact.MAY_STOP_UNSEEN in exemptions:

@@ -1,4 +1,4 @@
-"""Defines the part of a round for which one service is responsible."""
+"""Defines `Part`: the missing, duplicated or wrong results of a round that one service caused."""
 
 from __future__ import annotations
 
@@ -24,9 +24,9 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Part:
-    """One service's view of a round: only the differences for which it is to blame.
+    """One service's view of a round: only those differences from the baseline run that it caused.
 
-    In a system, `observed.end` is a failure only if this service has caused the failure.
+    With several services, `observed.end` is a failure only if this service has caused the failure.
     """
 
     observed: Observations
@@ -58,9 +58,9 @@ class Part:
         return self.traces is not None and self.traces.is_overtaken(output)
 
     def evidence(self, outputs: Sequence[Output]) -> Evidence:
-        """Trace harmed results back to one input record, and return the evidence on it.
+        """Find one input record behind missing or bad results, and return the facts to diagnose it.
 
-        Only the results with the same source as the first result are considered.
+        Only results from the same topic or --results command as the first result are considered.
         """
         observed, traces, trace = self.observed, self.traces, Trace()
         alike = [each for each in outputs if each.source == outputs[0].source]
@@ -73,7 +73,7 @@ class Part:
         return self._evidence(trace, topic, is_of_surplus=bool(alike) and not is_missing)
 
     def evidence_on_waiting(self) -> Evidence:
-        """Return the evidence on the first uncommitted input record, even if it has a result."""
+        """Return the facts about the first uncommitted input record, even if it has a result."""
         traces, behind = self.traces, self.service.behind
         trace = traces.first_waiting(self.observed, behind) if traces else Trace()
         return self._evidence(trace, None, is_of_surplus=False)

@@ -1,4 +1,4 @@
-"""Finds the trace of an input in one service of a system, and in the services before it."""
+"""Collects the events of one input record in a multi-service drill, upstream services included."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 
 class SystemTraces(Traces):
-    """Builds traces for a service of a system, whose input may come from another service."""
+    """Collects each input record's events for a service whose input may come from another one."""
 
     def __init__(self, handovers: Handovers, start: Start, service: str) -> None:
         super().__init__(handovers.expected_results, start, service)
@@ -86,7 +86,7 @@ class SystemTraces(Traces):
     def _hops(
         self, observed: Observations, subject: Subject, record: Record, until_s: float
     ) -> Sequence[Trace]:
-        """Return a record's traces in this service, those upstream, and the fault's target."""
+        """Return a record's events in this service, in upstream ones, and in the fault's target."""
         handovers = self._handovers
         marks = frozenset({*subject.marks, *handovers.marks_of(record)})
         on_way = [self._service, *handovers.topology.upstream_of(self._service)]
@@ -98,7 +98,7 @@ class SystemTraces(Traces):
                 wide = subject._replace(location=None, marks=frozenset(), record=None)
             known = [each for each in self._start.steps[name].steps if each.time_s <= until_s]
             steps, locations = steps_of(wide, known, observed.began_s, observed.ended_s)
-            # A fault of the brokers is in one service's log, but it has hit all of them.
+            # A fault injected into the brokers is in one service's log, but affects all services.
             remarks = [each for each in steps if isinstance(each, Remarked)]
             if remarks and not observed.scenario.service:
                 hops.append(Trace(steps=remarks))

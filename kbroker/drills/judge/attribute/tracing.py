@@ -1,4 +1,7 @@
-"""Traces a harmed result back to its input record, and builds the trace of that record."""
+"""Finds the input record behind a missing or bad result, and collects that record's events.
+
+The events, such as fetches, calls, writes and commits, make up the record's `Trace`.
+"""
 
 from __future__ import annotations
 
@@ -39,7 +42,7 @@ _WORD: Final = re.compile(rb"[\w-]+")
 
 
 class Traces:
-    """Builds and caches the traces of one service's input records, from a snapshot of its log."""
+    """Collects and caches each input record's events, from a snapshot of a service's event log."""
 
     def __init__(self, expected_results: ExpectedResults, start: Start, service: str) -> None:
         self._expected_results, self._start, self._ledger = expected_results, start, start.ledger
@@ -54,10 +57,10 @@ class Traces:
     def behind(
         self, observed: Observations, outputs: Sequence[Output], until_s: float = EVER
     ) -> Trace:
-        """Return the trace of one input record from which these results were made.
+        """Return the events (`Trace`) of one input record from which these results were made.
 
         A result such as a total comes from all records with its key. Among several candidates, a
-        record that met the fault is preferred, and then a record that was delivered twice. Steps
+        record that the fault affected is preferred, and then one that was delivered twice. Events
         after `until_s` are left out.
         """
         found = (each for output in outputs[:CANDIDATES_MAX] for each in self._subjects(output))
@@ -73,7 +76,7 @@ class Traces:
     def first_waiting(
         self, observed: Observations, behind: Sequence[tuple[str, TopicPartition, int]]
     ) -> Trace:
-        """Return the trace of the first uncommitted record in one of the lagging partitions.
+        """Return the events of the first uncommitted record in one of the lagging partitions.
 
         A partition with a bad record is preferred, since the others may only be waiting for it.
         """
@@ -81,7 +84,7 @@ class Traces:
         return max(traces, key=lambda each: each.is_beside_bad_record, default=Trace())
 
     def records_behind(self, output: Output) -> list[tuple[int, int]]:
-        """Return (copy, position) for each input record that a result may have come from."""
+        """Return (input batch number, position) of each record that a result may come from."""
         if (page := self._ledger.page_of(output)) is None or page.is_aborted:
             return []
         position = self._expected_results.owner_in(page, output)
@@ -112,10 +115,10 @@ class Traces:
         return any(self._expected_results.owner_in(page, each) == position for each in own)
 
     def is_left_over(self, observed: Observations, output: Output) -> bool:
-        """Return True if a duplicate may be late work of an earlier round that excuses duplicates.
+        """Return True if a duplicate may be a late effect of an earlier round's fault.
 
-        The service got its input in that round for the last time. An outbox publishes such a result
-        again when the lease of a killed instance ends.
+        That fault must excuse duplicates, and the input record's last delivery must lie in that
+        round. For example, an outbox publishes a result again when a killed instance's lease ends.
         """
         deliveries = self.behind(observed, [output], self.last_step_s(observed)).deliveries
         earlier = (each for each in self._start.rounds if each.number < observed.number)
@@ -146,11 +149,11 @@ class Traces:
         return {where: [*each.values()] for where, each in last.items()}
 
     def last_step_s(self, observed: Observations) -> float:
-        """Return the time up to which steps count for a round: its end, unless it is the last."""
+        """Return the time up to which events count for a round: its end, or `EVER` for the last."""
         return observed.ended_s if observed.number < self._round_count else EVER
 
     def at(self, observed: Observations, where: TopicPartition, offset: int) -> Trace:
-        """Return the trace of the record at an offset."""
+        """Return the events (fetches, writes, commits) of the input record at an offset."""
         location = Location(where, offset, observed.ended_s)
         for page in self._ledger.pages.values():
             for position in (at for at, e in page.locations.items() if self._is_same(e, location)):
@@ -166,7 +169,7 @@ class Traces:
 
     @cached_property
     def _passed_over(self) -> set[TopicPartition]:
-        """The partitions with unfetched input that the service left while it fetched others."""
+        """Partitions with unread input that the service stopped fetching while it read others."""
         fetches = [each for each in self._steps if isinstance(each, Fetched)]
         last = {each.where: each for each in fetches}
         locations = (

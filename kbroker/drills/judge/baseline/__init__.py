@@ -1,1 +1,1 @@
-"""Judges the baseline run, and makes the reference for all later rounds from it."""
+"""Checks the baseline run (no faults), and derives what all later rounds are compared with."""

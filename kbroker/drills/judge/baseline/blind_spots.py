@@ -1,7 +1,7 @@
-"""Finds out, before any fault is run, which harm the drills would not notice.
+"""Finds out, before any fault is injected, which output errors the drills would not notice.
 
-It plants a loss, a changed value, a duplicate and a swap in a copy of the baseline run's results in
-each place, and judges each copy with the user's options.
+It simulates a loss, a changed value, a duplicate and a swap in the baseline run's results, for each
+topic and --results command, and judges the altered results with the user's options.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ _ORDER_FIX: Final = (
 
 
 class _Stated(NamedTuple):
-    """A promise that the user has stated, for the whole drill, for one service or for one topic."""
+    """A delivery guarantee that the user demands of the whole drill, one service or one topic."""
 
     promise: PromiseName
     places: Collection[str]
@@ -52,7 +52,10 @@ class _Stated(NamedTuple):
 
 
 def unnoticed_harm(options: Options, run: BaselineRun, reference: Reference) -> Unnoticed:
-    """Return the places in which a harm would break a promise, and the drill would still pass."""
+    """Map each simulated error, such as a loss, to the outputs where the drill would miss it.
+
+    Only outputs in which the error would break a delivery guarantee are tested.
+    """
     # An accepted failure is noticed all the same, and the account counts it as broken.
     options, page = replace(options, accepted=()), run.rounds[0].page
     places = promised_places(options, reference)
@@ -68,7 +71,7 @@ def unnoticed_harm(options: Options, run: BaselineRun, reference: Reference) -> 
 
 
 def _fails(options: Options, run: BaselineRun, reference: Reference, page: Page) -> bool:
-    """Return True if a round without any fault would have an error with this page's results."""
+    """Return True if a round without faults would fail, given the results in `page`."""
     first = run.rounds[0].observed
     services = {name: ServiceRound(name=name) for name in first.services}
     observed = Observations(services=services, target=first.target)
@@ -78,7 +81,7 @@ def _fails(options: Options, run: BaselineRun, reference: Reference, page: Page)
 
 
 def blind_spots(options: Options, reference: Reference, unnoticed: Unnoticed) -> Iterator[str]:
-    """Yield a sentence on each harm that would go unnoticed, with what the user can change."""
+    """Yield a sentence on each output error that the drill would miss, with advice for the user."""
     tables = reference.expected_results.expected.tables
     for harm, places in unnoticed.items():
         in_tables = places.intersection(tables) if harm in ("duplicate", "swap") else set()
@@ -109,7 +112,7 @@ def _places_text(places: Collection[str]) -> str:
 def unverifiable(
     options: Options, reference: Reference, unnoticed: Unnoticed
 ) -> Iterator[DrillFinding]:
-    """Yield an error for each stated promise whose breach would show in none of its places."""
+    """Yield an error for each guarantee that the user demands but the drill cannot check."""
     # In a table a duplicate is harmless in itself. It matters, and shows, if it changes a last
     # value.
     tables = reference.expected_results.sources.intersection(

@@ -1,4 +1,4 @@
-"""Finds the reason why the rounds of a baseline run cannot serve as the reference."""
+"""Explains why a baseline run is unusable, as when the service fails or its results vary."""
 
 from __future__ import annotations
 
@@ -218,7 +218,7 @@ def baseline_difference(
 
 
 def _has_other_outcomes(expected_results: ExpectedResults, second: BaselineRound) -> bool:
-    """Return True if both rounds have results for the same records, and some are not the same."""
+    """Return True if the same records have results in both baseline rounds, but some differ."""
     owners = {expected_results.owner_in(second.page, each) for each in second.outputs}
     same = owners == {position for position, _ in expected_results.expected_places}
     return same and None not in owners and bool(expected_results.compare(second.page).missing)

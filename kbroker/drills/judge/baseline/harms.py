@@ -43,9 +43,7 @@ _MULTIPLIES: Final = (
 
 
 def losses(options: Options, run: BaselineRun, reference: Reference) -> Verdict | None:
-    """Return the verdict on a baseline round in which records lack the results of the other
-    round.
-    """
+    """Return a verdict if records lack results in one baseline round but not the other, or None."""
     expected_results, (first, second) = reference.expected_results, run.rounds
     expected = expected_results.expected
     for one, other in ((first, second), (second, first)):
@@ -71,15 +69,19 @@ def losses(options: Options, run: BaselineRun, reference: Reference) -> Verdict 
 
 
 def duplicates(options: Options, run: BaselineRun, reference: Reference) -> list[DrillFinding]:
-    """Return findings for the places in which two equal baseline rounds have each result
-    repeatedly.
+    """Return findings for the outputs in which the baseline run has every result duplicated.
+
+    The two baseline rounds must already be known to have equal results.
     """
     harm = Differences(duplicated=[*_copies(reference.expected_results, run)])
     return [*_findings(options, reference, run.rounds[0], harm, _MULTIPLIES)]
 
 
 def _copies(expected_results: ExpectedResults, run: BaselineRun) -> Iterator[Output]:
-    """Yield the surplus copies, comparing all fields: a random id may tell two results apart."""
+    """Yield the duplicates in each output where the baseline run has all results several times.
+
+    All fields are compared, since a random id may tell two results apart.
+    """
     header_counts = Counter(run.rounds[0].page.with_headers)
     for source in sorted(expected_results.sources):
         first, second = (
@@ -105,7 +107,10 @@ def _findings(
     harm: Differences,
     why: tuple[str, str],
 ) -> Iterator[DrillFinding]:
-    """Blame, grade and explain a harm as in any round. No fault can excuse it or be its cause."""
+    """Yield findings for the baseline run's losses or duplicates, with `why` as cause and fix.
+
+    They are blamed and graded as in any round, but no fault can excuse or have caused them.
+    """
     for part in Blame(options, reference, baseline.as_start()).parts(baseline.observed, harm):
         own, is_once = part.differences, part.promise.is_exactly_once
         facts = Fact.of({Fact.EXACTLY_ONCE: is_once, Fact.NEEDS_NO_FAULT: harm.missing})

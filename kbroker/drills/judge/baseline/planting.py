@@ -1,4 +1,4 @@
-"""Plants harm in a copy of a page's results, as a faulty service would have caused it."""
+"""Simulates a buggy service by losing, changing, duplicating or swapping recorded results."""
 
 from __future__ import annotations
 
@@ -23,10 +23,11 @@ _COLUMN: Final = re.compile(rb"[^\s|,;]+")
 
 
 def planted(harm: Planted, reference: Reference, page: Page, place: str) -> Iterator[Page]:
-    """Yield copies of a page, each with one instance of the harm among its results in a place.
+    """Yield copies of `page` whose results in the output `place` have one simulated error each.
 
-    The harm is planted for each service that writes there, and a changed value in each field in
-    turn. Yields nothing if the harm cannot happen, as with a swap where no key has two results.
+    The error (`harm`) is simulated for each service that writes there, and a changed value in each
+    field in turn. Yields nothing if the error cannot happen, as with a swap where no key has two
+    results.
     """
     expected_results, outputs = reference.expected_results, page.outputs
 
@@ -92,7 +93,7 @@ def _with_one_member_changed(value: object) -> Iterator[object]:
 
 
 def _with_outputs(page: Page, outputs: Sequence[Output]) -> Page:
-    """Return a page that has had these results since the end of the round that wrote its input."""
+    """Return a copy of `page` with `outputs` as its results, dated to the round of its input."""
     return replace(
         page,
         records=[each for each in outputs if not is_of_lines(each.source)],

@@ -1,4 +1,4 @@
-"""Judges the two rounds of the baseline run, and builds the reference from them."""
+"""Checks the two rounds of the baseline run, and derives the expected results from them."""
 
 from __future__ import annotations
 
@@ -35,8 +35,9 @@ if TYPE_CHECKING:
 
 
 def judge_baseline(options: Options, run: BaselineRun) -> tuple[Verdict, Reference | None]:
-    """Return the verdict on the baseline run, and a reference if its two rounds have equal
-    results.
+    """Return the verdict on the baseline run, and the `Reference` to compare later rounds with.
+
+    The reference is None if a baseline round has failed, or if the two have different results.
     """
     if failed := failed_round(options, run):
         return failed, None
@@ -110,8 +111,9 @@ def _expected_results_of(options: Options, run: BaselineRun) -> ExpectedResults:
 def _reference_of(
     options: Options, run: BaselineRun, expected_results: ExpectedResults, differences: Differences
 ) -> Reference:
-    """Build the reference. A service whose baseline rounds differ in order is marked as
-    parallel.
+    """Build the `Reference` that later rounds are compared with.
+
+    A service whose results came in different orders in the two baseline rounds is marked parallel.
     """
     late = {each.late.source for each in differences.overtakings}
     parallel = {name for each in late for name in run.topology.writers_of(each)}

@@ -45,9 +45,10 @@ def failed_start(
 
 
 def absent_service(observed: Observations, silent: Sequence[str]) -> DrillFinding | None:
-    """Return an error if a service of a system keeps exiting or does nothing, or else None.
+    """Return an error if one of several services keeps exiting or does nothing, or else None.
 
-    `silent` names the services that have neither used Kafka nor been called through a link.
+    `silent` names the services that have neither used Kafka nor been called through one of the
+    drill's proxies.
     """
     if not observed.is_system:
         return None
@@ -66,7 +67,7 @@ def absent_service(observed: Observations, silent: Sequence[str]) -> DrillFindin
 
 
 def exits_in(observed: Observations) -> Iterator[DrillFinding]:
-    """Yield a finding for each service of a system that has worked only after a restart."""
+    """Yield a finding for each service that worked only after a restart, if there are several."""
     for name, each in observed.services.items():
         if observed.is_system and each.exit is not None:
             message = f"{name} was started again without any fault. It {each.exit}"

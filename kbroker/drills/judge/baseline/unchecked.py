@@ -1,4 +1,4 @@
-"""Lists what the drills cannot check, and reports an error if that includes a user's promise."""
+"""Lists what the drills cannot check, with an error if that is a guarantee the user demands."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ BAD_INPUT_BETWEEN: Final = (
 
 
 def promise_without_results(options: Options, reference: Reference) -> DrillFinding | None:
-    """Return an error if the user has promised something for results that do not exist."""
+    """Return an error if the user demands a guarantee of a topic or service without results."""
     topology, sources = reference.topology, reference.expected_results.sources
     for topic in (each for each in options.exactly_once if each not in sources):
         message = f"--exactly-once {topic}: the baseline run wrote no result there."
@@ -79,13 +79,13 @@ def unchecked_by(reference: Reference) -> list[str]:
 
 
 def masked_fields(expected: ExpectedCounts) -> list[tuple[str, str]]:
-    """Return the source and the name of each field that is left out of all comparisons."""
+    """Return (output name, field name) for each field ignored because it varies between runs."""
     masks = expected.identify.masks.items()
     return [(source, name) for source, names in masks for name in sorted(names)]
 
 
 def _omitted_fields(expected: ExpectedCounts) -> list[tuple[str, str]]:
-    """Return the source and the name of each field that --identify does not name."""
+    """Return (output name, field name) for each field that --identify leaves uncompared."""
     identify, found = expected.identify, set[tuple[str, str]]()
     for each in expected.outputs if identify.names else ():
         names = fields_of(each).keys() - dict(identify(each)[1]).keys()
@@ -99,7 +99,7 @@ def masked_text(masked: Sequence[tuple[str, str]]) -> str:
 
 
 def _fields_text(masked: Sequence[tuple[str, str]]) -> str:
-    """List a few masked fields with their places, and sum up many by their names."""
+    """Describe ignored fields for the report: each with its output if few, else by name only."""
     if len(masked) <= NAMES_MAX:
         return ", ".join(field_text(*each) for each in masked)
     counts = Counter(short_name(name) for _, name in masked)
@@ -126,7 +126,7 @@ def alike(expected: ExpectedCounts) -> list[str]:
 
 
 def _unchecked_services(reference: Reference) -> list[str]:
-    """Return sentences on what the drills cannot show of the services of a system."""
+    """Return the report's sentences on what cannot be checked in a multi-service drill."""
     topology, sources, found = reference.topology, reference.expected_results.sources, []
     passed_on = (e for e in sources for by in topology.writers_of(e) if topology.is_between(e, by))
     if between := sorted({*passed_on}):

@@ -1,4 +1,4 @@
-"""Compares the results of one copy of the seed with those of a baseline round."""
+"""Finds missing, duplicated and unexpected results by counting them against a baseline round's."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ class Comparison:
 
 @dataclass(frozen=True, slots=True)
 class ExpectedCounts:
-    """The results that one copy of the seed should have.
+    """The results that a service should produce from one pass over the input records.
 
     In the topics named in `tables`, only the last record of each key counts. A service may leave
     out or add earlier updates.
@@ -38,7 +38,7 @@ class ExpectedCounts:
     tables: Collection[str] = ()
 
     def judged(self, outputs: Iterable[Output]) -> list[Output]:
-        """Return the results that count: of a table's records, only the last for each key."""
+        """Return the results to compare: in the topics of `tables`, only the last of each key."""
         last: dict[tuple[str, bytes | None], Output] = {}
         others = []
         for each in outputs:
@@ -52,7 +52,7 @@ class ExpectedCounts:
     def duplicates_among(
         self, outputs: Iterable[Output], allowed: Callable[[Output], int] = lambda _: 1
     ) -> list[Output]:
-        """Return each result that comes after the `allowed` number of results with its identity."""
+        """Return the duplicates in `outputs`: each equal result beyond the first `allowed` ones."""
         seen, found = Counter["Identity"](), []
         for each in outputs:
             seen[identity := self.identify(each)] += 1
@@ -82,8 +82,8 @@ class ExpectedCounts:
 def replaced_by(wrong: Output, missing: Sequence[Output]) -> Output | None:
     """Return the missing result that a wrong result most likely replaces, or None.
 
-    The two must have the same source and key. Among several candidates, equal text fields count
-    more than equal numbers.
+    The two must have the same key, and the same topic or --results command. Among several
+    candidates, equal text fields count more than equal numbers.
     """
     fields = fields_of(wrong)
 

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 
 class Exemption(StrEnum):
-    """The reasons why a difference is no harm. Each is a clause that follows "since"."""
+    """Reasons why a missing or extra result is tolerated. Each value completes "since ..."."""
 
     INVARIANT = "they have other results than in the baseline run, which --invariant allows"
     FEED = "the command of --feed has failed for them"
@@ -22,7 +22,7 @@ class Exemption(StrEnum):
 
 
 class Exempt(NamedTuple):
-    """A result that is missing or surplus, and that is not counted as harm."""
+    """A missing or extra result that is tolerated, with the reason."""
 
     output: Output
     is_missing: bool
@@ -59,9 +59,9 @@ class Differences:
     sets_end_aside: bool = False  # the last record has a dead letter, and not its results
 
     def add_new(self, now: Differences, before: Differences, final: Differences) -> None:
-        """Add the differences that one round caused in a page, unless later rounds undid them.
+        """Add the differences that one round caused in a batch of input, unless undone later.
 
-        `now` are the page's differences after the round, `before` those before the round, and
+        `now` are the batch's differences after the round, `before` those before the round, and
         `final` those after the last round.
         """
 

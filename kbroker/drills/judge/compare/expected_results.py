@@ -1,4 +1,8 @@
-"""Keeps the results that one copy of the seed should have, and compares rounds with them."""
+"""Keeps the results of the baseline run, and compares the results of later rounds with them.
+
+Each round replays the input records of the --seed file with fresh ids. A `Page` holds one such
+batch of input and its results.
+"""
 
 from __future__ import annotations
 
@@ -34,7 +38,7 @@ _DEAD_LETTERS: Final = re.compile(r"dead|(?<![a-z])dl[qt](?![a-z])", re.IGNORECA
 
 
 class ExpectedResults:
-    """The expected results of one copy of the seed, against which each page is compared."""
+    """The results that each replay of the input records should have, from the baseline run."""
 
     def __init__(
         self,
@@ -45,12 +49,12 @@ class ExpectedResults:
         *,
         may_differ: bool = False,
     ) -> None:
-        """Take the expected results from the page of a baseline round.
+        """Take the expected results from `page`, the input and results of a baseline round.
 
         `names` are the fields given with --identify, and `tables` the topics in which only the last
         record of each key counts. With `may_differ`, an input record that has a result unknown to
-        the baseline run is checked only for duplicates, because the user's invariant judges the
-        rest.
+        the baseline run is checked only for duplicates, because the user's --invariant command
+        judges the rest.
         """
         self.may_differ = may_differ
         self._ids = ids
@@ -97,9 +101,7 @@ class ExpectedResults:
         self._use(replace(self.expected, tables={*self.expected.tables, *topics}))
 
     def learn(self, page: Page) -> None:
-        """Ignore from now on the fields, such as times, in which a second baseline round
-        differs.
-        """
+        """Ignore from now on the fields, such as times, that differ in a second baseline round."""
         expected, identify = self.expected, self.expected.identify
         runs = map(expected.judged, (expected.outputs, self.translated(page, page.outputs)))
         masks = {source: set(fields) for source, fields in identify.masks.items()}
@@ -112,26 +114,26 @@ class ExpectedResults:
         self._use(replace(expected, identify=Identifier(identify.names, masks, self._ids_in)))
 
     def translated(self, page: Page, outputs: Iterable[Output]) -> list[Output]:
-        """Rewrite the ids in a page's results to the baseline round's, so both can be compared."""
+        """Rewrite the record ids in `outputs` from those of `page` to the baseline round's."""
         return self._translate(outputs, page.copy.number, self.copy.number)
 
     def as_in(self, page: Page, outputs: Iterable[Output]) -> list[Output]:
-        """Rewrite the baseline round's ids in results to those of a page."""
+        """Rewrite the record ids in `outputs` from the baseline round's to those of `page`."""
         return self._translate(outputs, self.copy.number, page.copy.number)
 
     def owner_in(self, page: Page, output: Output) -> int | None:
-        """Return the position in the seed of the input record that a result was made from.
+        """Return the position, in its batch, of the input record that a result was made from.
 
         Returns None if the result has the ids or words of no input record, or of several.
         """
         return self.owner(self.translated(page, [output])[0])
 
     def results_of(self, position: int) -> Sequence[Output]:
-        """Return the expected results of the input record at a position in the seed."""
+        """Return the expected results of the input record at `position` in the --seed file."""
         return self._results.get(position, ())
 
     def marks_in(self, page: Page, position: int) -> tuple[list[int], list[bytes]]:
-        """Return the ids and the words that identify the input record at `position` in a page."""
+        """Return the ids and the words that occur only in the input record at `position`."""
         shift = self._ids.round_of(page.copy.number) - self._ids.round_of(self.copy.number)
         record = self.copy.records[position]
         words = _WORD.findall(b" ".join([record.value or b"", record.key or b""]))
@@ -139,20 +141,20 @@ class ExpectedResults:
         return [each + shift for each in ids], [each for each in words if each in self._owners]
 
     def neighbours_in(self, page: Page) -> list[tuple[Output, Output]]:
-        """Return each two successive results of one key in a page, whose order can be checked."""
+        """Return the pairs of successive results of one key whose order can be checked."""
         pairs = self.ordering.neighbours(self.translated(page, page.outputs))
         own = (self.as_in(page, each) for each in pairs)
         return [(first, second) for first, second in own]
 
     def last_values_in(self, page: Page, outputs: Iterable[Output]) -> list[Output]:
-        """Return those of a page's `outputs` that are the right last value of a key in a table."""
+        """Return the `outputs` that hold a key's correct final value, as in a table of upserts."""
         identify = self.expected.identify
         if not (right := {*map(identify, self.last_values.results)}):
             return []
         return [e for e in outputs if identify(self.translated(page, [e])[0]) in right]
 
     def is_outdated(self, page: Page, output: Output) -> bool:
-        """Return True if a wrong result in a table has the value of a key's earlier record."""
+        """Return True if a result that should hold a key's final value holds an earlier one."""
         return self.last_values.is_outdated(self.translated(page, [output])[0])
 
     def compare(self, page: Page) -> Comparison:
@@ -161,7 +163,7 @@ class ExpectedResults:
     def differences_in(
         self, page: Page, outputs: Sequence[Output], read: Collection[str] = ()
     ) -> Differences:
-        """Return how `outputs`, the results of a page, differ from the expected results.
+        """Return how `outputs`, the results of one batch of input, differ from the expected ones.
 
         `read` are the topics that the service reads. An unexpected record in such a topic is taken
         for a retry and not for a dead letter, unless the topic's name says otherwise.
@@ -237,8 +239,9 @@ class ExpectedResults:
         )
 
     def _usual_copies(self, output: Output) -> int:
-        """Return the most equal results that the baseline run has for a result's record and
-        place.
+        """Return how many equal results the baseline run allows for a result's input record.
+
+        That is the largest number of equal results that the record had in the same output, or 1.
         """
         usual = (e for e in self._results.get(self.owner(output), ()) if e.source == output.source)
         return max(Counter(map(self.expected.identify, usual)).values(), default=1)
@@ -246,7 +249,7 @@ class ExpectedResults:
     def differences_by_round(
         self, pages: Iterable[Page], read: Collection[str]
     ) -> dict[int, Differences]:
-        """Return the differences of all pages, by the number of the round that caused them.
+        """Return all differences from the expected results, by the round that caused them.
 
         A result that was missing after one round but arrived in a later round is not counted.
         """
@@ -269,7 +272,10 @@ class ExpectedResults:
         return [each.changed(lambda c: self._ids.translate(c, source, target)) for each in outputs]
 
     def owner(self, output: Output) -> int | None:
-        """Return the position of the one input record whose id, or else word, is in a result."""
+        """Return the position of the input record that a result was made from, or None if unclear.
+
+        The record is recognized by its id in the result, or else by a word that only it contains.
+        """
         marks = self._marks(output.contents) & self._owners.keys()
         marks = {each for each in marks if isinstance(each, int)} or marks
         owners = {self._owners[each] for each in marks}
@@ -280,7 +286,7 @@ class ExpectedResults:
         return None if at is None else Origin(at, self._record_keys[at])
 
     def _compared_marks(self, output: Output) -> Marks:
-        """Return the marks of a result without those in fields that --identify leaves out."""
+        """Return the ids and words in a result, skipping the fields that --identify leaves out."""
         identify = self.expected.identify
         named = [text.encode(errors="replace") for _, text in identify(output)[1]]
         return self._marks(named if identify.names else output.contents)

@@ -1,6 +1,6 @@
-"""Finds the results that show the order of a key's records by holding only the last one.
+"""Checks ordering in outputs that keep only the last value of each key.
 
-A table of upserts has one result for each key, so no two of its results can change places. If the
+A table of upserts has one result for each key, so no two of its results can be swapped. But if the
 key's records are handled in another order, the result shows an earlier record. A total is the same
 in any order, and shows none of its records.
 """
@@ -25,10 +25,10 @@ class LastValues:
         key_of: Callable[[Output], bytes | None],
         marks_of: Callable[[Output], Marks],
     ) -> None:
-        """Find the last values among the `results` that count in the baseline run.
+        """Find the baseline `results` that hold the value of their key's last input record.
 
-        `records` has the marks of each key's records in the seed's order. `key_of` returns the key
-        of the seed to which a result belongs, or None.
+        `records` maps each input key to the ids and words of each of its records, in input order.
+        `key_of` returns the input key to which a result belongs, or None.
         """
         self._records, self._key_of, self._marks_of = records, key_of, marks_of
         updated: dict[tuple[str, bytes], list[Output]] = {}
@@ -45,7 +45,7 @@ class LastValues:
         self._sources = {each.source for each in self.results}
 
     def is_outdated(self, output: Output) -> bool:
-        """Return True if a result in place of a last value shows an earlier record of its key."""
+        """Return True if a result that should hold a key's final value holds an earlier one."""
         if output.source not in self._sources or (key := self._key_of(output)) is None:
             return False
         last = self._records[key][-1]
@@ -56,6 +56,6 @@ class LastValues:
         return [each for each in earlier if each != last]
 
     def _shows(self, output: Output, record: Marks, others: Sequence[Marks]) -> bool:
-        """Return True if a result has more in common with one record than with each other one."""
+        """Return True if a result shares more ids and words with `record` than with any other."""
         marks = self._marks_of(output)
         return all(len(marks & record) > len(marks & each) for each in others)

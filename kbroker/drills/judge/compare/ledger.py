@@ -1,4 +1,7 @@
-"""Collects the results of a running service, on one page for each copy of the seed."""
+"""Collects the results of a running service, grouped by the batch of input that they come from.
+
+Each batch is a copy of the records in the --seed file, with fresh ids. A `Page` holds one batch.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +26,7 @@ if TYPE_CHECKING:
 
 @dataclass(slots=True, weakref_slot=True, eq=False)
 class Page:
-    """One copy of the seed, with the results that the service has made from it."""
+    """One batch of input (the --seed records with fresh ids), and the service's results for it."""
 
     copy: Copy
     is_judged: bool = True
@@ -52,7 +55,7 @@ class Page:
         return self.records + self.lines
 
     def take_in_order(self, inputs: Sequence[Input]) -> Iterator[Input]:
-        """Yield `inputs` in the seed's order: first any records left out so far, none twice.
+        """Yield `inputs` in their original order: first any records skipped so far, none twice.
 
         A fault may ask for its portion of the input while the previous portion is still being
         written. The order must hold all the same, since results such as running totals depend on
@@ -79,10 +82,10 @@ class Page:
 
 
 class Ledger:
-    """Files each result on the page of the copy of the seed whose ids the result contains."""
+    """Assigns each result to the batch of input (`Page`) whose record ids the result contains."""
 
     def __init__(self, ids: Ids | None) -> None:
-        """Create a ledger. Without `ids`, all results belong to its first page."""
+        """Create an empty ledger. Without `ids`, all results go to the first batch of input."""
         self.pages: dict[int, Page] = {}
         self.version = 0  # changes with the results
         self.stray: Output | None = None  # the first result that has no id
@@ -98,7 +101,7 @@ class Ledger:
         return self._ids is not None
 
     def open_page(self, page: Page) -> Page:
-        """Add a page and return it. Without ids, only the first page is kept and gets results."""
+        """Register a batch of input and return it. Without record ids, only the first is kept."""
         if self.separates_copies or not self.pages:
             self.pages[page.copy.number] = page
             self._changed[page] = None
@@ -136,13 +139,13 @@ class Ledger:
                 self._note_change(page)
 
     def end_round(self, number: int) -> None:
-        """Save the results of each page that has changed, as its state after round `number`."""
+        """Snapshot the results of each changed input batch, as its state after round `number`."""
         self.last_changed, self._changed = list(self._changed), {}
         for each in self.last_changed:
             each.history[number] = each.outputs
 
     def leave_round_unjudged(self) -> None:
-        """Exclude the pages that were opened in the current round from all comparisons."""
+        """Exclude the batches of input that the current round added from all comparisons."""
         for page in self.pages.values():
             page.is_judged &= bool(page.history)  # only the pages of earlier rounds have a history
 

@@ -1,10 +1,10 @@
 """Finds results that are out of order within a key.
 
-Only the first occurrence of a result counts, because a redelivery repeats earlier results after
+Only the first occurrence of a result counts, because a redelivery duplicates earlier results after
 later ones, and a reader that drops duplicates still sees them in order. A result is assigned to the
-key of the seed that appears in it. An output record without such a key is assigned to the key of
-the input record that it was made from. Kafka keeps no order between partitions, so the results of a
-key must lie in one partition. `last_values.py` covers the tables that have one result for each key.
+input key that appears in it. An output record without such a key is assigned to the key of the
+input record that it was made from. Kafka keeps no order between partitions, so the results of a key
+must lie in one partition. `last_values.py` covers the tables that have one result for each key.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ class Overtaking(NamedTuple):
 
 
 class Origin(NamedTuple):
-    """The record of the seed from which a result was made."""
+    """The position and the key of the input record from which a result was made."""
 
     position: int
     key: bytes | None
@@ -53,7 +53,7 @@ class Ordering:
     ) -> None:
         """Learn the expected order of each key's results from the baseline run.
 
-        `keys` are the seed's keys that stay in one partition, and None if the seed is one
+        `keys` are the input keys that stay in one partition. They include None if the input is one
         partition without keys.
         """
         self._expected = expected
@@ -77,7 +77,7 @@ class Ordering:
         return [Overtaking(a[1], b[1]) for a, b in self._ranked_pairs(outputs) if a[0] > b[0]]
 
     def neighbours(self, outputs: Iterable[Output]) -> list[tuple[Output, Output]]:
-        """Return each two successive results of one key whose order the baseline run has shown."""
+        """Return the pairs of successive results of one key that the baseline run had too."""
         return [(first[1], second[1]) for first, second in self._ranked_pairs(outputs)]
 
     def _ranked_pairs(self, outputs: Iterable[Output]) -> Iterator[tuple[_Ranked, _Ranked]]:
@@ -88,7 +88,7 @@ class Ordering:
             )
 
     def scattered(self, outputs: Iterable[Output]) -> list[Output]:
-        """Return the results of the first key of the seed that is spread over partitions.
+        """Return the results of the first input key whose results lie in several partitions.
 
         Output records that have a key count only in topics where the baseline run spread a key too,
         because adding partitions moves keys even in a correct service.
@@ -124,7 +124,7 @@ class Ordering:
         return sequences
 
     def key_of(self, output: Output) -> bytes | None:
-        """Return the one key of the seed to which a result belongs, or None."""
+        """Return the input key to which a result belongs, or None unless there is exactly one."""
         keys = self._keys_of(output)
         return keys[0] if len(keys) == 1 and keys[0] in self._keys else None
 
@@ -137,5 +137,5 @@ class Ordering:
         return [origin.key] if origin and origin.key in self._keys else []
 
     def _in(self, text: bytes | None) -> list[bytes | None]:
-        """Return the keys of the seed that appear as words in a text."""
+        """Return the input keys that appear as words in a text."""
         return list({w for each in _WORDS for w in each.findall(text or b"") if w in self._keys})

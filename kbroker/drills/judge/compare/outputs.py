@@ -1,7 +1,8 @@
 """Defines the results of a service: the records that it wrote and the lines of `--results`.
 
-A result consists of fields: `key`, and the members of a JSON object or the columns of a text.
-Two results are the same if they have the same source and the same identifying fields.
+A result consists of fields: `key`, and the members of a JSON object or the columns of a text. Two
+results are the same if they come from the same topic or command (their `source`) and have the same
+identifying fields.
 """
 
 from __future__ import annotations
@@ -81,12 +82,12 @@ def is_of_lines(source: str) -> bool:
 
 
 def place_name(source: str) -> str:
-    """Return the name by which users know a source, in reports and in `[[accept]]` entries."""
+    """Return the topic name, or `--results`, as reports and `[[accept]]` entries spell it."""
     return "--results" if source == LINES else source
 
 
 def parse_lines(printed: bytes, source: str = LINES) -> list[Output]:
-    """Split what `--results` has printed, in any encoding with a byte order mark, into results."""
+    """Split the output of `--results` into results. It is UTF-8 unless a BOM says otherwise."""
     encoding, content = split_byte_order_mark(printed)
     # A stored record can begin with the bytes of a mark. The line ends then show that it is none.
     if encoding is None or (b"\n" in content and "\n".encode(encoding) not in content):
@@ -169,7 +170,7 @@ class Identifier:
         masks: Mapping[str, Collection[str]] | None = None,
         ids_in: Callable[[Output], Collection[int]] = lambda _: (),
     ) -> None:
-        """Create an identifier. `masks` are the fields of each source that differ between runs."""
+        """Create an identifier. `masks` has, per output, the fields that vary between runs."""
         self.names = names
         self.masks = masks or {}
         self.ids_in = ids_in

@@ -1,4 +1,4 @@
-"""Finds in results what a service has made of the characters that were inserted into a text."""
+"""Finds how unusual characters that the drill inserted into an input appear in the results."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ _ESCAPES: Final = re.compile(r"(?:\\u[0-9a-fA-F]{4})+")
 
 
 class Rendering(NamedTuple):
-    """The inserted characters as one result has them, with any escapes."""
+    """The form, with any escapes, in which characters inserted into an input appear in a result."""
 
     output: Output
     characters: str
@@ -35,6 +35,9 @@ def text_of(output: Output) -> str:
 
 
 def renderings_on(page: Page, sources: Collection[str]) -> list[Rendering]:
-    """Return the renderings in those results of a page that lie in one of the `sources`."""
+    """Return how the characters inserted into an input record appear in its results.
+
+    Only results from the topics or --results commands in `sources` are searched.
+    """
     outputs = [each for each in page.outputs if each.source in sources][:RESULTS_MAX]
     return [Rendering(each, found) for each in outputs for found in insertions_in(text_of(each))]

@@ -52,7 +52,7 @@ def difference_text(wrong: Output, right: Output, identify: Identifier) -> str:
 def find_varying(
     first: Sequence[Output], second: Sequence[Output], identify: Identifier
 ) -> Iterator[Varying]:
-    """Yield one varying field for each source whose results differ in content but not in count."""
+    """Yield one varying field per output whose results in two runs differ, but not in number."""
     for source in dict.fromkeys(each.source for each in first):
         ones, others = (
             [dict(identify(each)[1]) for each in run if each.source == source]

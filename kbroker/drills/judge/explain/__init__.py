@@ -1,1 +1,1 @@
-"""Puts a graded harm into words: a message, the story of one record, and the likely mistake."""
+"""Writes the text of findings: a message, a timeline of one affected record, and the likely bug."""

@@ -35,9 +35,10 @@ def without_contradictions(
 ) -> list[DrillFinding]:
     """Return the findings on one service, with the checker's advice corrected or left out.
 
-    If a library's bug or a missing topic has caused a harm, the checker's finding on the same harm
-    gets the same fix. The checker's warning about an abandoned write is left out if the service has
-    exited and the diagnosis has named a cause, because the service has then noticed the failure.
+    If a library's bug or a missing topic has caused a loss, a duplicate or a stall, the checker's
+    finding on the same problem gets the same fix. The checker's warning about an abandoned write is
+    left out if the service has exited and the diagnosis has named a cause, because the service has
+    then noticed the failure.
     """
     has_cause = any(case.subject in UNFINISHED and each.cause for case, each in explained)
     has_noticed = has_cause and service.exit is not None

@@ -1,4 +1,4 @@
-"""Writes the finding for each harm: a message, one record's story, and the likely mistake."""
+"""Writes the finding for each problem: a message, one record's timeline, and the likely bug."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ _SET_ASIDE: Final = Mistake("gives-up", "The service gives up on a record during
 
 
 def explain(part: Part, case: Case, level: Level) -> DrillFinding:
-    """Write the finding for a harm whose level is known.
+    """Write the finding for a problem, such as a loss, whose severity (`level`) is known.
 
     An allowed duplicate, which is only a note, gets no diagnosis, since there is nothing to fix.
     """
@@ -66,14 +66,17 @@ def explain(part: Part, case: Case, level: Level) -> DrillFinding:
 
 
 def with_cause(finding: DrillFinding, cause: str, fix: str) -> DrillFinding:
-    """Replace the diagnosis of a harm that needs no fault, since diagnoses assume one."""
+    """Return a copy of a finding with `cause` and `fix` in place of its diagnosis.
+
+    This is for problems that occur without any fault, since the diagnoses assume one.
+    """
     return replace(finding, cause=cause, fix=fix, id="", causes=[cause], diagnoses=[])
 
 
 def results_failed(failures: Mapping[str, str]) -> DrillFinding:
     """Return the error for the first --results command that has failed.
 
-    `failures` maps the source of each such command, such as "orders:results", to how it failed.
+    `failures` maps the name of each such command, such as "orders:results", to how it failed.
     """
     source, failure = next(iter(failures.items()))
     message, service = f"The command of --results {failure}", source.partition(":")[0]
@@ -215,7 +218,7 @@ def _uncommitted(part: Part, _: Sequence[Output]) -> DrillFinding:
 def _held_back(observed: Observations, case: Case, waited: Waited, level: Level) -> DrillFinding:
     """Return the finding for work that waited because another input topic had no new records.
 
-    It blames the service that the fault has hit only if the same work later ran without waiting.
+    It blames the fault's target service only if the same work later ran without waiting.
     """
     what = count_text(len(waited.results), "result") if waited.results else "the commit"
     message = (
@@ -248,7 +251,7 @@ _WRITERS: Final[Mapping[Kind, Callable[[Part, Sequence[Output]], DrillFinding]]]
 def _lag_of(evidence: Evidence) -> tuple[str, dict[str, Any]]:
     """Describe a partition whose committed offset lags, as a sentence and as fields of a finding.
 
-    Both are empty if no partition lags. The partition of the story's record is preferred.
+    Both are empty if no partition lags. The partition of the record in `evidence` is preferred.
     """
     behind, of_story = evidence.service.behind, {each.where for each in evidence.trace.locations}
     for group, (topic, partition), offset in sorted(behind, key=lambda e: e[1] not in of_story):
@@ -258,10 +261,10 @@ def _lag_of(evidence: Evidence) -> tuple[str, dict[str, Any]]:
 
 
 def story_fields(evidence: Evidence, what: str, remarks: Sequence[str]) -> dict[str, Any]:
-    """Return the headline and the story of one input record, as fields of a finding.
+    """Return a finding's headline and `story`, the timeline of what happened to one input record.
 
-    `what` completes the headline, as in "was lost", and `remarks` end the story. There are no
-    fields if nothing was seen to happen to the record.
+    `what` completes the headline, as in "was lost", and `remarks` end the timeline. The dict is
+    empty if nothing was seen to happen to the record.
     """
     trace, subject = evidence.trace, evidence.trace.subject
     if not (trace.steps or any(each.steps for each in trace.hops)):
@@ -283,7 +286,7 @@ def story_fields(evidence: Evidence, what: str, remarks: Sequence[str]) -> dict[
 def finding_of(
     rule: str, message: str, mistake: Mistake, results: Sequence[object], **fields: Any
 ) -> DrillFinding:
-    """Build a finding from a message and a diagnosed mistake. It lists the first results."""
+    """Build a finding from a message and a diagnosis, listing up to `RESULTS_MAX` results."""
     former = former_text(mistake.first_id)
     return own_finding(
         rule,

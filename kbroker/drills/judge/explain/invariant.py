@@ -23,9 +23,9 @@ TOLD_MAX: Final = 5  # lines of the command's output in a story
 
 
 def violation_finding(violation: Violation, suspect: Suspect | None = None) -> DrillFinding:
-    """Return the finding for a failed invariant.
+    """Return the finding for a failure of the user's --invariant command.
 
-    If `suspect` names a record that has likely broken it, the finding tells that record's story.
+    If `suspect` names a record that likely caused it, the finding has that record's timeline.
     """
     fields, mistake = {"headline": "The invariant does not hold."}, UNKNOWN
     if suspect is not None and suspect.sign == "took another way":
@@ -42,7 +42,7 @@ def violation_finding(violation: Violation, suspect: Suspect | None = None) -> D
 
 
 def with_output(finding: DrillFinding, violation: Violation) -> DrillFinding:
-    """Append the first lines that the --invariant command has printed to a finding's story."""
+    """Append the first lines that the --invariant command printed to a finding's timeline."""
     texts = [f"the invariant printed: {each}" for each in violation.lines[:TOLD_MAX]]
     lines = (StoryLine(time=None, text=each) for each in texts or ["the invariant failed"])
     return replace(finding, story=[*finding.story, *lines])

@@ -1,4 +1,4 @@
-"""Turns the trace of an input record into a story: the timed lines printed with a finding."""
+"""Turns the events of one input record into the timeline ("story") printed with a finding."""
 
 from __future__ import annotations
 
@@ -60,11 +60,11 @@ def story_of(
     remarks: Sequence[str] = (),
     errors: Sequence[tuple[str, str]] = (),
 ) -> list[StoryLine]:
-    """Return a line for each step of a trace, followed by the `remarks`.
+    """Return a timeline with a line for each event of one record, followed by the `remarks`.
 
-    Times count from `began_s`, or from the first step if that is earlier. `errors` are the pairs of
-    API and error that Kafka returned in the round. A last line lists the errors that no other line
-    mentions.
+    Times count from `began_s`, or from the first event if that is earlier. `errors` are the pairs
+    of API and error that Kafka returned in the round. A last line lists the errors that no other
+    line mentions.
     """
     hops = trace.hops or [trace]
     began_s = min([began_s, *(each.time_s for hop in hops for each in hop.steps[:1])])
@@ -92,9 +92,9 @@ def story_of(
 
 
 def _of_hop(trace: Trace, hop: Trace) -> Iterator[tuple[float, tuple[str, bool]]]:
-    """Yield the time, the text and the fault flag of each step in one service, `hop`.
+    """Yield (time, (text, is_fault)) for each event of a record in one service, given as `hop`.
 
-    For a service that is neither blamed nor hit by a fault, only writes and calls are told.
+    For a service that is neither blamed nor affected by a fault, only writes and calls are yielded.
     """
     clauses = list(_clauses(hop))
     if hop.service != trace.service and not any(is_fault for _, (_, is_fault) in clauses):
@@ -132,7 +132,7 @@ def _duplicate_after_ending(hop: Trace) -> str:
 
 
 def errors_text(errors: Sequence[tuple[str, str]]) -> str:
-    """Return a clause on the errors that APIs have returned, or an empty string without any."""
+    """Return a clause such as "Kafka returned ERROR to API", or "" if there are no errors."""
     apis: dict[str, list[str]] = {}
     for api, error in errors:
         apis.setdefault(error, []).append(api)
@@ -141,7 +141,10 @@ def errors_text(errors: Sequence[tuple[str, str]]) -> str:
 
 
 def after_rounds(story: Sequence[StoryLine], earlier: Sequence[Scenario]) -> list[StoryLine]:
-    """Prefix a story with the earlier rounds that the failure needs, and highlight only them."""
+    """Prefix a finding's timeline with the earlier scenarios needed to reproduce the failure.
+
+    Only the added lines stay highlighted as faults.
+    """
     before = [
         StoryLine(time=None, text=f"the service had been through {each}", is_trouble=True)
         for each in earlier
@@ -159,7 +162,7 @@ def silence_text(trace: Trace) -> str:
 
 @dataclass(slots=True)
 class _Past:
-    """The facts about earlier steps on which the wording of a step depends."""
+    """The facts about a record's earlier events that decide how its next event is worded."""
 
     fetched: set[Location] = field(default_factory=set)
     has_begun: bool = False  # the service has been given the input
@@ -187,7 +190,7 @@ def _locations_in(trace: Trace, fetch: Fetched) -> list[Location]:
 
 
 def _told(trace: Trace, step: Step, past: _Past) -> tuple[str, bool] | None:
-    """Return the text for a step and whether it is a fault, or None to leave the step out."""
+    """Return an event's line in the timeline and whether it is a fault, or None to omit it."""
     has_begun = past.has_begun
     match step:
         case Fetched():

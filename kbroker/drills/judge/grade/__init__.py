@@ -1,1 +1,1 @@
-"""Decides whether a harm is an error, a warning or a note. No other code does."""
+"""Decides whether a detected problem is an error, a warning or a note. No other code does."""

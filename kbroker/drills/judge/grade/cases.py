@@ -1,4 +1,4 @@
-"""Defines `Case`, a harm that has no level or message yet, and looks up the levels of cases."""
+"""Defines `Case`, a detected problem without a severity or message yet, and finds its severity."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 
 class Kind(Enum):
-    """The kinds of harm to results. Each value begins with the rule that reports show for it."""
+    """Ways in which output can be wrong. A value starts with the rule name shown in reports."""
 
     LOST = "lost: results will never come"
     GIVEN_UP = "lost: a share group has archived records, or the service has rejected them"
@@ -55,10 +55,10 @@ class Case:
 
 
 def graded(options: Options, cases: Iterable[Case]) -> Iterator[tuple[Case, Level]]:
-    """Yield each case with its level, and leave out the cases that are not to be reported.
+    """Yield each detected problem with its severity, and skip those that are not to be reported.
 
-    A case is split in two if the results that a fault has directly hit get another level than the
-    remaining results.
+    A `Case` is split in two if the results that a fault directly affected get another severity than
+    the remaining results.
     """
     for case in cases:
         level = level_of(case.rule, case.facts, options)

@@ -1,4 +1,4 @@
-"""Lists the facts on which the level of a finding can depend."""
+"""Lists the facts that decide whether a finding is an error, a warning or a note."""
 
 from __future__ import annotations
 

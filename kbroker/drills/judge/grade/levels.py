@@ -1,8 +1,8 @@
-"""Decides the level of each finding of a service. The first row of `TABLE` that fits gives it.
+"""Decides the severity (level) of each finding, by the first row of `TABLE` that matches it.
 
-An error fails the drill, a warning marks it, and a note is only listed. An excused harm is a
-warning too. With `--fail-on warning`, an excused harm is an error that the search tries to confirm,
-and any other warning fails its drill unless the baseline run had it as well.
+An error fails the drill, a warning flags it, and a note is only listed. A problem that the fault
+excuses is a warning too. With `--fail-on warning`, an excused problem is an error that the drill
+tries to reproduce, and any other warning fails its drill unless the baseline run had it as well.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 
 class Row(NamedTuple):
-    """One row of the table of levels.
+    """One row of the table that gives findings their severity.
 
     It applies to a finding that has one of the `rules`, every fact in `when`, and no fact in
     `unless`.
@@ -124,7 +124,7 @@ TABLE: Final = (
 
 
 def level_of(rule: str, facts: Fact, options: Options | None = None) -> Level | None:
-    """Return the level of a finding, or None if it is not reported."""
+    """Return the severity (error, warning or note) of a finding, or None if it is not reported."""
     level = next(each.level for each in TABLE if each.fits(rule, facts))
     if level == "excused":
         return "error" if options is not None and options.fail_on == "warning" else "warning"
@@ -132,7 +132,7 @@ def level_of(rule: str, facts: Fact, options: Options | None = None) -> Level | 
 
 
 def regraded(finding: DrillFinding, fact: Fact) -> DrillFinding:
-    """Return a finding with the level that the table gives to its rule and `fact` alone."""
+    """Return a copy of a finding whose severity depends only on its rule and `fact`."""
     level = level_of(finding.rule, fact)
     assert level is not None, f"{fact} does not remove a finding"
     return replace(finding, level=level)
@@ -141,7 +141,7 @@ def regraded(finding: DrillFinding, fact: Fact) -> DrillFinding:
 def new_warnings(
     findings: Iterable[DrillFinding], baseline: Sequence[DrillFinding]
 ) -> list[DrillFinding]:
-    """Return the warnings that the baseline run did not have too, and all warnings of a loss."""
+    """Return the warnings that the baseline run did not have, and all about lost records."""
     old = {mistake_of(each) for each in baseline if each.rule != "lost"}
     return [each for each in findings if each.level == "warning" and mistake_of(each) not in old]
 

@@ -1,4 +1,4 @@
-"""Names the mistakes that show in the results of awkward but valid records."""
+"""Names the service bugs that valid records with unusual text reveal, such as a wrong charset."""
 
 from typing import Final
 

@@ -65,7 +65,7 @@ _OTHER_VALUE: Final = UNKNOWN._replace(
 
 
 def why_wrong(evidence: Evidence, *, is_too_high: bool, is_outdated: bool = False) -> Mistake:
-    """Name the mistake behind a wrong result, if it is too high or is a key's earlier value."""
+    """Diagnose a wrong result, such as a total that is too high or a key's outdated value."""
     trace = evidence.trace
     if is_too_high and evidence.service.has_new_group:
         return new_group("counts", "so every restart and every instance counts the whole topic")
@@ -285,7 +285,7 @@ def _why_redelivered(evidence: Evidence) -> Mistake:
 
 
 def _transactional(evidence: Evidence) -> str:
-    """Return the next step that the service must take to reach exactly-once with transactions."""
+    """Return advice on what the service must change next to get exactly-once with transactions."""
     if evidence.profile.has_transactional_offsets:
         return fix_for(evidence, "fence_owner")
     has_transactions = evidence.profile.has_transactions

@@ -1,7 +1,7 @@
-"""Recognizes a known bug of a client library, if the library, the fault and the signs all fit.
+"""Recognizes a known bug of a client library, if the library, the fault and the symptoms match.
 
-It says "may be" if requests do not show the version, or if a mistake of the service could look the
-same.
+The diagnosis says "may be" if requests do not show the library's version, or if a bug in the
+service could look the same.
 """
 
 from __future__ import annotations
@@ -32,7 +32,10 @@ Diagnosis: TypeAlias = "Callable[Concatenate[Evidence, P], Mistake]"
 
 
 def unless_of_library(harm: str) -> Callable[[Diagnosis[P]], Diagnosis[P]]:
-    """Decorate a diagnosis, so that it returns a library's known bug if one explains the harm."""
+    """Decorate a diagnosis function to return a matching known client library bug instead.
+
+    Only bugs that can cause `harm`, such as "lost" or "stuck", are considered.
+    """
 
     def decorate(why: Diagnosis[P]) -> Diagnosis[P]:
         @wraps(why)
@@ -88,7 +91,8 @@ def _versions_of(evidence: Evidence, product: Product) -> list[str]:
 def _is_like(scenario: Scenario, known: Scenario, sign: Sign) -> bool:
     """Return True if a round had the faults that provoke a known bug, and no others.
 
-    A load does not count. Further faults are allowed if the bug is recognized by what it prints.
+    Faults that only add load are ignored. Further faults are allowed if the bug is recognized by
+    what the service prints.
     """
     own, needed = (
         {each.plain for each in which.faults if each.target is not Target.LOAD}
@@ -175,9 +179,9 @@ def _is_committed_twice(evidence: Evidence) -> bool:
 
 
 def _was_open_at_rebalance(trace: Trace, rewritten_s: float) -> bool:
-    """Return True if a record came again after a rebalance at which it was not yet committed.
+    """Return True if a record was uncommitted at a rebalance, and was redelivered after it.
 
-    Otherwise its new owner was told an offset beyond it, and has gone back by itself.
+    Otherwise the partition's new owner got a committed offset past the record, and rewound itself.
     """
     times = [each.time_s for each in trace.deliveries if each.time_s < rewritten_s]
     joins = trace.of(Joined, times[0], times[-1]) if times else []

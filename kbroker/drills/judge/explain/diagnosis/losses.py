@@ -352,10 +352,10 @@ def _released_early(evidence: Evidence, got_s: float) -> Mistake:
 
 
 def _has_gone_on(evidence: Evidence) -> bool:
-    """Return True if the service has committed an input without waiting for its output's write.
+    """Return True if the service committed an input without waiting for its output's write.
 
     A write that is sent after the commit, or never, does not show whether the service waits. But if
-    the checker saw other commits overtake their writes, this one was probably queued in the
+    the checker saw other commits overtake their writes, this write was probably queued in the
     producer.
     """
     if LIBRARIES[evidence.profile.reader].commits_during_waits and not evidence.is_acknowledged:

@@ -1,4 +1,4 @@
-"""Defines `Mistake`, and builds the mistakes that can cause more than one kind of harm."""
+"""Defines `Mistake`, a diagnosed bug in a service, and the ones that several diagnoses share."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ _OF_WRITERS: Final[tuple[Change, ...]] = ("acks", "flush", "delivery", "idempote
 
 
 class Mistake(NamedTuple):
-    """The likely cause of a harm, and how to fix it.
+    """The likely cause of a loss, a duplicate or another failure, and how to fix it.
 
     Users' files name a mistake by its `id`, so the id must never change, but the words may. Add a
     new id to `accepting/ids.py` and to the table in `docs/mistakes/services.md`.
@@ -35,13 +35,13 @@ class Mistake(NamedTuple):
 
     @property
     def first_id(self) -> str:
-        """The id that this failure had before the diagnosis became more precise."""
+        """The id that earlier kbroker releases gave this failure, or else the current id."""
         return self.id if self.known_as is None else self.known_as
 
     def in_place_of(self, former: Mistake) -> Mistake:
-        """Return this mistake as the correction of what an earlier release diagnosed here.
+        """Return a copy that remembers `former`, an earlier release's diagnosis of this failure.
 
-        An entry of `[[accept]]` that names the `former` mistake then still covers the failure.
+        A user's `[[accept]]` entry that names the `former` mistake then still covers the failure.
         """
         return self._replace(known_as=former.first_id)
 
@@ -54,7 +54,7 @@ MISSING_TOPIC: Final = "missing-topic"
 
 
 def result_kind(evidence: Evidence) -> str:
-    """Return the part of an id that tells a stored result from an output record in Kafka."""
+    """Return the suffix for a mistake's id: "output" for a Kafka record, otherwise "result"."""
     return "result" if evidence.topic is None else "output"
 
 
@@ -112,6 +112,6 @@ def missing_topic(evidence: Evidence, advice: str = "") -> Mistake | None:
 
 
 def of_checker(evidence: Evidence, rules: Sequence[str]) -> Mistake | None:
-    """Return the first of these rules that the checker has found broken, as a Mistake, or None."""
+    """Return the checker's finding for the first of `rules` broken, as a `Mistake`, or None."""
     found = (each for rule in rules for each in evidence.service.findings if each.rule == rule)
     return next((Mistake(each.rule, each.cause, each.fix) for each in found), None)

@@ -29,7 +29,7 @@ REKEYED: Final = Mistake(
 
 
 def why_reordered(evidence: Evidence) -> Mistake:
-    """Name the mistake by which a later record of the same key has had its result first."""
+    """Diagnose why a later record of the same key got its result before this record did."""
     trace, writes = evidence.trace, evidence.writes
     if found := of_checker(evidence, _EXPLAIN_ORDER):
         return found
