@@ -1,8 +1,8 @@
-"""The faults that drills cause, for services and for test suites. Nothing here does I/O.
+"""Owns the faults that drills inject into services and test suites. Nothing here does I/O.
 
-`definitions/` has each fault once, as a `Fault` (`fault.py`). A definition is written in the
-terms of the other modules: where it applies (`moments.py`), what it needs of a service
-(`profile.py`), what its action can do (`context.py`), and what shows that it happened
-(`events.py`). `sizes.py` says how large it can be. `scenarios.py` puts faults together, and says
-which lists of them are legal. `names.py` finds a scenario by its name.
+`definitions/` defines each fault once, as a `Fault` (`fault.py`). A definition says when the fault
+can begin (`moments.py`), which behaviour of the service it requires (`profile.py`), what it does
+(through `context.py`), and which events confirm that it happened (`events.py`). `sizes.py` has its
+numeric parameters, such as a duration. `scenarios.py` combines faults into scenarios and checks
+that a combination is legal. `names.py` parses the name of a scenario.
 """

@@ -1,7 +1,7 @@
-"""Tells apart the groups, the transactional producers and the output topics of one service.
+"""Matches the groups, transactional ids and output topics that a scenario can target.
 
-A scenario may aim at one of them, as `commit@billing+eviction` does. Their names can differ between
-starts, jobs and instances, so an aim is a pattern with `*` for the numbers and the random parts.
+For example, `commit@billing+eviction` targets the group `billing`. Names can differ between runs
+and instances, so the part after `@`, the aim, is a pattern with `*` for numbers and random parts.
 """
 
 from __future__ import annotations
@@ -52,9 +52,10 @@ def patterns_of(names: Iterable[str], *, keeps_numbers: bool = True) -> dict[str
 
 
 def producer_patterns(topics: Mapping[str, Collection[str]]) -> dict[str, str]:
-    """Return a pattern for each transactional id, given the topics that it has written.
+    """Map each transactional id to a wildcard pattern, given the topics that each has written.
 
-    The producers of a pool differ only by a number, and any of them may get a record.
+    Ids that differ only by a number and write to a common topic get the same pattern: they are a
+    pool of producers, any of which may get a record.
     """
     loose, exact = patterns_of(topics, keeps_numbers=False), patterns_of(topics)
 
@@ -74,9 +75,9 @@ def aim_of(name: str, patterns: Iterable[str]) -> str | None:
 def fitting(
     aim: str, names: Iterable[str], patterns: Collection[str], known: Collection[str]
 ) -> list[str]:
-    """Return the `names` that match `aim` better than any other of the service's `patterns`.
+    """Return the `names` that match the pattern `aim` better than any other of `patterns`.
 
-    If `aim` matches none of the `known` names, a random part of a name was mistaken for a fixed
+    If no `known` name has `aim` as its best match, a random part of a name was mistaken for a fixed
     one. The names that match no pattern are then returned instead.
     """
     patterns = {*patterns, aim}
@@ -85,7 +86,7 @@ def fitting(
 
 
 def names_in(site: Site, request: Facts) -> list[str]:
-    """Return the transactional id, groups or topics of a request, to be matched with an aim."""
+    """Return the request's transactional id, groups or topics, depending on its kind, `site`."""
     if site in OF_PRODUCERS:
         return [request.transactional_id] if request.transactional_id else []
     return request.groups if site in OF_GROUPS else request.topics

@@ -1,8 +1,8 @@
-"""Defines conditions: states of the brokers in which they refuse requests of several APIs.
+"""Defines conditions: simulated broker states in which requests of several APIs get errors.
 
-A real broker seldom refuses one request alone. A node that has lost a partition refuses the writes,
-the fetches and the searches for offsets, and its metadata agrees with that. So a client meets the
-error, and then the errors of whatever it does about it.
+A real broker seldom refuses just one request. A node that has lost a partition refuses writes,
+fetches and offset lookups, and its metadata agrees. So a client gets the first error, and then
+further errors as it tries to recover.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ Error: TypeAlias = "str | Callable[[Facts], str | None]"
 
 
 class Scope(Enum):
-    """How much a condition affects, relative to the request at which it begins."""
+    """Which requests a simulated broker state affects, relative to the first affected request."""
 
     ALL = auto()
     COORDINATOR = auto()  # of its group, or of its client's transactions
@@ -45,7 +45,7 @@ class Place(NamedTuple):
         return self.topic is None or any(self.has(*each) for each in _places_of(request))
 
     def part_of(self, request: Facts) -> Facts:
-        """Return a request without its other topics and partitions, which are served as usual."""
+        """Return the request without its batches and end-offset lookups for other partitions."""
         return request._replace(
             batches=tuple(each for each in request.batches if self.has(*each[:2])),
             asks_latest=tuple(each for each in request.asks_latest if self.has(*each)),
@@ -80,10 +80,10 @@ class Condition:
         return None
 
     def can_begin_at(self, request: Facts) -> bool:
-        """Return True if the condition can begin at a request.
+        """Return True if this simulated broker state can begin at `request`.
 
-        It must either refuse the request or have no error for its API, and the request must name a
-        place to refuse.
+        It must either refuse the request or have no error for its API. If it is limited to a topic
+        or partition, the request must also name one that can be refused.
         """
         return not self._spares(request) and self.place_in(request) is not None
 
@@ -92,7 +92,7 @@ class Condition:
 
 
 class Ongoing:
-    """A condition that has begun."""
+    """An active `Condition` (a simulated broker state), which decides each request's error."""
 
     def __init__(self, condition: Condition, first: Facts) -> None:
         place = condition.place_in(first)
@@ -127,11 +127,14 @@ def _places_of(request: Facts) -> Sequence[tuple[str, int | None]]:
 
 
 def _coordinator_keys(request: Facts) -> set[str | None]:
-    """Return the groups whose coordinators a request is for, or None for that of transactions."""
+    """Return the group ids whose coordinators a request is for, or else `{None}`.
+
+    None stands for the transaction coordinator.
+    """
     is_for_groups = request.groups and request.api != "AddOffsetsToTxn"
     return {*request.groups} if is_for_groups else {None}
 
 
 def since(version: int, error: str, before: str | None) -> Error:
-    """Return an `Error` that is `error` from a request version on, and otherwise `before`."""
+    """Return a function that picks `error` for requests of `version` or later, else `before`."""
     return lambda request: error if request.version >= version else before

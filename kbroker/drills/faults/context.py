@@ -1,4 +1,4 @@
-"""Defines what a fault's action can do to a running service, its brokers and its input.
+"""Defines the interfaces through which a fault acts on a service, its brokers and its input.
 
 `kbroker/drills/run/` implements these protocols, and records each effect in the event log. Any
 method may raise Unreached, and the methods of `Brokers` also ClientError or ControlError.
@@ -25,11 +25,11 @@ if TYPE_CHECKING:
 
 
 class Unreached(Exception):
-    """The fault of a scenario could not be made. The message is a clause that says why."""
+    """A scenario's fault could not be injected. The message is a clause that says why."""
 
 
 class Run(NamedTuple):
-    """Consecutive records of one topic that the round has yet to write. There is at least one."""
+    """One or more consecutive input records of a topic that the drill has not yet produced."""
 
     topic: str
     records: list[GivenRecord]
@@ -45,14 +45,14 @@ class Run(NamedTuple):
 
 
 class Extra(NamedTuple):
-    """An entry that a fault adds to the input, besides the records of the seed."""
+    """A record, batch or transaction that a fault adds to the user's input records."""
 
     entry: Entry
     is_late: bool = False  # it comes only when the fault is over
 
 
 class TextView(Protocol):
-    """The parts of `Text`, a string in a record of the seed, that a fault may use."""
+    """The properties of a string in an input record by which a fault selects strings to alter."""
 
     @property
     def part(self) -> str: ...
@@ -66,11 +66,11 @@ class TextView(Protocol):
 
 class Hold(Protocol):
     async def wait(self, limit_s: float) -> None:
-        """Wait until a call is held, or the time is up."""
+        """Wait until a request has been intercepted and held back, for at most `limit_s`."""
 
 
 class Processes(Protocol):
-    """Controls the service's instances. After an action, only the first is left running."""
+    """Controls the service's instances. Once a fault is over, only the first is left running."""
 
     async def stop(self, which: Signals) -> None:
         """Send the first instance a signal to end it. After SIGKILL, wait until it has ended."""
@@ -79,13 +79,16 @@ class Processes(Protocol):
         """Send the first instance a signal that is not meant to end it."""
 
     async def shut_down(self) -> None:
-        """Send the first instance SIGTERM, wait for its end, and clear away what it has left."""
+        """Send the first instance SIGTERM, wait for it to exit, and clean up after it."""
 
     async def start(self) -> None:
-        """Start the first instance after `shut_down`, and wait until it reads."""
+        """Start the first instance again after `shut_down`, and wait until it consumes input."""
 
     async def restart_to_find(self, where: Partition) -> None:
-        """Restart each service that has not found a new partition, even if it is not the target."""
+        """Restart each service that has not discovered the new partition `where`.
+
+        This includes services that the scenario does not target.
+        """
 
     async def add_second(self) -> None:
         """Start a second instance beside the first, and wait until it has joined."""
@@ -94,13 +97,13 @@ class Processes(Protocol):
         """Wait for the heartbeat from which the first instance would learn of a rebalance."""
 
     async def keep_both_busy(self) -> None:
-        """Write the rest of the input, so that the second instance is stopped within its work."""
+        """Produce the remaining input, so that the second instance is busy when it is stopped."""
 
     async def replace_first(self) -> None:
-        """Let a second instance take over from the frozen first, and do all the work."""
+        """Start a second instance to process the input while the first is paused by SIGSTOP."""
 
     async def wait_first_back(self) -> None:
-        """Wait until a first instance that was replaced has joined again, or has ended."""
+        """Wait until the first instance has rejoined its group or exited, after `replace_first`."""
 
 
 class Brokers(Protocol):
@@ -121,22 +124,25 @@ class Brokers(Protocol):
 
     @property
     def release(self) -> str:
-        """The release of Kafka as which the nodes were started."""
+        """The Kafka release that the nodes emulated when they were started."""
 
     async def perform(self, operation: str, **arguments: object) -> Fields:
-        """Carry out a test operation, and return its result."""
+        """Run a harness operation by name, such as "kill" or "faults.add". Return its result."""
 
     def note_change(self) -> None:
-        """Make `wait_met` count only later requests, as `perform` does after an operation."""
+        """Make `wait_met` ignore the requests received so far, as `perform` also does."""
 
     async def start_all(self) -> None:
         """Start all nodes at once, since none is ready before a majority runs."""
 
     async def evict(self, groups: Sequence[str], remark: Callable[[str], None]) -> bool:
-        """Evict the members of groups, with a remark for each. Return False if none had any."""
+        """Evict all members of `groups`. Return False if no group had any.
+
+        Calls `remark` with a line for the report about each group whose members were evicted.
+        """
 
     async def fence(self, transactional_id: str) -> None:
-        """Fence a producer, as another one with its id does. It counts as the operation "fence"."""
+        """Fence a producer, as a new one with the same id would. Log the operation "fence"."""
 
     async def advance_commits(
         self, groups: Sequence[str], partitions: Sequence[Partition], offsets: int
@@ -147,10 +153,10 @@ class Brokers(Protocol):
         """Wait until each partition has a leader. Return False at once if none can be elected."""
 
     async def check_dispensable(self, node: int) -> None:
-        """Raise Unreached unless other nodes can take over, and the service knows of them."""
+        """Raise Unreached unless other nodes can replace `node` and the service can find them."""
 
     async def wait_consumed(self) -> None:
-        """Wait until the service no longer needs any input so far, and its results are read."""
+        """Wait until the service is done with its input so far and the drill has its output."""
 
     async def wait_met(
         self,
@@ -161,7 +167,7 @@ class Brokers(Protocol):
         where: Partition | None = None,
         limit_s: float | None = None,
     ) -> bool:
-        """Wait for a request of the service that a change has affected, and log ChangeMet.
+        """Wait for a request showing that a fault has affected the service, and log `ChangeMet`.
 
         If `errors`, `has_failed` or `where` is given, any matching request of the round counts.
         Otherwise only requests since the last operation count. Returns False if none has come. An
@@ -170,27 +176,31 @@ class Brokers(Protocol):
         """
 
     async def wait_hit(self, rule_id: int) -> bool:
-        """Wait for a hit of a fault rule, and log it as ChangeMet. Return False without one."""
+        """Wait until a fault rule fires, and log `ChangeMet`. Return False if it does not fire."""
 
     def holding_fetches(self) -> AbstractAsyncContextManager[None]:
-        """Let no consumer get any record during the block, not even by a fetch that was waiting."""
+        """Withhold all records from consumers during the block, even from pending fetches."""
 
     async def note_truncation(self, topic: str) -> None:
         """Tell the drill that an operation has moved the end offsets of a topic back."""
 
 
 class Feed(Protocol):
-    """Controls the round's input: one portion begins the work, and one waits for `write`."""
+    """Controls the input records that the drill produces for the service in a round.
+
+    One portion gets the service working before the fault. Another is reserved until the fault calls
+    `write`.
+    """
 
     @property
     def partitions(self) -> Sequence[Partition]:
         """The partitions of the input topics."""
 
     async def write(self, share: float = 1.0) -> None:
-        """Write a share of the input that is left for the time of the fault."""
+        """Produce the fraction `share` of the input that is reserved for during the fault."""
 
     async def write_one(self) -> None:
-        """Write the next record of the input that is left for the time of the fault."""
+        """Produce the next of the input records that are reserved for during the fault."""
 
     def next_key(self) -> tuple[Partition, bytes] | None:
         """Return the partition and key of the record that `write_one` would write, or None."""
@@ -203,35 +213,39 @@ class Feed(Protocol):
         """
 
     def keep_back_half(self) -> None:
-        """Leave half of the input that would begin the work for the time of the fault."""
+        """Reserve half of the input that normally precedes the fault for during the fault."""
 
     def keep_back_all(self) -> None:
-        """Leave all remaining input and any backlog until the service reads after the fault."""
+        """Postpone all remaining input and any backlog until the service reads after the fault."""
 
     async def write_at_once(self) -> None:
-        """Write all input that is left for the time of the fault, without a pause."""
+        """Produce all input that is reserved for during the fault, without pauses."""
 
     def reshape(self, shape: Callable[[Run], Iterable[Entry | Extra]]) -> Run:
-        """Replace the longest `Run` of remaining input with the entries that `shape` returns.
+        """Replace the longest run of unsent records of one topic with what `shape` makes of it.
 
-        They must contain the run's records in their order.
+        `shape` returns records, batches or transactions, which must contain the run's records in
+        order.
         """
 
     async def insert_record(self, value: bytes | None) -> None:
-        """Put a record with a key of its own before the next one, in the same partition."""
+        """Insert a record with `value` and its own key before the next input, in its partition."""
 
     async def insert_characters(
         self, is_wanted: Callable[[TextView], object], characters: Sequence[str]
     ) -> None:
-        """Put records before the next one, each with some of the `characters` in one of its texts.
+        """Insert records before the next input, each with one of `characters` added to a string.
 
-        Only wanted texts are changed, and only if the service passes them on to its results.
+        A string is changed only if `is_wanted` accepts it and the service copies it to its output.
         """
 
     async def insert_longest_text(
         self, is_wanted: Callable[[TextView], object], limit_of: Callable[[str], Awaitable[int]]
     ) -> None:
-        """Put a record before the next one, with such a text that fills its topic's byte limit."""
+        """Insert a record before the next input, with a string padded to the topic's byte limit.
+
+        The string is one that `is_wanted` accepts and that the service copies to its output.
+        """
 
     def insert_gaps(self, offsets: int) -> None:
         """Skip this many offsets before each batch of the input."""
@@ -240,7 +254,7 @@ class Feed(Protocol):
         """Put all remaining input into committed transactions."""
 
     def insert_aborted_copy(self) -> None:
-        """Write the input in transactions, between aborted ones that hold another copy of it."""
+        """Produce the input in transactions, between aborted ones that hold similar records."""
 
 
 class Context(Protocol):
@@ -261,25 +275,25 @@ class Context(Protocol):
 
     @property
     def request(self) -> Facts | None:
-        """The Kafka request that `reach` has held, or None, as for a call on a link."""
+        """The Kafka request that `reach` is holding back, or None, as for a database call."""
 
     def size(self, which: Size) -> float:
-        """Return the value that the scenario has for a size of one of its faults."""
+        """Return the scenario's value for a fault parameter, such as an outage's duration."""
 
     async def reach(self, *, needs_fetch: bool = True) -> None:
-        """Wait until the scenario's moment has come: its call is held, or its outage has begun."""
+        """Wait until the fault is due: the targeted call is held back, or its outage has begun."""
 
     async def release(self) -> None:
-        """Release the held call with the scenario's fault, and wait until the fault is over."""
+        """Let the held-back call proceed with its fault, if any, and wait until that is over."""
 
     def holding(self, site: Site | None) -> AbstractContextManager[Hold]:
-        """Hold the next request of this kind until the block ends. With None, hold nothing."""
+        """Hold back the next request of kind `site` until the block ends. None holds nothing."""
 
     def close_idle_links(self) -> None:
-        """Close the connections to links that wait for no response, as their servers would."""
+        """Close the service's idle database and HTTP connections, as their servers would."""
 
     def remark(self, text: str) -> None:
-        """Say in the story and the timeline what was done, as in "node 1 crashed"."""
+        """Add a line to the report about what the fault did, such as "node 1 crashed"."""
 
     async def sleep(self, seconds: float, *, since_moment: bool = False) -> None: ...
 

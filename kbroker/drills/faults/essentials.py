@@ -1,7 +1,8 @@
-"""The essential faults: those that every production service meets, and that always run.
+"""Lists the essential faults: those that every production service meets, so they always run.
 
-They were chosen by how many known bugs they find for their time. Long outages and the backlog find
-some more, but each takes as long as several of these. tests/interop/essential_faults.py counts.
+They were chosen by how many known bugs they find per unit of run time, as measured by
+tests/interop/essential_faults.py. Long outages and a backlog find some more, but each takes as long
+as several of these.
 """
 
 from __future__ import annotations
@@ -21,10 +22,10 @@ EACH_LINK: Final = Link("db")  # a scenario at this link stands for one at each 
 
 
 class Essential(NamedTuple):
-    """An essential fault, with alternative lists of scenarios that cause it.
+    """A fault that every run must try, with alternative lists of scenarios that inject it.
 
-    The first of the `choices` that has any possible scenario is used, and its possible scenarios
-    are run.
+    The drill takes the first list in `choices` with any scenario that applies to the service, and
+    runs those that apply.
     """
 
     name: str  # a noun

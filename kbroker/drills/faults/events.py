@@ -1,8 +1,8 @@
 """Defines the events that a drill logs about a service, besides the checker's own events.
 
-A `Step` is an event that stays in the log, and can become part of a record's story. A step does not
-keep the data that the service sent, but only marks: the seed's ids in it, and a hash of each
-record.
+A `Step` is an event that stays in the log, so that a report can show what happened to a record. In
+place of the data that the service sent, it keeps only `marks`: the input record ids found in the
+data, and a hash of each record.
 """
 
 from __future__ import annotations
@@ -24,14 +24,14 @@ Partition: TypeAlias = tuple[str, int]
 
 
 class Cause(Protocol):
-    """The fault that has caused an event, as far as a reader of the log needs to know it."""
+    """The fault that caused an event, reduced to the description that reports print."""
 
     @property
     def story_clause(self) -> str: ...
 
 
 class LinkEffect(NamedTuple):
-    """What a relay does to a call. By default, it passes it on."""
+    """How the drill's proxy disturbs a database or HTTP call. The default just forwards it."""
 
     resets: bool = False  # its connection, before the server gets the call
     is_down: bool = False  # all other connections are reset too, while the fault lasts
@@ -88,7 +88,7 @@ class Fetched(Step):
 
 @dataclass(slots=True, eq=False)
 class Skipped(Step):
-    """A consumer has asked for the end of a partition, and has gone on from there."""
+    """A consumer looked up the end offset of a partition and continued from there."""
 
     where: Partition
     offset: int
@@ -96,7 +96,7 @@ class Skipped(Step):
 
 @dataclass(slots=True, eq=False)
 class Committed(Step):
-    """An offset was stored, unless there is a `failure`."""
+    """The service committed an offset. The commit failed if `failure` is set."""
 
     where: Partition
     offset: int
@@ -111,7 +111,7 @@ class Committed(Step):
 
 @dataclass(slots=True, eq=False)
 class Settled(Committed):
-    """Records of a share group were acknowledged, unless there is a `failure`."""
+    """A share consumer acknowledged records. The acknowledgement failed if `failure` is set."""
 
     offsets: range = range(0)
     verb: checker.Verb = "accepted"
@@ -130,7 +130,7 @@ class Archived(Step):
 
 @dataclass(slots=True, eq=False)
 class Truncated(Step):
-    """A partition has lost its records from `end` on, so others will get their offsets."""
+    """A partition lost its records from offset `end` on, so new records reuse those offsets."""
 
     where: Partition
     end: int
@@ -138,14 +138,14 @@ class Truncated(Step):
 
 @dataclass(slots=True, eq=False)
 class Fed(Step):
-    """The command of --feed was started for a record."""
+    """The user's `--feed` command was started to deliver one input record to the service."""
 
     record: tuple[int, int]  # the number of its copy, and its position there
 
 
 @dataclass(slots=True, eq=False)
 class Acknowledged(Step):
-    """The --feed command for a record has ended, and succeeded unless there is a `failure`."""
+    """The user's `--feed` command for one input record exited. It failed if `failure` is set."""
 
     record: tuple[int, int]
     failure: str | None = None
@@ -153,7 +153,7 @@ class Acknowledged(Step):
 
 @dataclass(slots=True, eq=False)
 class Wrote(Step):
-    """A write has ended. It may have been stored although there is a `failure`."""
+    """A produce request for one batch finished. The batch may be stored despite a `failure`."""
 
     sent_s: float
     where: Partition
@@ -179,7 +179,7 @@ class Aborted(Step):
 
 @dataclass(slots=True, eq=False)
 class Called(Step):
-    """The relay has released a call on a link, with the `effect` of any `fault` that hit it."""
+    """The drill's proxy let a database or HTTP call proceed, with the `effect` of any `fault`."""
 
     link: Link
     marks: Collection[int]
@@ -193,7 +193,7 @@ class Called(Step):
 
 @dataclass(slots=True, eq=False)
 class Answered(Step):
-    """Another service of the system has responded to a call, and not with an error."""
+    """Another service under test responded successfully to a call from this service."""
 
     link: Link
     marks: Collection[int]
@@ -201,7 +201,7 @@ class Answered(Step):
 
 @dataclass(slots=True, eq=False)
 class Restored(Step):
-    """A link that was down is up again."""
+    """The injected outage of a database or HTTP server has ended."""
 
     link: Link
 
@@ -222,7 +222,7 @@ class Held(Step):
 
 @dataclass(slots=True, eq=False)
 class RequestFailed(Step):
-    """The drill has released a held request with a fault, such as an error or a lost response."""
+    """The drill made a request that it had held back fail, as with an error or a lost response."""
 
     callee: Callee
     text: str  # such as "was refused"
@@ -253,7 +253,7 @@ class Joined(Step):
 
 @dataclass(slots=True, eq=False)
 class Remarked(Step):
-    """A line for the story on what was done to the group or the cluster. It is not evidence."""
+    """A note for the report on what a fault did to the group or cluster. No verdict uses it."""
 
     text: str
 
@@ -266,7 +266,7 @@ class UnusualInputWritten(Step):
 
 @dataclass(slots=True, eq=False)
 class BegunAtEnd(DrillEvent):
-    """Like `Skipped`, but the partition was empty."""
+    """A consumer looked up the end offset of an empty partition and started from there."""
 
     where: Partition
     offset: int
@@ -283,7 +283,7 @@ class StartMoved(DrillEvent):
 
 @dataclass(slots=True, eq=False)
 class CallArrived(DrillEvent):
-    """A call has reached a broker or a relay, which has yet to handle it."""
+    """A call has reached a broker or the drill's proxy, which has not handled it yet."""
 
     callee: Callee
     request: Facts | None = None  # None on a link
@@ -291,26 +291,26 @@ class CallArrived(DrillEvent):
 
 @dataclass(slots=True, eq=False)
 class FaultInjected(DrillEvent):
-    """A broker was given the fault rule of a fault for a request."""
+    """The drill told a broker to apply a fault rule to a request."""
 
     fault: Cause
 
 
 @dataclass(slots=True, eq=False)
 class Performed(DrillEvent):
-    """A test operation has succeeded."""
+    """A harness operation, such as "kill" or "move_leader", has succeeded."""
 
     operation: str
 
 
 @dataclass(slots=True, eq=False)
 class IdleConnectionsClosed(DrillEvent):
-    """A relay has closed at least one connection that the service had kept."""
+    """The drill's proxy closed at least one of the service's idle database or HTTP connections."""
 
 
 @dataclass(slots=True, eq=False)
 class ChangeMet(DrillEvent):
-    """A request of the service was affected by a test operation, as the broker's journal shows."""
+    """The broker's request journal shows that an injected change affected the service."""
 
 
 @dataclass(slots=True, eq=False)
@@ -320,7 +320,10 @@ class SecondInstanceJoined(DrillEvent):
 
 @dataclass(slots=True, eq=False)
 class StrictModeRefused(DrillEvent):
-    """Strict mode has refused a request since the brokers started."""
+    """A broker in strict mode has refused a request since it started.
+
+    Strict mode acts as if new topics were still unknown and coordinators were still loading.
+    """
 
 
 @dataclass(slots=True, eq=False)

@@ -65,7 +65,7 @@ class Nodes(Enum):
 
 
 class Start(Enum):
-    """Whether a fault can share a start of the brokers and the service with other rounds."""
+    """Whether a fault's round can share running brokers and services with other rounds."""
 
     SHARED = auto()
     LAST = auto()  # it leaves state that would spoil later rounds
@@ -73,7 +73,7 @@ class Start(Enum):
 
 
 class Does(Flag):
-    """The effects of a fault's action that other faults, the waits and the judge depend on."""
+    """The effects of a fault that matter to other faults, to waiting, and to the verdict."""
 
     NOTHING = 0
     RESTART = auto()  # the first instance
@@ -88,7 +88,7 @@ class Does(Flag):
 
 
 class Exemption(Flag):
-    """Harm that even a correct service may show after a fault."""
+    """Symptoms that even a correct service may show after a fault, and that are thus excused."""
 
     NOTHING = 0
     DUPLICATES = auto()  # unless it promises exactly-once
@@ -104,11 +104,11 @@ class Exemption(Flag):
     SHIFTS = auto()  # wrong results, if they may depend on other records or on offsets
     # These two hold only for the records that the fault `concerns`.
     LOSS = auto()
-    REPLAYS = auto()  # repeats, even if it promises exactly-once
+    REPLAYS = auto()  # duplicates, even if it promises exactly-once
 
 
 class Concerns(Enum):
-    """Which records a fault may itself lose or deliver twice, through no fault of the service."""
+    """Which records a fault may itself lose or duplicate, so that the service is not to blame."""
 
     DOUBLED = auto()  # those that it has stored twice
     CALL = auto()  # those of the call that it has hit; as GIVEN if that shows no ids
@@ -135,7 +135,7 @@ MAY_REPLAY: Final = Exemption.DUPLICATES | Exemption.REPLAYS | OTHER_RESULTS
 
 
 class Spread(Enum):
-    """Which of the later calls to the same callee a lasting fault hits."""
+    """Which later calls of the same kind, or to the same server, a lasting fault affects."""
 
     ALL = auto()
     PARTITION = auto()
@@ -150,7 +150,10 @@ class Timing(Enum):
 
 
 class Load(NamedTuple):
-    """How the input of a round comes. By default, one copy of the seed comes in a few portions."""
+    """The volume and pace of a round's input.
+
+    By default, the records of the `--seed` file are produced once, in a few portions.
+    """
 
     copies: int = 0  # of the seed, which come at once
     batch_bytes: int = 65_536  # at most, in the batches of those copies
@@ -161,19 +164,17 @@ class Load(NamedTuple):
 
     @property
     def paced_records(self) -> int:
-        """How many records come with the gap, in each of the PACED_PORTIONS of a round."""
+        """The number of records sent `gap_s` apart in each portion of a round's input."""
         return max(2, int(PACED_S / self.gap_s)) if self.gap_s else 0
 
     @property
     def wait_s(self) -> float:
-        """The most time that the gaps add to a round."""
+        """The most time that the pauses between input records add to a round."""
         return PACED_PORTIONS * self.paced_records * self.gap_s
 
 
 class ScenarioView(Protocol):
-    """The parts of `Scenario` that a fault's definition may use. See `Scenario` for their
-    meaning.
-    """
+    """The members of `Scenario` that a fault's definition may use. They are documented there."""
 
     @property
     def moment(self) -> CallMoment: ...
@@ -198,7 +199,7 @@ class ScenarioView(Protocol):
 
 
 class Need(NamedTuple):
-    """A requirement that a service's baseline run must meet for a fault to be planned."""
+    """A precondition of a fault, checked against the service's behaviour in the baseline run."""
 
     missing: str  # a clause
     is_met: Callable[[ScenarioView, Profile], object]
@@ -217,12 +218,12 @@ def proof(missing: str, kind: type[E], when: Callable[[E], object] = lambda _: T
 
 
 def performed(missing: str, *operations: str) -> Proof:
-    """Return a `Proof` that requires one of these test operations to have succeeded."""
+    """Return a check that one of the named harness operations succeeded during the round."""
     return proof(missing, Performed, lambda event: event.operation in operations)
 
 
 def signalled(which: Signals) -> Proof:
-    """Return a `Proof` that requires the first instance to have been sent this signal."""
+    """Return a check that the service's first instance was sent the signal during the round."""
     wanted = (1, which.name)
     return proof(
         f"no {which.name} was sent", ProcessChanged, lambda e: (e.instance, e.change) == wanted
@@ -238,7 +239,10 @@ INPUT_WAS_WRITTEN: Final = proof("the unusual input was not written", UnusualInp
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CallFault:
-    """What happens to the call that is held at a scenario's moment, and to those after it."""
+    """The part of a fault that hits one Kafka request, database call or HTTP call.
+
+    It also says what happens to the calls that follow.
+    """
 
     effect: EffectOf = lambda _: Effect()  # on a request to Kafka
     condition: Condition | None = None  # which has that effect, and chooses what else it hits
@@ -250,13 +254,13 @@ class CallFault:
     spread: Spread = Spread.ALL
     later_effect: EffectOf | None = None  # in place of `effect`, on the requests after the first
     other_partitions: EffectOf | None = None  # on one request for each partition that is spared
-    # Harm at some calls, besides that which its fault excuses at all.
+    # Harm at some calls, besides what the fault excuses at every call.
     exemptions_at: Mapping[Callee, Exemption] = field(default_factory=dict)
 
     def link_effect(
         self, *, is_http: bool, is_write: bool = True, is_conditional: bool = True
     ) -> LinkEffect | None:
-        """Return the fault's effect on a link call of this kind, or None if it does not apply."""
+        """Return the effect on a database or HTTP call of this kind, or None if there is none."""
         if (self.only_writes and not is_write) or (self.only_conditional and not is_conditional):
             return None
         return self.on_http if is_http and self.on_http is not None else self.on_link
@@ -264,11 +268,11 @@ class CallFault:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class InSuites:
-    """Says how a broker causes the fault by itself, in the drill of a test suite.
+    """Says how a broker injects a fault by itself when a drill runs a user's test suite.
 
-    The requests that the drill chooses get the effect and the timing of the fault's `call_fault`,
-    as far as `held.caution` allows. An `action` cannot be used: it feeds and watches a service,
-    whereas a suite brings its own input.
+    The chosen requests get the effect and timing of the fault's `call_fault`, unless `held.caution`
+    rules them out. The fault's `action` is not used: it sends input to a service and watches it,
+    whereas a test suite brings its own input.
     """
 
     # For an API, in place of the effect of `call_fault`. Hits take them in turn.
@@ -279,7 +283,7 @@ class InSuites:
 
 
 class HeldRequest(NamedTuple):
-    """Selects the Kafka requests that may be held for a fault. All others pass unchanged."""
+    """Selects the Kafka requests that a fault may intercept. All others pass unchanged."""
 
     fits: Callable[[Facts], object] = lambda _: True
     caution: Kind | None = None  # by which chaos's cautions rule out requests
@@ -287,7 +291,7 @@ class HeldRequest(NamedTuple):
 
 
 class Hints(NamedTuple):
-    """What a report can conclude from a fault."""
+    """Hints for reports: the properties that a fault tests, and likely causes of a hang."""
 
     questions: tuple[Question, ...] = ("availability", "loss", "duplicates", "order")
     why_stuck: tuple[str, str, str] | None = None  # a mistake's id, cause and fix, if it stops
@@ -295,7 +299,7 @@ class Hints(NamedTuple):
 
 
 class Pairing(NamedTuple):
-    """Says with which faults of calls or of the input a default run combines a fault."""
+    """Says which call faults or input faults a default run combines with this fault."""
 
     planned: Callable[[CallMoment, Fault], object] = lambda *_: False
     # With these it reaches code that neither does alone, such as a retry that a stop cuts short.
@@ -384,19 +388,19 @@ class Fault:
 
     @property
     def plain(self) -> Fault:
-        """The definition, which has the default sizes. Compare this to tell a fault's kind."""
+        """This fault with its default parameters. Compare it to identify the kind of fault."""
         return self.origin or self
 
     def size(self, which: Size) -> float:
         return self.chosen.get(which, which.default)
 
     def sized(self, values: Mapping[Size, float]) -> Fault:
-        """Return the fault with some sizes changed. Equal sizes give the same object."""
+        """Return the fault with some parameters changed. Equal values give the same object."""
         wanted = ((each, values.get(each, self.size(each))) for each in self.sizes)
         return _sized(self.plain, tuple((each, n) for each, n in wanted if n != each.default))
 
     def is_shown_by(self, needed: Proof, event: Event) -> bool:
-        """Return True if an event matches the proof `needed`, and no other fault caused it."""
+        """Return True if `event` passes the check `needed`, and no other fault caused it."""
         return needed.matches(event) and getattr(event, "fault", self) is self
 
 
@@ -406,7 +410,7 @@ class _AppliedSize(Size):
 
 
 def applied(size: Size, apply: Callable[[Fault, float], Fault]) -> Size:
-    """Return a size that also changes other fields of its fault.
+    """Return a copy of the parameter `size` whose value also changes other fields of its fault.
 
     `apply` takes the fault and a non-default value, and returns the changed fault.
     """

@@ -1,7 +1,7 @@
 """Chooses what happens to each request while the brokers are flaky.
 
-The faults are those of chaos, which every stock client is meant to survive. They come in turn and
-not at random, so that a few seconds have them all and a repeat has the same ones.
+It uses the faults of chaos mode, which every standard client should survive. They come in rotation,
+not at random, so that all occur within a few seconds and a rerun gets the same ones.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The moments at which a service can meet a fault, and their names."""
+"""Defines the points in a service's work at which a fault can begin, and parses their names."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ class Site(StrEnum):
 
 
 class Link(NamedTuple):
-    """A database, cache or HTTP service behind a relay."""
+    """A database, cache or HTTP server that the service calls through the drill's proxy."""
 
     name: str
 
@@ -60,7 +60,7 @@ Callee: TypeAlias = Site | Link
 
 
 class Party(StrEnum):
-    """The kind of thing that a moment can aim at, as in `commit@billing`."""
+    """The kind of thing that a scenario targets by the name after `@`, as in `commit@billing`."""
 
     GROUP = "group"
     PRODUCER = "transactional producer"
@@ -198,7 +198,7 @@ class CallMoment:
 
     @property
     def party(self) -> Party | None:
-        """The kind of thing that this moment can aim at, or None if it cannot have an aim."""
+        """Whether `@name` selects a group, producer or topic here. None if it is not allowed."""
         return _PARTIES.get(self.callee)
 
     def is_among(self, callees: Collection[Callee]) -> bool:
@@ -213,7 +213,7 @@ class CallMoment:
 
     @property
     def opening(self) -> str:
-        """The words with which a sentence on this moment begins, if it needs any."""
+        """The opening words of a scenario's description, such as "While the service starts, "."""
         if self.callee is Site.WORK:
             return f"After about {self.number} % of its work, "
         if self.is_in_fresh_start:
@@ -233,7 +233,7 @@ def apis_at(*sites: Site) -> tuple[str, ...]:
 
 
 def site_of(request: Facts) -> Site | None:
-    """Return the site that a request counts as, or None if no fault can begin at it."""
+    """Classify a request as a fetch, write, commit and so on, or None if no fault targets it."""
     site = None if request.is_dry_run else SITE_OF_API.get(request.api)
     if site is Site.DESCRIBE_TOPICS and not request.topics:  # such as the configs of a broker
         return Site.DESCRIBE_CLUSTER

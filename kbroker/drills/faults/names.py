@@ -1,6 +1,4 @@
-"""Finds a scenario by its name, such as `db.2+down:lasts=48s+sigkill`, and explains a
-misspelling.
-"""
+"""Parses scenario names, such as `db.2+down:lasts=48s+sigkill`, and explains misspellings."""
 
 from __future__ import annotations
 
@@ -40,7 +38,7 @@ def why_unknown_service(name: str, services: Collection[str]) -> str | None:
 
 
 def parse_scenario(name: str, links: Collection[str]) -> Scenario | None:
-    """Return the scenario with this name, or None if a moment, fault or size is unknown.
+    """Parse a name such as `commit+sigkill`, or return None if any part of it is unknown.
 
     The caller must still check the scenario with `why_illegal`, and its service with
     `why_unknown_service`.
@@ -87,7 +85,7 @@ def why_misspelled(name: str, links: Collection[str]) -> str | None:
 
 
 def _example(fault: Fault, links: Collection[str]) -> Scenario:
-    """Return a scenario with only this fault at a legal moment, for use in an error message."""
+    """Return a legal scenario with only this fault, as an example for an error message."""
     callees: list[Callee] = [*Site, Link(next(iter(links), "db"))]
     scenarios = (Scenario(CallMoment(each, phase=min(fault.phases)), (fault,)) for each in callees)
     return min(scenarios, key=lambda each: bool(why_illegal(each.plain)))

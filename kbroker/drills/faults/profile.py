@@ -1,5 +1,6 @@
-"""Defines `Profile`: how a service behaved in the baseline run. Plans, waits and verdicts use
-it.
+"""Defines `Profile`: how a service behaved in the baseline run, which has no faults.
+
+The drill uses it to choose scenarios, to decide how long to wait, and to judge the output.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ HEARTBEAT_S: Final = 3.0  # of stock clients, which learn of a rebalance from a 
 
 
 class Trait(Enum):
-    """A part of the protocol that only some clients use. Its value is a field of `Facts`."""
+    """A protocol feature that only some clients use. Its value names a field of `Facts`."""
 
     FETCH_SESSIONS = "has_session"
     LEADER_EPOCHS = "has_leader_epoch"
@@ -33,7 +34,7 @@ class Trait(Enum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Pace:
-    """How fast the service was, in seconds."""
+    """How long the service took to start, work and commit in the baseline run, in seconds."""
 
     start_s: float = 0.0  # from its start until it took input
     work_s: float = 0.0  # from the input to the last result
@@ -51,16 +52,16 @@ class Pace:
 
     @property
     def commit_lag_s(self) -> float:
-        """The time from the service's last result to its commit."""
+        """The time from the service's last output to its offset commit."""
         return max((self.commit_s or 0.0) - self.work_s, 0.0)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Profile:
-    """How one service, or a whole system, behaved in the baseline run.
+    """How one service, or a system of several, behaved in the baseline run (without faults).
 
-    A system's profile is used for the faults that hit all its services. It has the pace of the
-    whole system, and otherwise describes the service that takes the input.
+    A system's profile is used for the faults that affect all its services. It has the timings of
+    the whole system, and otherwise describes the service that takes the input.
     """
 
     services: Mapping[str, Profile] = field(default_factory=dict)  # of a system, by their names
@@ -162,14 +163,15 @@ class Profile:
 
     @property
     def is_assigned_by_heartbeats(self) -> bool:
-        """True if the responses to its heartbeats bring a consumer its partitions."""
+        """True if the service's consumers get their partition assignment in heartbeat responses."""
         return self.has_consumer_protocol or self.has_share_group
 
     @property
     def needs_timed_moments(self) -> bool:
-        """True if the service makes too few holdable calls to interrupt its work by them.
+        """True if faults during the service's work must be triggered by a timer, not by a call.
 
-        Faults within the work are then started by a timer.
+        That is so if it makes too few calls that the drill can hold back: fewer than one for every
+        two input records.
         """
         held = (
             count

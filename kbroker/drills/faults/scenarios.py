@@ -1,7 +1,8 @@
-"""A scenario is a moment and the faults of one round. Its name joins them: `db.2+reset+sigkill`.
+"""Defines `Scenario`: the faults of one round, and the point at which they are injected.
 
-A fault may have other sizes than its definition, as in `db.2+down:lasts=48s+sigkill`.
-In a system, the name begins with the service that is hit, as in `payments:commit+sigkill`.
+Its name joins these, as in `db.2+reset+sigkill`: reset the second call to `db`, and kill the
+service. A fault may have parameters, as in `db.2+down:lasts=48s+sigkill`. With several services,
+the name begins with the targeted one, as in `payments:commit+sigkill`.
 """
 
 from __future__ import annotations
@@ -25,9 +26,7 @@ _OPEN_S_MAX: Final = 55.0  # a transaction of the input times out after a minute
 
 @dataclass(frozen=True, slots=True)
 class Scenario:
-    """The plan for one round: a moment, and the faults caused at it. `Scenario()` has no
-    fault.
-    """
+    """The faults to inject in one round, and when to inject them. `Scenario()` has no fault."""
 
     moment: CallMoment = IDLE
     faults: tuple[Fault, ...] = ()
@@ -41,15 +40,13 @@ class Scenario:
         return next((each for each in self.faults if each.target is target), None)
 
     def size(self, which: Size) -> float:
-        """Return the scenario's value for a size. If several faults have it, the last one
-        counts.
-        """
+        """Return the value of a fault parameter. If several faults have it, the last one wins."""
         having = (each for each in reversed(self.faults) if which in each.sizes)
         return next((each.size(which) for each in having), which.default)
 
     @property
     def plain(self) -> Scenario:
-        """The scenario with the default sizes."""
+        """The same scenario with all fault parameters at their defaults."""
         return replace(self, faults=tuple(each.plain for each in self.faults))
 
     @property
@@ -60,7 +57,7 @@ class Scenario:
 
     @property
     def general(self) -> Scenario:
-        """The same scenario without its service and its aim."""
+        """The same scenario, not restricted to one service, group, producer or topic."""
         return (
             Scenario(self.aimed("").moment, self.faults)
             if self.service or self.moment.aim
@@ -75,23 +72,20 @@ class Scenario:
         return replace(self, service="" if self.hits_all else service)
 
     def stands_for(self, other: Scenario) -> bool:
-        """Return True if `other` equals this scenario, where an empty service or aim matches
-        any.
-        """
+        """Return True if `other` is this scenario, or narrows it to a service or an `@name`."""
         is_open = self.service in ("", other.service) and self.moment.aim in ("", other.moment.aim)
         return is_open and self.general == other.general
 
     @property
     def is_drawn(self) -> bool:
-        """True if the scenario is a variant, with non-default sizes or a load added to a
-        fault.
-        """
+        """True if a fault has non-default parameters, or is combined with an input load."""
         return self != self.plain or bool(self.faults[1:] and self.of(Target.LOAD))
 
     def includes(self, other: Scenario) -> bool:
-        """Return True if this scenario has all faults of `other`, at its moment and no smaller.
+        """Return True if this scenario has all faults of `other`, at the same point, no smaller.
 
-        A default size in `other` matches any size, and an empty service or aim matches any.
+        A default parameter in `other` matches any value, and an omitted service or `@name` matches
+        any.
         """
         own = {each.plain: each for each in self.faults}
         is_only_load = all(each.target is Target.LOAD for each in other.faults)
@@ -102,13 +96,13 @@ class Scenario:
         )
 
     def resized(self, fault: Fault, which: Size, value: float) -> Scenario:
-        """Return the scenario with another value for a size of one of its faults."""
+        """Return a copy in which the parameter `which` of `fault` is set to `value`."""
         changed = (e.sized({which: value}) if e.plain is fault.plain else e for e in self.faults)
         return replace(self, faults=tuple(changed))
 
     @property
     def faulty(self) -> Fault | None:
-        """The fault that makes the held call fail or hang, or None."""
+        """The fault that makes the targeted request or call fail or hang, or None."""
         return next((each for each in self.faults if each.call_fault), None)
 
     @property
@@ -119,7 +113,8 @@ class Scenario:
     def parts(self) -> list[Scenario]:
         """The two simpler scenarios into which a pair of faults splits, or an empty list.
 
-        A scenario with a load splits into the load and all its other faults.
+        A scenario with an input load, such as a backlog, splits into that load and all other
+        faults.
         """
         if (load := self.of(Target.LOAD)) and self.faults[1:]:
             return [self._with_only(self.faults[:-1]), Scenario(IDLE, (load,))]
@@ -187,7 +182,7 @@ class Scenario:
 
     @property
     def begins_with_backlog(self) -> bool:
-        """True if the round's input is a backlog alone, in place of the usual portions."""
+        """True if the round's only input is one backlog, instead of the usual small portions."""
         needs_portions = any(each.prepare for each in self.faults) or self.does(Does.USE_PORTIONS)
         return bool(self.backlog_copies) and self.moment == IDLE and not needs_portions
 
@@ -197,13 +192,13 @@ class Scenario:
 
     @property
     def unusual_copies(self) -> int:
-        """How many copies of the backlog have the unusual input too."""
+        """How many repetitions of the input file in a backlog also get the unusual records."""
         fault = self.unusual_input
         return min(self.backlog_copies, fault.backlog_copies_max) if fault else 0
 
     @property
     def leads(self) -> bool:
-        """True for a pair of faults that reaches code which neither of them reaches alone."""
+        """True if two of the faults together exercise code that neither exercises alone."""
         return any(a in b.pairing.leads_with for a, b in permutations(self.faults, 2))
 
     @property
@@ -212,7 +207,10 @@ class Scenario:
 
     @property
     def has_unreadable_record(self) -> bool:
-        """True for a bad record at which stock frameworks stop, unlike a valid but awkward one."""
+        """True if the input gets a malformed record at which standard frameworks stop.
+
+        It is False for a record that is unusual but valid.
+        """
         return any(e.bad_record and Exemption.STOPS in e.exemptions for e in self.faults)
 
     @property
@@ -229,7 +227,7 @@ class Scenario:
 
     @property
     def wait_s(self) -> float:
-        """The time in which a round only waits, however fast the machine is."""
+        """The fixed waiting time of a round: the fault's duration plus the pauses in the input."""
         return self.lasts_s + self.load.wait_s
 
     def exempts(self, harm: Exemption) -> bool:
@@ -261,10 +259,10 @@ def naming(service: str, sentences: str) -> str:
 
 
 def why_illegal(scenario: Scenario) -> str | None:
-    """Return why a scenario's moment and faults cannot be combined, or None if they can.
+    """Return why a scenario's faults cannot occur together or at its chosen point, or else None.
 
-    This does not depend on any service. It is the only such check, for the names that users give,
-    for the plan, and for the named drills.
+    This does not depend on any service. It is the only such check, for scenarios that users name,
+    that the planner generates, and that the named drills list.
     """
     moment, faults = scenario.moment, scenario.faults
     is_too_late = moment.number > _NUMBERS_MAX.get(moment.callee, moment.number)

@@ -1,7 +1,7 @@
-"""The sizes of faults, such as how long an outage lasts, and their spelling in names.
+"""Defines sizes: the numeric parameters of faults, such as how long an outage lasts.
 
-A name has only the sizes that are not the default, as in `write+down:lasts=48s`. None of its
-characters needs quotes in a shell, an escape in TOML, or is the comma of `--only`. A user may
+A scenario's name lists only non-default sizes, as in `write+down:lasts=48s`. This syntax needs no
+quotes in a shell or escapes in TOML, and avoids the comma, which `--only` splits at. A user may
 write a duration in any unit; a printed name has seconds.
 """
 
@@ -28,7 +28,7 @@ _COUNT: Final = re.compile(r"[0-9]{1,12}")
 
 
 class Unit(Enum):
-    """What a size counts. Its value is the noun for sentences."""
+    """The unit of a fault's numeric parameter. Each value is the noun used in messages."""
 
     SECONDS = "second"
     BYTES = "byte"
@@ -52,7 +52,7 @@ class Size:
 
     @property
     def steps(self) -> list[float]:
-        """All values of this size, including the default, in ascending order."""
+        """The values to try for this parameter, including the default, in ascending order."""
         return sorted({*self.values, self.default})
 
     def spelled(self, value: float) -> str:
@@ -77,7 +77,7 @@ class Size:
         return f"{_digits(value)} {noun if value == 1 else plural}"
 
     def reworded(self, clause: str, value: float) -> str:
-        """Return a fault's description with `value` in place of the default size."""
+        """Return a fault's description with `value` in place of this parameter's default."""
         for words in filter(None, (self.words, self.text(self.default))):
             if words in clause:
                 return clause.replace(words, self.text(value), 1)
@@ -85,7 +85,7 @@ class Size:
 
 
 def around(*timeouts_s: float) -> list[float]:
-    """Return a time just below each timeout, and one just above, by more than a poll's jitter."""
+    """Return durations just below and just above each timeout, by more than a poll's jitter."""
     margins = ((each, max(2, round(each / 25))) for each in timeouts_s)
     return [each + sign * margin for each, margin in margins for sign in (-1, 1)]
 
@@ -96,7 +96,7 @@ DURATIONS_S: Final = (0.3, 1, *around(*CLIENT_TIMEOUTS_S))
 def lasting(
     default_s: float, values: Sequence[float] = DURATIONS_S, words: str = "a while"
 ) -> Size:
-    """Return the size that says how long a fault lasts."""
+    """Return the `lasts` parameter of a fault: its duration in seconds."""
     return Size(LASTS, Unit.SECONDS, default_s, values, words)
 
 

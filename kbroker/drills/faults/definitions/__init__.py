@@ -1,6 +1,7 @@
-"""The faults: all constants of these modules that are a `Fault`. No other list has them.
+"""Owns the definitions of all faults. `FAULTS` collects each `Fault` constant of these modules.
 
-A definition may refer to another. All other code knows them only through `FAULTS`.
+There is no other list of faults. A definition may refer to another, but all other code finds them
+only through `FAULTS`.
 """
 
 from typing import Final

@@ -1,7 +1,7 @@
-"""The faults of an address at which another node, or another cluster, responds.
+"""Faults in which a different node, or a different cluster, responds at a known address.
 
-A client that names the node it expects gets REBOOTSTRAP_REQUIRED there (KIP-1242). Others learn of
-it from errors such as NOT_LEADER_OR_FOLLOWER, and from the metadata.
+A client that names the node it expects gets REBOOTSTRAP_REQUIRED there (KIP-1242). Other clients
+notice through errors such as NOT_LEADER_OR_FOLLOWER, and through the metadata.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The faults of valid records whose content is awkward: a text, a key, or their size."""
+"""Faults that add valid but unusual input: special characters, binary keys, or a huge record."""
 
 from __future__ import annotations
 

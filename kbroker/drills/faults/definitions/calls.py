@@ -1,6 +1,7 @@
-"""The faults of a call to Kafka or on a link.
+"""Faults that hit a Kafka request, or a call to a database or an HTTP server.
 
-Each effect is one that Apache Kafka can have on that request. chaos/repertoire.py has the sources.
+Each effect is one that Apache Kafka can have on that request. chaos/repertoire.py cites Kafka's
+code for them.
 """
 
 from __future__ import annotations
@@ -60,7 +61,11 @@ _OF_OUTAGES: Final = Exemption.DUPLICATES | Exemption.RESTARTS
 
 
 def _outlasting_timeouts(fault: Fault, lasts_s: float) -> Fault:
-    """Excuse what follows once a client has given up on a request, and has sent it again."""
+    """Return the fault, excusing the effects of client retries if it lasts over `OUTAGE_S`.
+
+    By then a client may have timed out and resent a request, so duplicates, restarts and commits
+    that go backwards are allowed.
+    """
     more = _OF_OUTAGES | Exemption.COMMITS_GOING_BACK if lasts_s > OUTAGE_S else Exemption.NOTHING
     return replace(fault, exemptions=fault.exemptions | more)
 
@@ -126,9 +131,10 @@ def _abortable(version: int) -> Effect:
 
 
 def _as_chaos(is_wanted: Callable[[Provocation], object], evidence: str | None = None) -> InSuites:
-    """Hit a suite's requests with some of chaos's provocations. `evidence` is that of a write.
+    """Return settings that inject the wanted errors of chaos mode into a test suite's requests.
 
-    A round has one hit, and so one error. A suite is hit many times, and meets each error in turn.
+    A suite is hit many times and gets each error in turn, whereas a service's round gets only one.
+    `evidence` names the incident that the checker must see for a write to count as hit.
     """
     return InSuites(
         provocations=lambda api, _: [e for e in REPERTOIRES[api].provocations if is_wanted(e)],
@@ -137,15 +143,16 @@ def _as_chaos(is_wanted: Callable[[Provocation], object], evidence: str | None =
 
 
 def _both_outages(*_: object) -> list[Provocation]:
-    """Return both errors of `_unavailable`, which a suite's outages take in turn."""
+    """Return both errors of `_unavailable` for writes. A test suite's outages alternate them."""
     return [Provocation(Kind.HARSH, Effect(each)) for each in ("NOT_ENOUGH_REPLICAS", _MOVED)]
 
 
 def _arm_abort(trigger: Trigger) -> list[Trigger]:
-    """Refuse the first write of a transaction without offsets, which no eviction can make abort.
+    """Return triggers that refuse the first write of a transaction without consumer offsets.
 
-    A leader responds so if it cannot verify that its partition is in the transaction. The commit
-    is left alone: Kafka's TransactionCoordinator has no abortable error for EndTxn.
+    An eviction cannot make such a transaction abort. A leader returns this error if it cannot
+    verify that its partition is in the transaction. The commit is left alone: Kafka's
+    TransactionCoordinator has no abortable error for EndTxn.
     """
 
     def with_effect(effect: Effect) -> Trigger:
@@ -157,7 +164,7 @@ def _arm_abort(trigger: Trigger) -> list[Trigger]:
     return [with_effect(_abortable(each)) for each in (ABORTABLE_VERSION, 0)]
 
 
-# Defines a fault whose fault can hit a call in any phase.
+# Defines a fault that can hit a call in any phase.
 call_fault: Final = partial(Fault, target=Target.CALL, phases=ANY_PHASE, evidence=(CALL_WAS_HIT,))
 
 RESET: Final = call_fault(
@@ -167,7 +174,7 @@ RESET: Final = call_fault(
     manual="The call has no effect, and its connection breaks.",
     at=(*_UPDATES, ANY_LINK),
     needs=(_OUTSIDE_TRANSACTIONS,),
-    # With acks=0, a write that is lost this way is the fault of that setting.
+    # With acks=0, that setting is to blame for a write that is lost this way.
     held=HeldRequest(needs_acks=False, caution=Kind.UNACKNOWLEDGED),
     call_fault=CallFault(effect=lambda _: Effect(disconnect="before"), on_link=_RESET),
     planned=lambda moment: at_work(moment) or moment.is_on_link,

@@ -1,4 +1,4 @@
-"""The needs, proofs and steps that several definitions share. It defines no fault itself."""
+"""Preconditions, checks and helpers shared by several fault definitions. It defines no fault."""
 
 from __future__ import annotations
 
@@ -80,7 +80,7 @@ idle_fault: Final = partial(
 
 
 async def reach_request(context: Context) -> Facts:
-    """Reach the moment of a fault that applies only to requests, and return the held one."""
+    """Wait until the Kafka request that the scenario targets is held back, and return it."""
     await context.reach()
     assert context.request is not None, "a request is held"
     return context.request
@@ -98,14 +98,14 @@ def inputs_of(context: Context) -> list[str]:
 
 
 def outputs_of(context: Context) -> list[str]:
-    """Return the topics of the results. Raises Unreached if there are none."""
+    """Return the service's output topics. Raises Unreached if there are none."""
     if not (topics := list(context.brokers.outputs)):
         raise Unreached("no topic has only the service's results")
     return topics
 
 
 async def counted(context: Context, operation: str, otherwise: str, **arguments: object) -> None:
-    """Carry out an operation. Raises Unreached with `otherwise` if it has changed nothing."""
+    """Run a harness operation. Raises Unreached with the message `otherwise` if it did nothing."""
     if not (await context.brokers.perform(operation, **arguments))["count"]:
         raise Unreached(otherwise)
 
@@ -114,7 +114,7 @@ async def counted(context: Context, operation: str, otherwise: str, **arguments:
 async def configured(
     context: Context, names: Iterable[str], configs: Mapping[str, str], kind: str = "topic"
 ) -> AsyncIterator[None]:
-    """Give topics or groups other configs during the block."""
+    """Override configs of the named topics or groups during the block, and then restore them."""
     perform, before = context.brokers.perform, {}
     for name in names:
         found = (await perform("configs.get", **{kind: name}))["configs"]

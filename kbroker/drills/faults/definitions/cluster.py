@@ -1,4 +1,4 @@
-"""The faults of the brokers."""
+"""Faults of the brokers: rejected writes, outages, restarts, crashes and leadership moves."""
 
 from __future__ import annotations
 
@@ -57,7 +57,10 @@ def _rejected(request: Facts, _: float) -> Effect:
 
 
 def _has_writes_to_reject(scenario: ScenarioView) -> bool:
-    """Return True for the writes of the work, or for the dead letters of a link's outage."""
+    """Return True if the scenario leaves Kafka writes for the `rejection` fault to refuse.
+
+    These are the normal output, or the dead letters during a database or HTTP server's outage.
+    """
     call_fault = scenario.call_fault
     if not scenario.moment.is_on_link:
         return call_fault is None
@@ -130,7 +133,7 @@ BLACKOUT: Final = Fault(
 
 async def _restart_in_turn(context: Context) -> None:
     await context.reach()
-    # A coordinator that went first could return to its node, and then a repeat would end otherwise.
+    # A coordinator that went first could return to its node, and then a rerun would end otherwise.
     nodes = context.brokers.nodes
     for left, node in zip(range(len(nodes), 0, -1), nodes, strict=True):
         await context.feed.write(1 / (2 * left))

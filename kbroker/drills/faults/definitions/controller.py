@@ -1,9 +1,9 @@
-"""The faults of the admin requests that a broker passes on to the controller.
+"""Faults of the admin requests that a broker forwards to the controller.
 
-The errors of other admin requests belong to the states in responses.py.
+responses.py has the errors of other admin requests.
 
 For a scenario such as `first.create-topics+no-controller`, the drill deletes the empty topics that
-the service has created, so that it creates them again.
+the service has created, so that the service creates them again.
 """
 
 from __future__ import annotations

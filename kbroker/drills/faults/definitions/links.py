@@ -1,6 +1,6 @@
-"""The faults of a link's connections, in any protocol: what TCP allows (RFC 9293).
+"""TCP-level faults (RFC 9293) of the service's connections to databases and HTTP servers.
 
-calls.py has those that a request to Kafka can meet too, such as a reset.
+calls.py has the faults that also apply to Kafka requests, such as a connection reset.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ def link_fault(
     outage_s: float = OUTAGE_S,
     promise: float = 1.0,
 ) -> Fault:
-    """Return the fault of a call on a link. `outage_s` counts only if the fault is an outage."""
+    """Return a fault that hits a database or HTTP call. `outage_s` applies only to an outage."""
     is_outage = call_fault.timing is Timing.OUTAGE
     effect = call_fault.link_effect(is_http=True)
     assert effect is not None

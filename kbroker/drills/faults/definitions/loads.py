@@ -1,4 +1,7 @@
-"""The ways in which input comes. Most go with any other fault, at any moment."""
+"""Faults that vary the input load: a backlog, a trickle, large records, or a quiet topic.
+
+Most can be combined with any other fault, whenever that is injected.
+"""
 
 from __future__ import annotations
 
@@ -35,7 +38,7 @@ BACKLOG_RECORDS_MAX: Final = 100_000  # the drill keeps each of them, and its re
 
 
 def _size(name: str, unit: Unit, field: str, usual: Load, values: Sequence[float]) -> Size:
-    """Return the size that sets a field of a load."""
+    """Return a fault parameter that sets `field` of the fault's `Load`. `usual` has its default."""
     default = getattr(usual, field)
 
     def apply(fault: Fault, value: float) -> Fault:

@@ -1,4 +1,4 @@
-"""The faults of where a fetch begins and ends: within a batch, or in a log that starts late."""
+"""Faults in which a fetch begins or ends within a batch, or a log does not start at offset 0."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ COMMIT_S: Final = 8.0  # longer than the interval of automatic commits
 
 
 def _check_neighbours(records: list[GivenRecord]) -> None:
-    """Raise Unreached unless some partition has two of the records."""
+    """Raise Unreached unless at least two of the records share a partition."""
     if len({each.partition for each in records}) == len(records):
         raise Unreached("the seed has too few records in each partition")
 

@@ -1,7 +1,7 @@
-"""The faults of input that other producers write in transactions (KIP-98).
+"""Faults in which other producers write the service's input in transactions (KIP-98).
 
-They are real transactions, so the markers, the last stable offset and the list of aborted ones in a
-Fetch response are the broker's own.
+The transactions are real, so the broker itself provides the markers, the last stable offset and the
+list of aborted transactions in a Fetch response.
 """
 
 from __future__ import annotations
@@ -98,7 +98,7 @@ INTERLEAVED: Final = _of_transactions(
 
 
 def _interleaved_with_aborts(_: Context, run: Run) -> Iterator[Entry]:
-    """Let each of two producers commit and abort, while the other's transaction is open."""
+    """Yield overlapping transactions of two producers, which take turns to commit and abort."""
     aborted = run.aborted()
     for aborting, committing, piece in zip("aba", "bab", pieces(run.records), strict=False):
         yield _part(aborting, aborted, is_committed=False)

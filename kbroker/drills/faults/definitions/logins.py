@@ -34,7 +34,7 @@ _REPLACE_CERTIFICATE: Final = "faults.untrusted_certificate"
 
 
 async def _outlast(context: Context, rules: list[int]) -> None:
-    """Keep rules in force for the fault's time, from the first hit of the first of them."""
+    """Keep the fault rules for the outage's duration, counted from when `rules[0]` fires."""
     await context.feed.write(0.5)
     if await context.brokers.wait_hit(rules[0]):
         await context.feed.write()
@@ -45,7 +45,11 @@ async def _outlast(context: Context, rules: list[int]) -> None:
 
 
 async def _lock_out(operation: str, what: str, context: Context) -> None:
-    """Break only the connections of the moment's API, so that the rest of the service goes on."""
+    """Run `operation` to make new connections fail for a while, and force a reconnect.
+
+    Only connections that carry the targeted API are broken, so the rest of the service keeps
+    working.
+    """
     request = await reach_request(context)
     perform, api = context.brokers.perform, request.api
     rules = [await perform(operation), await perform("faults.add", api=api, disconnect="before")]

@@ -1,7 +1,7 @@
-"""The faults of the input's batches and records: each form that Kafka's log can give them.
+"""Faults that store the input in each form that a Kafka log allows, such as compacted batches.
 
-The bytes are stored as control/batches.py makes them, so Apache Kafka would serve the same. Its
-source for the format is DefaultRecordBatch, and for compaction Cleaner and MemoryRecords.filterTo.
+The bytes are stored as control/batches.py encodes them, so Apache Kafka would serve the same. See
+Kafka's DefaultRecordBatch for the format, and Cleaner and MemoryRecords.filterTo for compaction.
 """
 
 from __future__ import annotations
@@ -71,14 +71,17 @@ _OF_TIMES: Final = Exemption.STOPS | MAY_DROP | MAY_REPLAY
 
 
 def pieces(records: list[GivenRecord]) -> list[list[GivenRecord]]:
-    """Divide records into PIECES runs, or into fewer if there are not so many."""
+    """Split records into `PIECES` consecutive lists, or fewer if there are too few records."""
     size = len(records)
     found = (records[size * at // PIECES : size * (at + 1) // PIECES] for at in range(PIECES))
     return [each for each in found if each]
 
 
 def _goes_with(scenario: ScenarioView) -> bool:
-    """Allow what changes how the log is fetched: in single batches, late, or after a restart."""
+    """Return True if the other faults only shorten or delay fetches, or restart the service.
+
+    Between portions of the input, any fault without an `action` is accepted too.
+    """
     if scenario.moment.callee is Site.FETCH:
         of_call = scenario.of(Target.CALL)
         is_of_size = of_call is not None and of_call.plain in (calls.SHORT, calls.DELAYED)
@@ -100,7 +103,10 @@ def shaped(
     promise: float = 1.0,
     is_absorbed: bool = False,
 ) -> Fault:
-    """Return the fault of input with a shape. By default, every consumer must handle it."""
+    """Return a fault that stores the input as the batches or transactions that `shape` builds.
+
+    By default, every consumer must handle such input correctly.
+    """
 
     async def prepare(context: Context) -> None:
         context.feed.reshape(lambda run: shape(context, run))

@@ -1,4 +1,4 @@
-"""The faults of other members of the service's group, and of that group's settings."""
+"""Faults caused by other members of the service's group, or by changes to the group's configs."""
 
 from __future__ import annotations
 
@@ -53,7 +53,10 @@ _WAS_CONFIGURED: Final = performed("no group was changed", "configs.set")
 
 
 async def _occupy(assignor: str | None, errors: Sequence[str], context: Context) -> None:
-    """Give the group to a member with another assignor, or else with the service's instance id."""
+    """Replace the members of the service's group with a conflicting member for a while.
+
+    That member uses `assignor` if one is given, and otherwise the service's `group.instance.id`.
+    """
     request, perform = await reach_request(context), context.brokers.perform
     group, name = request.groups[0], None if assignor else request.instance_id
     joined = await perform("occupy_group", group=group, instance_id=name, assignor=assignor)

@@ -1,6 +1,6 @@
-"""The faults of nodes and replicas that an operator changes, or that fail for good.
+"""Faults in which nodes or replicas fail permanently, or an operator changes them.
 
-The comments name the section of Kafka's operations guide, or the class.
+The comment above a fault names its section in Kafka's operations guide, or Kafka's class.
 """
 
 from __future__ import annotations
@@ -61,7 +61,10 @@ _WAS_MOVED: Final = performed("no node got another address", "change_address")
 
 
 async def _reach_node(context: Context) -> int:
-    """Return the node that serves the call of the moment, if the service can do without it."""
+    """Wait for the request that the scenario targets, and return the node that serves it.
+
+    Raises Unreached if the service cannot do without that node.
+    """
     node = (await reach_request(context)).node
     await context.brokers.check_dispensable(node)
     return node
@@ -163,7 +166,10 @@ ISOLATED_NODE: Final = replace(
 
 
 async def _reach_first_node(context: Context) -> int:
-    """Return the first of the bootstrap servers, if the service can do without it."""
+    """Wait until the fault is due, and return the node id of the first bootstrap server.
+
+    Raises Unreached if the service cannot do without that node.
+    """
     await context.reach()
     node = min(context.brokers.nodes)
     await context.brokers.check_dispensable(node)
@@ -224,7 +230,10 @@ FIRST_NODE_SILENT: Final = replace(
 
 
 async def lead_everything(context: Context, node: int) -> None:
-    """Move to a node the coordinators of the service's groups, and a partition of each topic."""
+    """Make `node` the coordinator of the service's groups, and a leader in each of its topics.
+
+    Then produce more input, and wait for the service to fetch from or produce to that node.
+    """
     perform = context.brokers.perform
     for topic in (*inputs_of(context), *context.brokers.outputs):
         await perform("move_leader", topic=topic, to=node)
@@ -257,7 +266,7 @@ NEW_ADDRESS: Final = replace(
 
 
 async def _add_node(context: Context) -> None:
-    """Let the service start without one node, which then comes at an address that nobody knows."""
+    """Restart the service while one node is down, then start that node at a new address."""
     await context.reach()
     node = max(context.brokers.nodes)
     await context.brokers.check_dispensable(node)
@@ -383,7 +392,7 @@ UNCLEAN_ELECTION: Final = replace(
     action=_elect_unclean,
     evidence=(performed("no leader was elected", "elect_leaders"), WAS_MET),
     exemptions=MAY_STOP | MAY_DROP | MAY_REPLAY,
-    # Offsets are used again under the same topic id, so even a correct check for repeats skips.
+    # Offsets are used again under the same topic id, so even correct deduplication skips records.
     concerns=Concerns.ALL,
     promise=1,
 )

@@ -1,4 +1,4 @@
-"""The faults of the service's processes, and of their place in a group or a transaction."""
+"""Faults that stop, pause, add, evict or fence instances of the service."""
 
 from __future__ import annotations
 
@@ -46,7 +46,11 @@ _AT_LEAST: Final = lasting(0, [each for each in DURATIONS_S if each > HEARTBEAT_
 
 
 def _at_results_and(*sites: Site) -> Callable[[CallMoment], bool]:
-    """Plan a fault at the calls that store a result or an offset, and at these sites."""
+    """Return a predicate that selects the calls at which a default run injects a fault.
+
+    It accepts writes, commits, database and HTTP calls, and `sites`, during the service's normal
+    work.
+    """
     wanted: tuple[Callee, ...] = (Site.WRITE, Site.COMMIT, Site.END, ANY_LINK, *sites)
     return lambda moment: calls.at_work(moment) and moment.is_among(wanted)
 
@@ -144,7 +148,7 @@ SIGKILL: Final = Fault(
 
 
 async def _freeze(context: Context) -> None:
-    """Let the second instance do all the work, and then let the first go on as a zombie."""
+    """Pause the first instance while a second does the work, then resume it as a zombie."""
     await context.reach()
     await context.processes.send(system.SIGSTOP)
     try:

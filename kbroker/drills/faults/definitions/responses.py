@@ -1,7 +1,7 @@
-"""The faults that follow from the errors in Apache Kafka's responses.
+"""Faults that make the brokers respond with Apache Kafka's error codes.
 
-Each is a state of the brokers, with the error that each API and version gets in it. The comments
-name the classes of Apache Kafka that return those errors.
+Each simulates a broker state, with the error that each API and version gets in that state. The
+comments name the classes of Apache Kafka that return those errors.
 """
 
 from __future__ import annotations
@@ -69,12 +69,19 @@ _OF_RETRIES: Final = Exemption.DUPLICATES | Exemption.RESTARTS | Exemption.COMMI
 
 
 def is_planned(moment: CallMoment) -> bool:
-    """Leave out the first work, unless the call may come only in the first start."""
+    """Return True if a default run should inject a fault at this call.
+
+    Calls before a new group's first commit are skipped, unless they may occur only at the first
+    launch.
+    """
     return moment.phase is not Phase.FIRST or moment.is_in_fresh_start
 
 
 def _is_alone_or_with_a_process(scenario: ScenarioView) -> bool:
-    """Return False with a fault of the cluster, whose real state could contradict the errors."""
+    """Return False if the scenario also changes the cluster, which could contradict the errors.
+
+    Faults that restart the service or add an instance are allowed.
+    """
     return scenario.of(Target.SYSTEM) is None or scenario.does(Does.RESTART | Does.START_SECOND)
 
 
@@ -93,7 +100,11 @@ def _refusal(
     is_lasting: bool = False,
     is_absorbed: bool = True,
 ) -> Fault:
-    """Define a fault whose condition hits one call, or lasts for a while or until a lookup."""
+    """Return a fault in which the brokers respond with the errors of `condition`.
+
+    It hits one request, or lasts for a while if `is_lasting`, or lasts until the client sends the
+    API `condition.until`.
+    """
     timing = Timing.OUTAGE if is_lasting or condition.until is not None else Timing.ONCE
     return call_fault(
         name=name,

@@ -1,6 +1,7 @@
-"""The faults that only a service in a share group can meet (KIP-932).
+"""Faults that apply only to a service in a share group (KIP-932).
 
-It meets most others too: its acknowledgements are its commits, and its ShareFetch is its fetch.
+Most other faults apply to such a service too: its acknowledgements count as commits, and its
+ShareFetch requests as fetches.
 """
 
 from __future__ import annotations

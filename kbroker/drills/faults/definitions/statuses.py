@@ -1,6 +1,6 @@
-"""The faults of a call in plain HTTP/1: one for each class of status (RFC 9110, section 15).
+"""Faults of plain HTTP/1 calls, with one for each class of status (RFC 9110, section 15).
 
-The relay responds as a proxy in front of the server would. calls.py has the status 503.
+The drill responds as a proxy in front of the server would. calls.py has the status 503.
 """
 
 from __future__ import annotations
@@ -83,7 +83,7 @@ def _of_conditional_writes(fault: Fault) -> Fault:
 
 
 def _may_end_call(fault: Fault) -> Fault:
-    """Let a service take a status for the end of that call's work."""
+    """Return a copy that lets the service drop the records of a call that gets the status."""
     return replace(fault, exemptions=fault.exemptions | MAY_DROP, concerns=Concerns.CALL)
 
 

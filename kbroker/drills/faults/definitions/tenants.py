@@ -1,4 +1,4 @@
-"""The faults of the service's quotas, rights and groups, which an operator changes."""
+"""Faults in which an operator changes the service's quotas, ACLs or consumer groups."""
 
 from __future__ import annotations
 

@@ -1,6 +1,7 @@
-"""The faults of what a broker expires, closes or forgets when time passes.
+"""Faults in which a broker expires something, such as a connection, a transaction or offsets.
 
-Each lets the broker's own code do that at once. The comments name the key and Kafka's class.
+Each triggers the broker's own expiry code without the wait. The comment above a fault names the
+config key and Kafka's class.
 """
 
 from __future__ import annotations
@@ -213,9 +214,9 @@ EXPIRED_TRANSACTIONAL_ID: Final = idle_fault(
 
 
 async def _delete_unread(context: Context) -> None:
-    """Let retention pass the service's position, and write input behind that.
+    """Make retention delete offsets that the service has not read, then produce more input.
 
-    The service cannot tell what the deleted offsets held, so they hold nothing that is judged.
+    The service cannot know what the deleted offsets held, so they hold no records that are checked.
     """
     perform, count = context.brokers.perform, int(context.size(DELETED))
     for topic, index in context.feed.partitions:
@@ -338,7 +339,7 @@ EXPIRED_OFFSETS: Final = idle_fault(
     does=Does.RESTART | Does.STOP_GRACEFULLY,
     start=Start.OWN,
     evidence=(signalled(signal.SIGTERM), performed("no offset expired", "expire.offsets"), WAS_MET),
-    # Without offsets, even a transactional service repeats its work.
+    # Without offsets, even a transactional service writes duplicates.
     exemptions=Exemption.RESTARTS | Exemption.STOPS | MAY_REPLAY,
     promise=2,
 )

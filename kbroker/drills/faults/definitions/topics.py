@@ -99,7 +99,7 @@ MORE_PARTITIONS: Final = idle_fault(
 
 
 def _names_like(topic: str) -> Iterator[str]:
-    """Yield the names that add a little to a topic's, or differ in its last or first letter."""
+    """Yield variants of a topic name: with a suffix, or with another last or first character."""
     yield from (f"{topic}{each}" for each in ("-drill", ".drill", "_drill", "x", "9"))
     yield from (f"{topic[:-1]}{each}" for each in "xzXZ98")
     yield from (f"{each}{topic[1:]}" for each in "xzXZ98")
@@ -242,7 +242,7 @@ async def _purge(context: Context) -> None:
     await context.brokers.wait_met("Fetch", "Produce")
 
 
-# kafka-delete-records.sh. The deletion of unread records is the fault of retention.
+# kafka-delete-records.sh. The fault `retention` covers the deletion of unread records.
 DELETED_RECORDS: Final = replace(
     RECREATED_OUTPUT,
     name="deleted-records",

@@ -52,7 +52,7 @@ async def _work(context: Context, share: float) -> None:
 
 
 async def _roll(context: Context, release: str) -> None:
-    """Restart the nodes in turn as a release, with some work between any two."""
+    """Restart the nodes one by one as Kafka `release`, giving the service input after each."""
     for at, node in enumerate(context.brokers.nodes):
         otherwise = f"the brokers are {release} from their start: leave out --as"
         await counted(context, "change_release", otherwise, release=release, node=node)
@@ -139,7 +139,10 @@ ROLLBACK: Final = replace(
 
 
 async def _switch_off_and_on(feature: str, context: Context, error: str | None = None) -> None:
-    """Turn a feature off, until a request has got `error` if there is one, and then on again."""
+    """Turn a cluster feature off and on again, and restart the nodes after each change.
+
+    If `error` is given, wait for a request to get that error while the feature is off.
+    """
     await context.reach()
     perform = context.brokers.perform
     if not (level := (await perform("features.get"))["levels"].get(feature)):
