@@ -1,1 +1,1 @@
-"""Relays the connections of a service to its other servers, so that they can fail."""
+"""Relays a service's TCP connections to databases and HTTP servers, to inject faults there."""

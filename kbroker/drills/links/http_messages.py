@@ -1,7 +1,7 @@
-"""Recognizes, makes and changes the HTTP/1 messages of a relay (RFC 9110, 9112). It does no I/O.
+"""Recognizes, builds and changes HTTP/1 messages for the fault-injecting TCP relay.
 
-A relay sees chunks of bytes and parses no message to its end, so each function takes the first
-chunk of one.
+It follows RFC 9110 and 9112, and does no I/O. The relay sees chunks of bytes and never parses a
+whole message, so each function takes the first chunk of a message.
 """
 
 from __future__ import annotations
@@ -38,13 +38,13 @@ def is_conditional(request: bytes) -> bool:
 
 
 def is_head(request: bytes) -> bool:
-    """Return True for the head of a request whose body has yet to come."""
+    """Return True if the chunk has only a request's headers, and its body has yet to come."""
     is_whole = _REQUEST_LINE.match(request) and request.endswith(END_OF_HEAD)
     return bool(is_whole and _HAS_LENGTH.search(request))
 
 
 def takes_interim(request: bytes) -> bool:
-    """Return False for HTTP/1.0, whose clients must not be sent a status below 200."""
+    """Return True for an HTTP/1.1 request. HTTP/1.0 clients must not be sent a 1xx response."""
     return (found := _REQUEST_LINE.match(request)) is not None and found[3] == b"1"
 
 
@@ -55,12 +55,15 @@ def is_interim(response: bytes) -> bool:
 
 
 def asks_for_retry(response: bytes) -> bool:
-    """Return True for a response that leaves the work to the caller, such as 429 or 503."""
+    """Return True if the response's status tells the client to retry: 408, 429 or 5xx."""
     return _TO_RETRY.match(response) is not None
 
 
 def refusal(request: bytes, effect: LinkEffect, now_s: float) -> bytes:
-    """Return a proxy's response with the effect's status. `now_s` is of the wall clock."""
+    """Build the response with which a proxy would refuse `request`, with `effect.status`.
+
+    `now_s` is the Unix time, for a Retry-After header that has a date.
+    """
     found = _REQUEST_LINE.match(request)
     assert found is not None, "only plain HTTP/1 is refused"
     assert effect.status is not None
@@ -84,10 +87,10 @@ def refusal(request: bytes, effect: LinkEffect, now_s: float) -> bytes:
 
 
 def cut_short(response: bytes) -> tuple[bytes, bool]:
-    """Return the beginning of a response in any protocol, and whether an orderly close may follow.
+    """Truncate a response in any protocol. Return the bytes, and whether a clean close may follow.
 
-    That is so only within a body whose length is declared. Elsewhere, a client might be right to
-    take what it has got for the whole.
+    A clean close may follow only within an HTTP body that is chunked or has a Content-Length.
+    Elsewhere, a client might rightly take the truncated response for a complete one.
     """
     head, end, body = response.partition(END_OF_HEAD)
     if end and _STATUS_LINE.match(head) and (_HAS_LENGTH.search(head) or _IS_CHUNKED.search(head)):
@@ -96,7 +99,7 @@ def cut_short(response: bytes) -> tuple[bytes, bool]:
 
 
 def as_last(response: bytes) -> bytes:
-    """Return a response that says that its connection takes no further request."""
+    """Return the response with `Connection: close` in place of its keep-alive headers."""
     head, end, body = response.partition(END_OF_HEAD)
     if (line := _STATUS_LINE.match(response)) is None:
         return response

@@ -1,4 +1,4 @@
-"""One of a relay's two sockets. It tells a reset from a clean end, and can pass either on."""
+"""Wraps a socket of the TCP relay, so that a reset and a clean close are passed on as such."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ class Peer:
         self._has_reset = False
 
     async def receive(self) -> bytes:
-        """Return the next bytes, or none after a clean end.
+        """Return the next bytes, or `b""` after a clean close.
 
         Raises BrokenResourceError after a reset.
         """
@@ -41,7 +41,7 @@ class Peer:
         return bytes(chunk)
 
     async def send(self, chunk: bytes) -> None:
-        """Send bytes, or drop them and set `broken`."""
+        """Send bytes. If the connection has failed, drop them and set `broken`."""
         try:
             async with self._sending:
                 await self._stream.send_all(chunk)
@@ -55,7 +55,7 @@ class Peer:
                 await self._stream.send_eof()
 
     async def flush(self) -> None:
-        """Wait until the peer has what was sent, since a reset discards the rest."""
+        """Wait until the peer has acknowledged all sent bytes, since a reset would discard them."""
         sock = self._stream.socket
         with trio.move_on_after(FLUSH_S):
             while self._is_connected() and unacknowledged_bytes(sock):  # noqa: ASYNC110

@@ -1,4 +1,4 @@
-"""Passes on an HTTP/1 response as a proxy may: in chunks, and compressed. It does no I/O.
+"""Re-encodes an HTTP/1 response as a proxy may: chunked and compressed. It does no I/O.
 
 Source: RFC 9112, section 7.1, and RFC 9110, sections 7.6.3 and 7.7.
 """
@@ -20,16 +20,19 @@ _TAKES_GZIP: Final = re.compile(rb"\r\naccept-encoding:[^\r\n]*\bgzip *[,\r]", r
 
 
 class Reframing:
-    """Changes one response. Without a Content-Length, it only gains the field Via."""
+    """Converts one HTTP response to chunked encoding, with gzip if the client accepts that.
+
+    A response without a Content-Length only gains a Via header.
+    """
 
     def __init__(self, request: bytes) -> None:
-        """`request` is the first chunk of the call."""
+        """Prepare to convert the response to `request`, the first chunk that the client sent."""
         self._request = request
         self._left: int | None = None  # bytes of the body, once the head has passed
         self._gzip: zlib._Compress | None = None
 
     def changed(self, chunk: bytes) -> bytes:
-        """Return what is sent for the server's next bytes. Later responses stay as they are."""
+        """Convert the server's next bytes for the client. Later responses pass unchanged."""
         if self._left is None:
             return self._begin(chunk)
         return self._frame(chunk) if self._left else chunk

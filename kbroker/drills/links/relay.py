@@ -1,9 +1,11 @@
-"""The TCP relay of a link. It needs no protocol, and of a payload it keeps only the seed's ids.
+"""A TCP relay that injects faults between a service and a server that it calls (a link).
+
+It works with any protocol, and keeps nothing of a payload but the ids of input records in it.
 
 A call is what the service sends on a connection until the server sends something back. That holds
-for SQL, Redis and HTTP/1, with or without TLS. Requests that are pipelined count as one call.
-A call that is plain HTTP/1 can also be refused, since that is how such servers usually fail.
-Without a fault, each side gets all that the other has sent, and then its half-close or reset.
+for SQL, Redis and HTTP/1, with or without TLS. Pipelined requests count as one call. A plain HTTP/1
+call can also get an error status, since that is how such servers usually fail. Without a fault,
+each side gets all that the other has sent, and then its half-close or reset.
 """
 
 from __future__ import annotations
@@ -59,10 +61,10 @@ class Relay:
     def __init__(
         self, target: tuple[str, int], port: RelayPort, on_call: OnCall, ids_in: IdsIn
     ) -> None:
-        """Create a relay. Each call waits for `on_call`, which says what happens to it.
+        """Create a relay to `target`. Each call waits for `on_call`, which chooses its fault.
 
-        That is given the ids in the call, its method if it is HTTP, and whether it has a
-        precondition. The ids in its later chunks are added to the same set.
+        `on_call` is given the ids of input records in the call, its method if it is HTTP, and
+        whether it has a precondition. Ids in the call's later chunks are added to the same set.
         """
         self.address = (HOST, port.number)
         self.call_count = 0
@@ -77,7 +79,7 @@ class Relay:
         self._is_down = False
 
     def begin_outage(self, effect: LinkEffect) -> None:
-        """Reset all connections and each new one until `end_outage`, if the effect says so."""
+        """Reset, refuse or ignore connections until `end_outage`, as `effect` says."""
         self._is_down = effect.is_down
         for each in self._connections if effect.is_down else ():
             each.scope.cancel()
@@ -87,7 +89,7 @@ class Relay:
             self._port.ignore()
 
     def end_outage(self) -> None:
-        """Take connections again, and reset the silent ones, as a host does after a restart."""
+        """Accept connections again, and reset those left hanging, as a restarted host does."""
         self._is_down = False
         self._port.listen(self.serve)
         for each in self._connections:
@@ -95,7 +97,7 @@ class Relay:
                 each.scope.cancel()
 
     def close_idle(self) -> int:
-        """Close the connections that wait for no response in an orderly way. Return their count."""
+        """Close idle connections cleanly, without a reset, and return their count."""
         idle = [each for each in self._connections if not each.is_in_call]
         for each in idle:
             each.service.is_reset_at_close = False
@@ -189,7 +191,7 @@ class Relay:
     async def _turn_away(
         self, connection: _Connection, server: Peer, ids: set[int], effect: LinkEffect, chunk: bytes
     ) -> None:
-        """Fail a call that the server never sees, and drop the rest of it."""
+        """Fail a call without forwarding it to the server, and discard its remaining bytes."""
         service = connection.service
         if effect.resets and not (effect.closes or effect.is_silent):
             # A client may send a statement and its values in separate writes.
@@ -235,7 +237,10 @@ def _expect_response(connection: _Connection, effect: LinkEffect, request: bytes
 
 
 async def _respond(connection: _Connection, chunk: bytes) -> bool:
-    """Pass on a chunk with the effect of its call. Return False if no more may follow."""
+    """Send a response chunk to the service, with the call's fault applied.
+
+    Returns False if nothing more may be forwarded on the connection.
+    """
     service, effect = connection.service, connection.effect
     if any(effect) and http_messages.is_interim(chunk):
         await service.send(chunk)  # the effect is for the final response

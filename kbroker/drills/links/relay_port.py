@@ -1,4 +1,4 @@
-"""The port of a relay. It stays reserved while it refuses connections, so that it is not lost."""
+"""The TCP relay's listening port, which stays reserved during a simulated outage."""
 
 from __future__ import annotations
 
@@ -83,10 +83,10 @@ def _reserve(port: int) -> list[ReservedPort[socket.socket]]:
 
 
 def _reserve_again(port: int) -> list[ReservedPort[socket.socket]]:
-    """Reserve a port that was just closed. Raises UserError.
+    """Bind a port that was just closed, with retries. Raises UserError if it stays taken.
 
-    A process that another job is starting has a copy of the old socket until its `exec`. The wait
-    for that blocks, since no other task may run before the outage has begun.
+    A child process that a parallel search is starting holds the old socket until its `exec`. The
+    wait blocks the event loop, since no other task may run before the outage has begun.
     """
     paused_s = 0.0
     while True:

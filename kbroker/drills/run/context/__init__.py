@@ -1,1 +1,1 @@
-"""Carries out the faults of one round: the `Context` through which their definitions act."""
+"""Injects the faults of one round, by implementing the `Context` that fault definitions call."""

@@ -1,8 +1,8 @@
-"""Puts awkward but valid records amid the input: a record of the seed with a changed text.
+"""Adds unusual but valid records to the input, by changing a string in a sample record.
 
-Each is made from a copy of the seed of its own, so that its ids tell its results from all others.
-A control with a harmless change goes first. Only if that change reaches the results is the text
-known to be free, and not a code or the name of something that must exist.
+Each is made from a new copy of the sample input, so that its ids tell its results from all others.
+A control record with a harmless change goes first. Only if that change reaches the results is the
+string known to be free text, and not a code or the name of something that must exist.
 """
 
 from __future__ import annotations
@@ -40,7 +40,10 @@ REFUSED_BY_SCHEMA: Final = f"the schema allows no such key or text: {_ADD_FREE_T
 
 
 class AwkwardInput:
-    """Makes the awkward records of one round. Its methods raise Unreached if none can be made."""
+    """Makes a round's valid input records with unusual characters or very long strings.
+
+    Its methods raise Unreached if no such record can be made.
+    """
 
     def __init__(self, live: LiveSystem, page: Page) -> None:
         self._pages: list[Page] = []  # of the controls and the awkward records
@@ -53,9 +56,10 @@ class AwkwardInput:
     async def find_free_texts(
         self, is_wanted: Callable[[Text], object], following: Sequence[Input]
     ) -> list[Text]:
-        """Write the controls, and return the texts whose changes the service has passed on.
+        """Return the strings of a sample record whose changes the service copies to its results.
 
-        All records go to a partition in which one of the `following` inputs will lie behind them.
+        To find them, control records with a harmless change are written. All records go to a
+        partition in which one of the `following` inputs will come after them.
         """
         texts = self._choose(is_wanted)
         later = visible(each.entry for each in following if each.topic == self.topic)
@@ -83,9 +87,10 @@ class AwkwardInput:
         return free
 
     def inputs_with(self, insertion: Insertion) -> list[Input]:
-        """Return the input of a new copy up to its changed record, or none if that is not valid.
+        """Return a new copy of the sample input that ends with the record changed by `insertion`.
 
-        The earlier records come too, since they may be those with which it is joined.
+        The earlier records come too, since that record may be joined with them. Returns an empty
+        list if the schema refuses the change.
         """
         live = self._live
         copy = live.system.template.copy(live.partition_counts)
@@ -100,7 +105,7 @@ class AwkwardInput:
         ]
 
     def inputs_of_size(self, text: Text, limit: int) -> list[Input]:
-        """Return such input with the longest text that keeps its batch within `limit` bytes."""
+        """Return input in which `text` is made as long as a batch of `limit` bytes allows."""
         length, fitting = 0, None
         # Random letters, since compression would shrink anything else to nothing.
         letters = "".join(random.Random(0).choices(FILLERS, k=limit))
@@ -113,9 +118,10 @@ class AwkwardInput:
         return self.inputs_with(fitting) if fitting else []
 
     def has_shifted_batches(self) -> bool:
-        """Return True if the service has put the records into results with those of other copies.
+        """Return True if the service has merged the added records and others into one result.
 
-        A batch need not show all its records. If it has swallowed a control, it is only wrong.
+        Such a result need not show all its records. So wrong results count too, if no control
+        record (one with a harmless change) has shown up in any result.
         """
         live, ids = self._live, self._live.system.template.ids
         outputs = (output for each in self._pages for output in each.outputs)
@@ -128,8 +134,9 @@ class AwkwardInput:
         return replace(observed, awkward=copies, has_failed_control=self._has_failed_control)
 
     def _choose(self, is_wanted: Callable[[Text], object]) -> list[Text]:
-        """Choose the first record of which the baseline run has passed on a wanted text
-        unchanged.
+        """Choose the record to change, and return its strings that can be changed.
+
+        It is the first with a string that `is_wanted` and that the baseline run's results contain.
         """
         expected_results, template = self._live.expected_results, self._live.system.template
         positions = range(min(len(expected_results.copy.records), POSITIONS_MAX))
@@ -156,7 +163,7 @@ class AwkwardInput:
         raise Unreached(f"the seed has no such text: add {keys}a field of words to its records")
 
     def _changed(self, copy: Copy, insertion: Insertion) -> GivenRecord | None:
-        """Return the chosen record of a copy with an insertion, or None if its schema refuses."""
+        """Return the chosen record of `copy` with `insertion`, or None if its schema refuses it."""
         template = self._live.system.template
         try:
             given = with_insertion(template.unencoded(copy, self._position), insertion)
@@ -166,7 +173,11 @@ class AwkwardInput:
         return copy.records[self._position]._replace(key=changed.key, value=changed.value)
 
     def _has_passed(self, control: Page) -> bool:
-        """Return True if a control has results in all the usual places, and one has its change."""
+        """Return True if a harmless test change to a record shows in the service's results.
+
+        The record must also have results in each topic or --results output where it had them in the
+        baseline run.
+        """
         usual = {each.source for each in self._live.expected_results.results_of(self._position)}
         found = renderings_on(control, self._live.expected_results.sources)
         is_complete = usual <= {each.source for each in control.outputs}

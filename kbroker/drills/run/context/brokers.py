@@ -1,4 +1,4 @@
-"""Does to the brokers what the fault of a round asks for, and logs each success."""
+"""Performs the broker operations that faults ask for, and logs each one that succeeds."""
 
 from __future__ import annotations
 
@@ -218,7 +218,10 @@ async def has_request(
     errors: Collection[str],
     listener: str | None = None,
 ) -> bool:
-    """Return True if the journal has such a request of the service. Empty lists allow any."""
+    """Return True if the brokers have logged a matching request of the service since `since`.
+
+    An empty `apis` or `errors` matches any request.
+    """
     return any(
         each["time"] >= since
         and is_of(each, listener)
@@ -233,7 +236,7 @@ async def has_hit(hub: Hub, rule_id: int) -> bool:
 
 
 async def has_waiting_fetch(hub: Hub, api: str, rule_id: int) -> bool:
-    """Return True if a fetch is under way that a rule does not hold."""
+    """Return True if a service has a pending fetch that the fault rule `rule_id` does not hold."""
     found = (await perform(hub, "requests", {"api": api}))["requests"]
     return any(
         each["outcome"] == "pending" and rule_id not in each["faults"]

@@ -1,4 +1,4 @@
-"""The input of a round around its moment, and the changes that faults make to it."""
+"""Writes a round's input records around the fault, and lets faults change those records."""
 
 from __future__ import annotations
 
@@ -40,10 +40,10 @@ TRICKLE_S: Final = 0.04  # between two records while a moment is awaited
 
 
 class RoundFeed:
-    """Has the portions of the round's copy that are still to be written.
+    """Holds the input records that a round has yet to write, in three portions.
 
-    `during` begins the work in which the moment lies, `meanwhile` comes while the fault lasts,
-    and `after` when it is over. A fault may move inputs between them.
+    `during` starts the work that the fault interrupts, `meanwhile` is written while the fault
+    lasts, and `after` when it is over. A fault may move inputs between them.
     """
 
     def __init__(
@@ -66,7 +66,7 @@ class RoundFeed:
         return [each for each in live.readings.inputs if each[0] in live.system.template.topics]
 
     def keep_back(self, count: int) -> None:
-        """Let only `count` inputs begin the work, and the others come while the fault lasts."""
+        """Write at most `count` more inputs before the fault, and the others while it lasts."""
         self.during, self.meanwhile = self.during[:count], self.during[count:] + self.meanwhile
 
     def keep_back_half(self) -> None:
@@ -83,7 +83,10 @@ class RoundFeed:
         await self.load.flood()
 
     async def write(self, share: float = 1.0) -> None:
-        """Write a share of `meanwhile`. If the load is a trickle, write only one record."""
+        """Write the fraction `share` of the input that is meant for the time of the fault.
+
+        If the scenario paces its input, only one record is written.
+        """
         await self._write_next(1 if self.load.gap_s else ceil(share * len(self.meanwhile)))
 
     async def write_rest(self) -> None:
@@ -94,7 +97,10 @@ class RoundFeed:
 
     @asynccontextmanager
     async def trickling(self) -> AsyncIterator[None]:
-        """Let a trickle go on during the block, with up to half of the records that are left."""
+        """Keep writing single records during the block, if the scenario paces its input.
+
+        At most half of the records in `meanwhile` are used.
+        """
 
         async def go_on() -> None:
             for _ in range(len(self.meanwhile) // 2 if self.load.gap_s else 0):
@@ -152,7 +158,10 @@ class RoundFeed:
         self.ends = dict(self._live.reading.ends)
 
     async def wait_served(self, limit_s: float) -> bool:
-        """Return True as soon as the service was sent input that came after `note_ends`."""
+        """Wait until the service has fetched past the end offsets saved by `note_ends`.
+
+        Returns False after `limit_s`.
+        """
         served, inputs = self._live.reading.served, self._live.reading.inputs
         return not inputs or await self._live.progress.expect(
             lambda: any(served.get(at, 0) > self.ends.get(at, 0) for at in inputs), limit_s
@@ -160,7 +169,10 @@ class RoundFeed:
 
     @contextmanager
     def changed_by(self, fault: Fault) -> Iterator[None]:
-        """Attribute the inputs that the block adds to a fault. Writing them is its evidence."""
+        """Attribute the inputs that the block adds to `fault`.
+
+        The fault counts as injected once the first of them is written.
+        """
         usual = [*self.during, *self.meanwhile]
         yield
         known = set(map(id, usual))

@@ -1,4 +1,4 @@
-"""Writes the input of a round as its load says: padded, one by one, or with a backlog behind it."""
+"""Writes a round's input with the scenario's load: padded, one by one, or with a backlog."""
 
 from __future__ import annotations
 
@@ -30,7 +30,10 @@ BATCH_PADDING_BYTES_MAX: Final = 900_000  # in a batch that cannot be split, wit
 
 class RoundLoad:
     def __init__(self, live: LiveSystem, scenario: Scenario, pages: list[Page]) -> None:
-        """Create the load of a round whose counted `pages` a backlog adds to."""
+        """Prepare to write a round's input with the padding, pace and backlog of `scenario`.
+
+        `pages` collect the results that the round waits for. A backlog appends to that list.
+        """
         self.gap_s, self.paced_records = scenario.load.gap_s, scenario.load.paced_records
         self._live, self._scenario, self._pages = live, scenario, pages
         # Random text, since compression would shrink anything else to nothing.
@@ -42,7 +45,7 @@ class RoundLoad:
         self._change: Change | None = None
 
     async def send(self, page: Page, inputs: Sequence[Input]) -> bool:
-        """Write inputs at once, as `LiveSystem.feed` does."""
+        """Write inputs at once, with any padding. Return False if nothing was written."""
         began_s, padded_bytes = trio.current_time(), self._padded_bytes
         is_sent = await self._live.feed(page, [self._padded(each) for each in inputs])
         if is_sent and (self.gap_s or self._padded_bytes > padded_bytes):
@@ -50,7 +53,7 @@ class RoundLoad:
         return is_sent
 
     async def trickle(self, page: Page, inputs: Sequence[Input]) -> Sequence[Input]:
-        """Write the first inputs one by one if the load is slow, and return the others."""
+        """Write the first inputs one by one if the scenario paces its input. Return the rest."""
         count = self.paced_records
         for each in inputs[:count]:
             if await self._live.feed(page, [each], insists=True):
@@ -58,7 +61,10 @@ class RoundLoad:
         return inputs[count:]
 
     async def write_last(self, page: Page, inputs: Sequence[Input]) -> None:
-        """Write the last portion. It has the load's padding if a fault kept all input back."""
+        """Write the input that follows the fault.
+
+        If the fault has postponed all input, the scenario's padding and backlog are applied now.
+        """
         if self._is_kept_back:
             self._is_kept_back = False
             await self.flood()
@@ -73,21 +79,24 @@ class RoundLoad:
         self._live.progress.renew()
 
     def change_copies(self, change: Change) -> None:
-        """Let some copies of a backlog have unusual input."""
+        """Set the function that puts unusual records into parts of a later backlog."""
         self._change = change
 
     def keep_back(self) -> None:
-        """Let a backlog that is still to come wait for the last portion."""
+        """Postpone the backlog, if it is not yet written, until `write_last`."""
         self._is_kept_back = True
 
     async def flood(self) -> None:
-        """Write the backlog, if one is still to come and is not kept back."""
+        """Write the scenario's backlog, unless it is already written or has been postponed."""
         if self._lacks_backlog and not self._is_kept_back:
             self._lacks_backlog = False
             await add_backlog(self._live, self._scenario, self._pages, self._change)
 
     async def add_copy(self) -> bool:
-        """Write a whole copy amid the round's own. Return False if its results would look alike."""
+        """Write an extra copy of the sample input in the middle of the round.
+
+        Returns False if nothing was written, as when no ids could tell its results apart.
+        """
         if not self._live.ledger.separates_copies:
             return False
         self._pages.append(page := self._live.open_page(is_extra=True))

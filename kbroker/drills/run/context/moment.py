@@ -1,7 +1,7 @@
-"""Brings about the moment of a scenario.
+"""Drives a service to the point at which a scenario injects its faults, such as a commit.
 
-The call is held while the fault is set up, so that nothing depends on a millisecond. Only a
-service that calls nothing while it works needs a timed moment.
+That call of the service is held while the fault is set up, so there is no race. Only a service that
+makes no calls while it works needs a point that is chosen by time.
 """
 
 from __future__ import annotations
@@ -47,15 +47,18 @@ class MomentFinder:
         processes: RoundProcesses,
         traps: ExitStack,
     ) -> None:
-        """Create a finder. A call stays held until it is released, or `traps` is closed."""
+        """Create a finder. A call that it catches is held until released, or `traps` is closed."""
         self._live, self._scenario, self._feed = live, scenario, feed
         self._processes, self._traps = processes, traps
         self._pace = live.pace
-        # It grows in a thorough start, since a missed essential fault fails the run.
+        # It grows in a thorough start, since missing an essential fault fails the run.
         self._patience_s = max(SUSPECT_LOST_S, live.limits.lost_s - self._pace.start_s)
 
     async def reach(self, *, needs_fetch: bool) -> Call | None:
-        """Return at the moment, with the call that is held if there is one. Raises Unreached."""
+        """Drive the service to the scenario's injection point, and return the held call, if any.
+
+        Raises Unreached if the service does not get there.
+        """
         moment = self._scenario.moment
         if moment.callee in (Site.IDLE, Site.BUSY):
             self._feed.keep_back(0)
@@ -118,7 +121,10 @@ class MomentFinder:
         )
 
     async def _by_time(self, share: float, *, needs_fetch: bool) -> Call | None:
-        """Return after a share of the work, or at the commit that would finish it."""
+        """Write input, and wait for the fraction `share` of the usual processing time.
+
+        If the commit that completes this input comes first, it is held and returned.
+        """
         feed = self._feed
         await feed.note_ends()
         left = dict(feed.ends)  # the offsets that commits have yet to reach
@@ -163,7 +169,7 @@ class MomentFinder:
         return trap
 
     async def _undo_first_start(self) -> None:
-        """Let the service find none of the topics that it has created and not yet written to."""
+        """Delete the empty topics that the service has created, so that it creates them again."""
         live = self._live
         own = live.interceptor.created_topics - {*live.system.template.all_topics}
         await leftovers.delete_if_empty(live.sandbox.hub, own)

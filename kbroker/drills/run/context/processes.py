@@ -1,4 +1,4 @@
-"""Does to the service's instances what the fault of a round asks for, and puts them back."""
+"""Stops, freezes and starts a service's instances for a fault, and restores them afterwards."""
 
 from __future__ import annotations
 
@@ -57,9 +57,9 @@ class RoundProcesses:
             await self._instances.send(FIRST, which)
 
     async def finish_stop(self, number: int, service: LiveService | None = None) -> None:
-        """Wait for an instance that has got SIGTERM, and clear away what it has left.
+        """Wait for an instance to exit after SIGTERM, and remove its members and transactions.
 
-        Here and in the next two methods, the default `service` is the round's target.
+        Here, in `shut_down` and in `start`, `service` defaults to the one that the round targets.
         """
         service = service or self._live.target
         stopping = await service.instances.wait_terminated(number, self._live.grace_s(service))
@@ -83,7 +83,10 @@ class RoundProcesses:
             await self.start(service)
 
     async def restore(self) -> None:
-        """Leave the first instance running alone. Input comes while it is down."""
+        """Return to normal after a fault: only the first instance runs.
+
+        If that instance must be restarted, input is written while it is down.
+        """
         instances = self._instances
         if SECOND in instances.running:
             await instances.terminate(SECOND)
@@ -115,7 +118,7 @@ class RoundProcesses:
         instances.note_members(SECOND, newcomers())
         if shared := {*newcomers().values()} & {*first.values()} - {None}:
             await instances.kill(SECOND)
-            await instances.kill(FIRST)  # it was fenced, through no fault of its own
+            await instances.kill(FIRST)  # it was fenced, and is not to blame
             raise Unreached(
                 f"both instances have the group.instance.id {shared.pop()}. {_OWN_THINGS}"
             )
@@ -173,7 +176,7 @@ class RoundProcesses:
         self.remark(f"instance {SECOND} worked beside the first")
 
     async def _feed_while_fencing(self) -> None:
-        """Keep both instances at work if one has fenced the other, to see whether that goes on."""
+        """Keep writing input while two instances fence each other, to see if they keep doing so."""
         live = self._live
 
         def are_both_back(state: State) -> bool:

@@ -1,6 +1,4 @@
-"""Runs the faults of a scenario on a live service. It knows their properties, and none by
-name.
-"""
+"""Injects a scenario's faults into a running service, going by their properties, not names."""
 
 from __future__ import annotations
 
@@ -41,7 +39,10 @@ if TYPE_CHECKING:
 
 
 class RoundContext:
-    """Implements `Context`. `faults/context.py` documents its methods, and those of its parts."""
+    """Implements `Context`, the interface through which a fault acts on the running system.
+
+    `faults/context.py` documents its methods, and those of `feed`, `processes` and `brokers`.
+    """
 
     def __init__(self, live: LiveSystem, scenario: Scenario, feed: RoundFeed) -> None:
         self.live, self.scenario, self.feed = live, scenario, feed
@@ -61,9 +62,10 @@ class RoundContext:
         return self.scenario.size(which)
 
     async def run_round(self) -> str | None:
-        """Make the faults, and leave the service running. Return why it gave up, if it did.
+        """Inject the scenario's faults, and leave the service running.
 
-        Raises ClientError or ControlError.
+        Returns the reason if they could not be injected, or None. Raises ClientError or
+        ControlError.
         """
         reason, faults = None, self.scenario.faults
         try:
@@ -89,7 +91,7 @@ class RoundContext:
         return reason
 
     async def _prepared(self, prepare: Action, page: Page) -> list[Input]:
-        """Return the input of another copy, as a fault changes it."""
+        """Return the input records of `page` as a fault's `prepare` function changes them."""
         portions = portions_of(page.copy.inputs)
         feed = RoundFeed(self.live, page, portions)
         await prepare(RoundContext(self.live, self.scenario, feed))
@@ -98,7 +100,7 @@ class RoundContext:
         return [_with_own_transaction(each, page) for each in inputs]
 
     async def _only_the_call(self, _: Context) -> None:
-        """Run a scenario in which no fault has an action of its own."""
+        """Reach the injection point and go on, for a scenario whose faults define no `action`."""
         await self.reach()
         await self.feed.write()
         await self.release()
@@ -165,7 +167,7 @@ class RoundContext:
 
     @contextmanager
     def filtering(self) -> Iterator[None]:
-        """Let the scenario's filters choose an effect for each request, during the block."""
+        """Apply each fault's `request_filter` to the service's Kafka requests during the block."""
         try:
             for each in self.scenario.faults:
                 if each.request_filter is not None:
@@ -213,7 +215,7 @@ class RoundContext:
             )
 
     async def _linger(self) -> None:
-        """Give a service the time to go on as if the call had succeeded, as a faulty one does."""
+        """Give a service the time to go on as if its call had succeeded, as a buggy one does."""
         pace = self.live.pace
         await self.feed.write(0.5)
         await trio.sleep(
@@ -226,7 +228,7 @@ class RoundContext:
 
 
 def _with_own_transaction(given: Input, page: Page) -> Input:
-    """Rename a transaction, so that it does not end the one that the round's copy has open."""
+    """Make an input transaction's name unique to `page`, so it ends no other open transaction."""
     if not (isinstance(entry := given.entry, Transaction) and entry.name):
         return given
     return given._replace(entry=entry._replace(name=f"{entry.name}-{page.copy.number}"))

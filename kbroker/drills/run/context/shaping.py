@@ -1,4 +1,4 @@
-"""Lets a fault choose the batches and transactions in which a part of the input is stored."""
+"""Lets a fault choose how some input records are grouped into batches and transactions."""
 
 from __future__ import annotations
 
@@ -24,9 +24,10 @@ RECORD_BYTES: Final = 256  # counted for each record besides its content, for he
 def reshaped(
     live: LiveSystem, inputs: Sequence[Input], shape: Callable[[Run], Iterable[Entry | Extra]]
 ) -> tuple[Run, list[Input], list[Input]]:
-    """Return the longest run, the inputs with it in its shape, and the late ones.
+    """Let `shape` regroup the longest run of plain records that `inputs` has for one topic.
 
-    Raises Unreached if there is none.
+    Returns that run, the changed inputs, and the extra inputs to write after the fault. Raises
+    Unreached if all records are already in batches or transactions.
     """
     span = _longest_run(inputs)
     topic, _, position = inputs[span.start]
@@ -57,7 +58,10 @@ def reshaped(
 
 
 def _longest_run(inputs: Sequence[Input]) -> range:
-    """Return the indexes of plain records of the seed that follow each other in one topic."""
+    """Return the indexes of the longest run of consecutive plain records for one topic.
+
+    Plain records are from the user's sample input, and in no explicit batch or transaction.
+    """
 
     def topic_if_plain(at: int) -> str:
         topic, entry, first = inputs[at]

@@ -1,7 +1,7 @@
-"""Slows a service down, so that its timer for commits falls due within its work.
+"""Slows a service down, so that its auto-commit timer fires while it is processing records.
 
-In production, a slow record or the garbage collector does that some day. The service is frozen,
-and runs only in short steps. So it does not matter how fast it works, or how late kbroker acts.
+In production, a slow record or the garbage collector does that some day. The service is frozen, and
+runs only in short steps. So it does not matter how fast it works, or how late kbroker acts.
 """
 
 from __future__ import annotations
@@ -30,10 +30,11 @@ SLOW_S_MIN: Final = 3.0  # on a busy machine, a service gets no CPU in some step
 async def work_slowly(
     live: LiveSystem, feed: RoundFeed, trap: Trap, limit_s: float, *, is_last: bool
 ) -> None:
-    """Begin the work, and return when the trap has sprung or two timers have passed.
+    """Write input, and run the service in short bursts until `trap` holds one of its calls.
 
-    `limit_s` is the time for the service to fetch. If the trapped call `is_last` before a kill,
-    the service stays frozen, or it could finish its work before the signal.
+    Gives up after about two auto-commit intervals, or if the service does not fetch within
+    `limit_s`. If the held call `is_last` before a kill, the service stays frozen, or it could
+    finish its work before the signal.
     """
     supervisor, pace = live.instances.supervisor, live.profile.pace
     timer_s = min(pace.commit_lag_s, AUTO_COMMIT_S) + TIMER_MARGIN_S

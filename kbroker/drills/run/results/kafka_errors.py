@@ -1,4 +1,4 @@
-"""Finds the errors that Kafka has returned to the service, so that a story can name them."""
+"""Finds the errors that Kafka has returned to the service, so that a report can name them."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ _ROUTINE: Final = (("JoinGroup", "MEMBER_ID_REQUIRED"), ("Heartbeat", "REBALANCE
 async def errors_since(
     hub: Hub, since_s: float, listener: str | None = None
 ) -> list[tuple[str, str]]:
-    """Return each pair of an API and its error since `since_s` once, oldest first."""
+    """Return the distinct (API, error) pairs in responses since `since_s`, oldest first."""
     since = _unix_time(since_s)
     failed = (each for each in await _failed_requests(hub, listener) if each["time"] >= since)
     pairs = ((each["api"], error) for each in failed for error in each["errors"])
@@ -62,7 +62,10 @@ async def missing_topics(
 
 
 def is_of(request: Fields, listener: str | None) -> bool:
-    """Return True for an entry of the journal that is a service's: of any, without `listener`."""
+    """Return True if a logged request came from the service that uses the broker's `listener`.
+
+    Without `listener`, any client but kbroker's own counts.
+    """
     return request["client_id"] != CLIENT_ID and (not listener or request["listener"] == listener)
 
 

@@ -1,4 +1,4 @@
-"""Runs the commands of --results, and enters the lines that they print into the ledger."""
+"""Runs the user's --results commands, and records each printed line as a service's result."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ class Script(NamedTuple):
 
 class Lines:
     def __init__(self, ledger: Ledger, scripts: Mapping[str, Script]) -> None:
-        """Prepare to run `scripts`. Each key is the name under which that script's lines appear."""
+        """Prepare to run the --results `scripts`, keyed by the name that labels their lines."""
         self.before: list[Output] = []  # that were there before the services started
         self.failures: dict[str, str] = {}  # of the commands whose last run has failed
         self._ledger, self._scripts = ledger, scripts

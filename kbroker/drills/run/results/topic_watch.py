@@ -1,4 +1,4 @@
-"""Looks at the brokers and at `Lines`, and enters the records that are results into the ledger."""
+"""Polls topics, groups and --results, and records the services' output in the `Ledger`."""
 
 from __future__ import annotations
 
@@ -47,12 +47,12 @@ FETCHES_MAX: Final = 1000  # in one look, since the service may write faster tha
 
 
 def is_internal(topic: str, groups: Collection[str]) -> bool:
-    """Return True for the topics of Kafka and the registry, and those inside a framework."""
+    """Return True for an internal topic of Kafka, the schema registry or a stream framework."""
     return topic.startswith("_") or is_inner_topic(topic, groups)
 
 
 class Watch:
-    """Reads what events do not tell: the groups, the records in all topics, and --results."""
+    """Polls the consumer groups, the records in all topics, and the output of --results."""
 
     def __init__(
         self,
@@ -79,13 +79,14 @@ class Watch:
         self._brokers_due_s = float("-inf")
 
     def note_change(self) -> None:
-        """Let the next look read the brokers."""
+        """Note that topics or groups may have changed, so that the next `look` reads them."""
         self._brokers_due_s, self._reread_s = float("-inf"), REREAD_S_MIN
 
     def note_giving_up(self, event: Event, faults: Sequence[Fault]) -> None:
-        """Count records as set aside, not lost, if a share group gives up on them with good reason.
+        """Count records that a share group gives up on with good reason as set aside, not lost.
 
-        That is its delivery limit, or a rejection during a fault that makes one record fail.
+        Good reasons are the delivery limit, and a rejection during a fault that makes one record
+        fail.
         """
         if isinstance(event, Archived):
             self._given_up.append((ARCHIVED, event.where, event.offsets))
@@ -94,7 +95,7 @@ class Watch:
             self._given_up += [(REJECTED, event.where, event.offsets)] * is_excused
 
     def note_truncation(self, ends: Mapping[TopicPartition, int]) -> None:
-        """Go on from these ends of partitions, which have lost their later records."""
+        """Rewind the tracked offsets to `ends`, the new end offsets of truncated partitions."""
         for each in self._readings:
             each.truncate(ends)
         for where in ends.keys() & self._positions.keys():
@@ -107,9 +108,10 @@ class Watch:
         records: Iterable[GivenRecord],
         on_locations: Iterable[OnLocation | None] = (),
     ) -> None:
-        """Note records that are no results, although the service may write to their topic too.
+        """Register input records that kbroker writes, so they are not taken for service output.
 
-        Each of `on_locations` is told where its record lies, once that is known.
+        Each callback in `on_locations` gets its record's partition and offset, once those are
+        known.
         """
         for each, on_location in zip_longest(records, on_locations):
             self._seeded.setdefault((topic, each.key, each.value), deque()).append(on_location)
@@ -197,7 +199,10 @@ class Watch:
             self._new.append(record)
 
     async def _take_new(self) -> None:
-        """Turn the new records into results. They wait if the registry cannot be read now."""
+        """Decode the newly read records, and add them to the `Ledger` as results.
+
+        They stay queued if the schema registry cannot be read now.
+        """
         new = list(self._new)
         outcomes: Iterable[object] = repeat(None)
         if new and self._hub.registry is not None:

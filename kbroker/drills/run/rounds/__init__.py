@@ -1,1 +1,1 @@
-"""Runs one round on a started system, and collects the observations for the judge."""
+"""Runs one scenario on running services, and collects the observations for the verdict."""

@@ -1,7 +1,7 @@
-"""Keeps a service busy with further copies of the seed while the fault of a round goes on.
+"""Keeps a service busy with continuous input while a fault lasts.
 
-One copy is soon handled. Races need more: a fetch that is under way when its partition is taken
-away, or records that wait in a buffer when the process stops.
+A round's usual input is soon handled. Races need more: a fetch that is under way when its partition
+is taken away, or records that wait in a buffer when the process stops.
 """
 
 from __future__ import annotations
@@ -35,9 +35,10 @@ AHEAD_COPIES: Final = 2  # that come at once, so that records wait even if the s
 
 @asynccontextmanager
 async def streamed(context: RoundContext, pages: list[Page]) -> AsyncIterator[None]:
-    """Keep writing copies of the seed during the block if the scenario's moment is `busy`.
+    """Keep writing input during the block, if the scenario injects its faults at `busy`.
 
-    Their ledger pages are appended to `pages`.
+    The input is copies of the user's sample records. Each copy's `Page`, which collects its
+    results, is appended to `pages`.
     """
     live, scenario = context.live, context.scenario
     if scenario.moment.callee is not Site.BUSY:
@@ -63,7 +64,10 @@ async def streamed(context: RoundContext, pages: list[Page]) -> AsyncIterator[No
 async def _stream(
     live: LiveSystem, pages: list[Page], own: Sequence[Input], load: RoundLoad
 ) -> None:
-    """Write whole copies at the pace of the baseline run, until the streaming ends."""
+    """Write `own`, then more copies of the sample input at the baseline run's pace.
+
+    Stops when the round ends the streaming, or at `COPIES_MAX` or `STREAM_S`.
+    """
     deadline, busy_s = trio.current_time() + STREAM_S, live.pace.busy_s
     has_more = live.ledger.separates_copies
     await _trickle(live, load, pages[0], own, 0.0 if has_more else ONE_COPY_S, deadline)
@@ -85,9 +89,9 @@ async def _trickle(
     seconds: float,
     deadline: float,
 ) -> None:
-    """Spread inputs over some seconds, unless the load has a pace of its own.
+    """Write `inputs` evenly over `seconds`, or one every `load.gap_s` if that is set.
 
-    Once the stream is to end, the rest comes at once.
+    Once streaming has ended or `deadline` has passed, the rest is written without pauses.
     """
     batches = [[each] for each in inputs] if load.gap_s else in_batches(inputs)
     for each in batches:

@@ -1,4 +1,4 @@
-"""Runs the command of --invariant when a round has settled."""
+"""Runs the user's --invariant command once the service has finished a round's input."""
 
 from __future__ import annotations
 

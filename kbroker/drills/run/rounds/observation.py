@@ -1,4 +1,4 @@
-"""Collects the facts about a round into `Observations`, which are the judge's input."""
+"""Collects the facts about a round into `Observations`, from which its verdict is computed."""
 
 from __future__ import annotations
 
@@ -89,7 +89,7 @@ def with_processes(live: LiveSystem, observed: Observations) -> Observations:
 
 
 def with_stop(observed: Observations, processes: RoundProcesses) -> Observations:
-    """Add how the service that was hit has reacted to SIGTERM and to a second instance."""
+    """Add how the targeted service has reacted to SIGTERM and to a second instance."""
     stopping, shares_no_group = processes.stopping, processes.shares_no_group
     return observed.with_service(
         replace(observed.hit, stopping=stopping, shares_no_group=shares_no_group)
@@ -151,7 +151,7 @@ async def end_round(live: LiveSystem, observed: Observations) -> Observations:
 
 
 def _as_caused(seen: Incident, scenario: Scenario) -> Incident | None:
-    """Correct an incident of the checker in a round that has stopped or killed an instance.
+    """Correct the cause of an incident that the checker saw, if the drill stopped an instance.
 
     kbroker removes the dead instance's member from its group, which the checker takes for an
     eviction. Returns None for that eviction, and blames the restart for the incidents that follow.

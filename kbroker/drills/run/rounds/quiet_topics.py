@@ -1,16 +1,17 @@
 """Runs the scenarios in which one input topic at a time gets no records, while the others do.
 
 A join may rightly wait for the quiet topic, and another order of the topics may rightly change the
-results. So these copies of the seed are not compared with the baseline run like others. The service
-is compared with itself instead: if it waits after the fault, it gets the same input again without
-the fault.
+results. So this input is not judged against the baseline run in the usual way. The service is
+compared with itself instead: if it waits after the fault, it gets the same input again without the
+fault.
 
 - If it then does not wait, it fails. With a changelog, as in Kafka Streams, it gets a warning.
 - If it waits again, that is a warning when each topic has results of its own and none combines two
   records. Otherwise it may be a join, and passes.
 - If it ends with other results than in the baseline run, the scenario is not reached.
 
-A compacted topic gets its records before its turn, so that a table is complete when it is needed.
+A compacted topic gets its records before it goes quiet, so that a table is complete when it is
+needed.
 """
 
 from __future__ import annotations
@@ -47,19 +48,17 @@ UNFINISHED: Final = "the service did not finish input whose topics came in anoth
 
 
 class QuietTurns:
-    """Runs the faults of a scenario once for each input topic, and then keeps that topic
-    quiet.
-    """
+    """For each input topic in turn, injects a scenario's faults and then withholds its records."""
 
     def __init__(self, live: LiveSystem, observed: Observations) -> None:
         self._live, self._observations, self._scenario = live, observed, observed.scenario
         self._topics = live.system.template.topics
 
     async def run_round(self) -> Observations:
-        """Run a turn for each topic, and return the round with the work that was held back.
+        """Keep each topic quiet in turn. Return observations of what the service held back.
 
         The service has caught up when this returns. Raises Unreached if its later results cannot be
-        judged, and ClientError or ControlError if a step of the drill fails.
+        judged, and ClientError or ControlError if one of the drill's own operations fails.
         """
         if (
             self._scenario.moment.phase is not Phase.FIRST
@@ -77,7 +76,7 @@ class QuietTurns:
         return replace(self._observations, waits=waits)
 
     async def _turn(self, topic: str, *, has_faults: bool) -> Waited | None:
-        """Write a copy of the seed in which `topic` gets no records while the others get theirs.
+        """Write the sample input once, with a period in which only `topic` gets no records.
 
         Returns the results and commits that the service held back meanwhile, or None.
         """
@@ -112,9 +111,9 @@ class QuietTurns:
         await self._live.feed(replace(page, copy=page.copy._replace(inputs=inputs)), inputs)
 
     async def _make_faults(self, page: Page) -> None:
-        """Run the scenario's faults before the input is written.
+        """Inject the scenario's faults before any input is written.
 
-        With input, their waits would take a rightful wait for the quiet topic for a hang.
+        Otherwise, a service that rightly waits for the quiet topic would be taken to hang.
         """
         live = self._live
         context = RoundContext(
@@ -166,7 +165,7 @@ class QuietTurns:
         return Waited(quiet, lacking(), limit_s, is_separate, has_state)
 
     async def _settle(self, page: Page) -> None:
-        """Wait for the results of a whole copy of the seed.
+        """Wait for the results of all input records in `page`.
 
         Raises Unreached if the service does not finish, or the results differ from the baseline
         run's.

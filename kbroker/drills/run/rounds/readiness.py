@@ -1,4 +1,4 @@
-"""Waits until a service can get more input, in cases where its group's state does not tell."""
+"""Waits until a service is ready for more input, where its group's state does not show that."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ async def wait_first_result(live: LiveSystem, limit_s: float) -> None:
 def partitions_to_await(live: LiveSystem, service: LiveService) -> frozenset[TopicPartition]:
     """Return the partitions in which a service must have a position before it gets input.
 
-    In the baseline round, it skipped records there by starting at the end, or could have done so.
+    In the baseline run, it skipped records there by starting at the end, or could have done so.
     """
     reading = service.reading
     topics = set(reading.skipped_topics)

@@ -1,4 +1,4 @@
-"""Runs one round: writes a copy of the seed before, during and after the faults of a scenario."""
+"""Runs one round: writes input records before, during and after the faults of a scenario."""
 
 from __future__ import annotations
 
@@ -65,7 +65,7 @@ async def run_round(
         observed = replace(observed, services=services, unreached=CUT_SHORT, is_consumed=True)
     if live.sandbox.hub.strict_refusals:
         live.log.add(StrictModeRefused(live.sandbox.began_s))
-    live.round.summary.look_for(())  # the service's final SIGTERM is no evidence of a fault
+    live.round.summary.look_for(())  # the service's final SIGTERM is not an injected fault
     return await end_round(live, _checked_for_links(live, observed))
 
 
@@ -75,8 +75,8 @@ async def conclude(live: LiveSystem, rounds: Sequence[Observations]) -> list[Obs
     Returns the rounds, updated with what was seen meanwhile.
 
     A fault can break a service in a way that only later input shows. Each round gets such input
-    from the next one. The last round gets one more copy of the seed instead, and is blamed for any
-    harm to that copy.
+    from the next one. The last round gets extra input instead, and is blamed for any wrong or
+    missing results of that input.
     """
     lacks_results = bool(_differences_by_round(live)[rounds[-1].number].missing)
     if lacks_results:
@@ -109,7 +109,7 @@ def _limits_for(live: LiveSystem, scenario: Scenario) -> Limits:
 
 
 async def _run_copy(live: LiveSystem, observed: Observations) -> Observations:
-    """Write a copy of the seed around the scenario's faults, and wait for its results."""
+    """Write the sample input before, during and after the faults, and wait for its results."""
     scenario, progress, rate = observed.scenario, live.progress, None
     if scenario.begins_with_backlog:
         pages = [await write_backlog(live, scenario)]
@@ -156,7 +156,7 @@ async def _run_copy(live: LiveSystem, observed: Observations) -> Observations:
 async def _run_quiet(live: LiveSystem, observed: Observations) -> Observations:
     """Run a scenario in which each input topic in turn gets no records for a while.
 
-    Afterwards, one ordinary copy of the seed shows whether the service still works.
+    Afterwards, ordinary input without faults shows whether the service still works.
     """
     try:
         observed = await QuietTurns(live, observed).run_round()
@@ -178,7 +178,7 @@ def _with_concerned(
 ) -> Observations:
     """Record which input records had been written when the fault ended, and which twice.
 
-    A fault excuses the loss or the repeat of only those records.
+    A fault that excuses lost or duplicated results does so only for those records.
     """
     number = page.copy.number
     given = {n: range(len(each.copy.records)) for n, each in live.ledger.pages.items()}
@@ -188,10 +188,10 @@ def _with_concerned(
 
 
 async def _lead_up(live: LiveSystem, scenario: Scenario) -> tuple[list[Page], RoundFeed]:
-    """Make the round's copy of the seed, and write the portion that comes before the fault.
+    """Make the round's input records, and write the portion that comes before the fault.
 
-    Returns the ledger pages whose results the round waits for, and a feed with the rest of the
-    copy.
+    Returns the `Page`s that collect the round's results, and a `RoundFeed` with the rest of the
+    input.
     """
     pages = [page := live.open_page()]
     follow_results(live, scenario, pages)
@@ -209,7 +209,7 @@ async def _lead_up(live: LiveSystem, scenario: Scenario) -> tuple[list[Page], Ro
 
 
 async def _settle(live: LiveSystem, scenario: Scenario, page: Page) -> End:
-    """Wait until the round has its results and commits, or gives up. Return how it has ended."""
+    """Wait for the round's results and commits, up to its time limits. Return how it ended."""
     progress, pace = live.progress, live.pace
     is_at_commit = scenario.moment.callee in (Site.COMMIT, Site.END, Site.HEARTBEAT)
     has_other_action = scenario.has_action and not scenario.does(Does.RESTART)
@@ -232,9 +232,9 @@ async def _settle(live: LiveSystem, scenario: Scenario, page: Page) -> End:
 async def _stops_setting_aside(live: LiveSystem, page: Page) -> bool:
     """Return False if the service keeps sending all new records to a dead letter topic.
 
-    A stale connection or an open circuit breaker may cost some records after a fault. So while
-    the last record of a copy is a dead letter, another copy is written, up to the round's time
-    limit. These copies are not judged.
+    A stale connection or an open circuit breaker may cost some records after a fault. So while the
+    last input record ends as a dead letter, more input is written, up to the round's time limit.
+    Its results are not judged.
     """
     progress = live.progress
     deadline = trio.current_time() + live.round.limits.stuck_s
@@ -279,10 +279,10 @@ async def _probe(live: LiveSystem) -> End:
 
 
 async def _feed_unjudged(live: LiveSystem) -> None:
-    """Write a further copy of the seed, whose results the judge will ignore."""
+    """Write the sample input once more. Its results do not count for the verdict."""
     live.progress.resume()
     if not live.ledger.separates_copies:
-        live.ledger.is_closed = True  # the results of this copy would look like repeats
+        live.ledger.is_closed = True  # the results of this copy would look like duplicates
     page = live.open_page(is_judged=False)
     await live.feed(page, page.copy.inputs, insists=True)
 
@@ -290,8 +290,8 @@ async def _feed_unjudged(live: LiveSystem) -> None:
 def _never_read(live: LiveSystem, observed: Observations) -> Observations:
     """End a round whose service has not begun to read its input.
 
-    The service is blamed only if the scenario's fault is a cold start of the brokers, and it
-    hangs after one of their refusals. Otherwise the round is void.
+    The service is blamed only if the scenario's fault is a cold start of the brokers, and it hangs
+    after they have refused a request. Otherwise the round counts as a failure of the drill.
     """
     end = live.progress.end
     if observed.scenario.broker_settings and live.sandbox.hub.strict_refusals and end == "stuck":
@@ -306,7 +306,7 @@ def _never_read(live: LiveSystem, observed: Observations) -> Observations:
 
 
 def _checked_for_links(live: LiveSystem, observed: Observations) -> Observations:
-    """Make a round void if the real server behind a link was down. The service is not to blame."""
+    """Void the round if a real server behind a relay was down. The service is not to blame."""
     for each in live.services:
         for link, failure in each.unreachable_servers.items():
             return _void(observed, f"the server of the link {link} is gone: {failure}")
@@ -319,7 +319,10 @@ def _void(observed: Observations, reason: str) -> Observations:
 
 
 def _has_passed_so_far(live: LiveSystem, last: Observations) -> bool:
-    """Return True if a round has all its results, and those of another copy could be told apart."""
+    """Return True if the last round's faults happened and the service has fully recovered.
+
+    Also requires ids in the input, so that the results of further input can be told apart.
+    """
     if not live.ledger.separates_copies or last.unreached or why_not_happened(last):
         return False
     differences = _differences_by_round(live)[last.number]
@@ -327,7 +330,7 @@ def _has_passed_so_far(live: LiveSystem, last: Observations) -> bool:
 
 
 async def _with_another_copy(live: LiveSystem, last: Observations) -> Observations:
-    """Write one more copy of the seed without any fault, and count it as part of round `last`."""
+    """Write the sample input once more without faults, and add the outcome to round `last`."""
     ended = _checked_for_links(live, await _run_copy(live, new_round(live)))
     return replace(
         with_processes(live, with_end(live, last, ended.end)),

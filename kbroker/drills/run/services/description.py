@@ -1,4 +1,4 @@
-"""Describes the services under drill, of which there may be only one, between their starts."""
+"""Holds what is known about the service or services under test, across their restarts."""
 
 from __future__ import annotations
 
@@ -19,10 +19,9 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class System:
-    """The user's options and seed, and all that is known about the services.
+    """The user's options and input records, and all that is known about the services under test.
 
-    The baseline run fills in the last five fields. A `LiveSystem` is one running start of a
-    `System`.
+    The baseline run fills in the last five fields. A `LiveSystem` is a `System` that is running.
     """
 
     options: Options
@@ -44,5 +43,5 @@ class System:
         )
 
     def profile_of(self, service: str) -> Profile:
-        """Return a service's profile, which is empty until the baseline run has filled it in."""
+        """Return how a service behaved in the baseline run, or an empty `Profile` before that."""
         return self.profile if service == UNNAMED else self.profile.services.get(service, Profile())

@@ -1,4 +1,4 @@
-"""Tells an instance its port and the addresses of its links, in variables and in placeholders."""
+"""Passes ports and server addresses to a service, in environment variables and {placeholders}."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def placeholders_in(text: str) -> set[str]:
 
 
 def placeholders_left(options: Options, text: str) -> list[str]:
-    """Return kbroker's own placeholders in a text that these options leave as they are."""
+    """Return kbroker's placeholders in `text`, such as {port}, if `options` turn filling off."""
     names = () if options.has_placeholders else (*OWN_PLACEHOLDERS, "job")
     return [each[0] for each in _PLACEHOLDER.finditer(text) if each[1].partition(".")[0] in names]
 
@@ -50,7 +50,11 @@ class Launch(NamedTuple):
 
 
 def shared_by(options: Options) -> ServiceOptions:
-    """Return what the scripts of a whole system know: each link whose name has one meaning."""
+    """Return the options for the scripts that all services share, such as --setup.
+
+    They include each relayed server (link), unless two services use its name for different
+    addresses.
+    """
     links = [link for each in options.services for link in each.links.items()]
     clear = {name: to for name, to in links if all(b == to for a, b in links if a == name)}
     return ServiceOptions(directory=options.directory, links=clear)
@@ -68,9 +72,10 @@ class ServiceEnvironment:
         others: Mapping[str, int] | None = None,
         outside: Mapping[str, str] | None = None,
     ) -> None:
-        """Take the service's `environment`, the `relays` by name, and each instance's port.
+        """Take the base `environment`, each TCP relay's address, and each instance's port.
 
-        In a system, `others` has each service's port, and `outside` the environment of scripts.
+        With several services, `others` has each service's port, and `outside` has the environment
+        variables for the user's scripts.
         """
         self.service = service or options.services[0]
         self._others = others or {}
@@ -102,7 +107,7 @@ class ServiceEnvironment:
         ]
 
     def give_one_address(self) -> None:
-        """Give later starts only the first bootstrap server, in each variable that has them all."""
+        """Shorten the bootstrap list to its first server, in all variables, for later launches."""
         self._hides_nodes |= self.has_list
         servers = self._environment[BOOTSTRAP_VARIABLE]
         first, variables = servers.partition(",")[0], self._environment.items()
@@ -115,7 +120,7 @@ class ServiceEnvironment:
 
     @property
     def neighbours(self) -> set[str]:
-        """The other services whose ports it is told."""
+        """The names of the other services whose ports appear in this service's settings."""
         service = self.service
         named = {name for each in self._settings for name in placeholders_in(each)} - {
             *service.links
@@ -133,7 +138,7 @@ class ServiceEnvironment:
 
     @property
     def other_ports(self) -> set[int]:
-        """The ports of the instances, the relays and the registry."""
+        """The ports of the service's instances, its TCP relays and the schema registry."""
         url = self._environment.get(REGISTRY_URL_VARIABLE)
         # A registry that is only inherited from our own environment is shared by all jobs.
         registry = urlsplit(url).port if url and url != os.getenv(REGISTRY_URL_VARIABLE) else None
@@ -160,7 +165,7 @@ class ServiceEnvironment:
         return {**(self._outside or self._environment), **self._variables(number)}
 
     def fill(self, script: str, number: int) -> str:
-        """Replace the placeholders of a user's shell command, which reaches servers directly."""
+        """Fill the placeholders of a user's shell command, with the servers' real addresses."""
         links = {name: self._address_of(each) for name, each in self.service.links.items()}
         return self._in_directory(self._fill(script, number, links, self._outside))
 

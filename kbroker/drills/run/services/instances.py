@@ -1,4 +1,4 @@
-"""Starts and stops the instances of a service, and clears away what a dead one leaves in Kafka."""
+"""Starts and stops a service's instances, and removes a dead one's members and transactions."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ SECOND: Final = 2
 
 
 class Instances:
-    """Adds to the supervisor what a round needs: each start, signal and exit is logged."""
+    """Controls a service's processes through a `Supervisor`. Logs each start, signal and exit."""
 
     def __init__(
         self,
@@ -62,7 +62,7 @@ class Instances:
         return self.supervisor.running
 
     def note_members(self, number: int, member_ids: Iterable[str]) -> None:
-        """Note an instance's members, so that its end does not evict those of the other."""
+        """Record an instance's group member ids, so that only they are evicted when it dies."""
         self.members[number] = set(member_ids)
 
     def forget_members(self) -> None:
@@ -92,7 +92,8 @@ class Instances:
     async def send(self, number: int, which: signal.Signals) -> bool:
         """Freeze or thaw an instance. Return True if the signal has reached all its processes.
 
-        As in `kill` and `terminate`, a signal that had no effect is not logged: it is no evidence.
+        As in `kill` and `terminate`, a signal that had no effect is not logged, so that it does not
+        count as an injected fault.
         """
         if is_sent := await self.supervisor.send(number, which):
             self.note(number, _change_by(which))
@@ -119,7 +120,10 @@ class Instances:
         return number in self._leaves
 
     async def wait_terminated(self, number: int, grace_s: float) -> Stopping | None:
-        """Wait for the end of an instance after `terminate`, and kill it after the grace time."""
+        """Wait for an instance to exit after `terminate`, and kill it after `grace_s`.
+
+        Returns what was wrong with its shutdown, or None.
+        """
         status = await self.supervisor.wait_stopped(number, grace_s)
         await self._sandbox.catch_up()
         has_left = self._reading.leaves != self._leaves.pop(number)
@@ -131,7 +135,7 @@ class Instances:
         return "unclosed" if self._reading.is_owned and not has_left else None
 
     async def clear_away(self, number: int) -> None:
-        """Remove the members and transactions of an instance that has ended or is frozen.
+        """Evict the group members of a dead or frozen instance, and abort its transactions.
 
         Raises WaitTimeout.
         """

@@ -1,4 +1,4 @@
-"""Sees each call of the service, to Kafka and on its links, and can hold one and make it fail."""
+"""Intercepts a service's calls to Kafka and to other servers, and can hold or fail them."""
 
 from __future__ import annotations
 
@@ -48,12 +48,12 @@ class Call:
     ids: Collection[int] = ()  # that a call on a link shows
     method: str = ""  # of a call in plain HTTP/1
     is_conditional: bool = False  # it has a field such as If-Match
-    fault: Fault | None = None  # whose fault it gets
+    fault: Fault | None = None  # that is injected into this call
     is_dropped: bool = False  # in place of that fault
     released: trio.Event = field(default_factory=trio.Event)
 
     def release(self, fault: Fault | None = None, *, is_dropped: bool = False) -> None:
-        """Let a held call go on with a fault's fault. Only the first release counts."""
+        """Let a held call go on, with `fault` injected if given. Only the first release counts."""
         if not self.released.is_set():
             self.fault, self.is_dropped = fault, is_dropped
             self.released.set()
@@ -88,7 +88,7 @@ class Call:
 
 @dataclass(slots=True, eq=False)
 class Trap:
-    """Holds one call: of those that it `wants`, the one with this `number`, counted from 1."""
+    """Holds back one call of the service: the `number`th, from 1, for which `wants` is True."""
 
     wants: Callable[[Call], bool]
     number: int = 1
@@ -143,7 +143,10 @@ class Interceptor:
 
     @contextmanager
     def trap(self, wants: Callable[[Call], bool], number: int = 1) -> Iterator[Trap]:
-        """Hold a call during the block. If it is still held afterwards, it goes on unharmed."""
+        """Hold the `number`th call that `wants` accepts, until it is released or the block ends.
+
+        A call that is still held at the end goes on without a fault.
+        """
         trap = Trap(wants, number)
         self._traps.append(trap)
         try:
@@ -154,9 +157,7 @@ class Interceptor:
                 trap.call.release()
 
     def is_fit(self, call: Call, scenario: Scenario) -> bool:
-        """Return False if the call cannot have the scenario's fault, or no client would survive
-        it.
-        """
+        """Return True if the scenario's fault applies to this call, and a client can survive it."""
         call_fault, request = scenario.call_fault, call.request
         if call_fault is not None and call_fault.spread is Spread.RECORD and not call.ids:
             return False
@@ -173,7 +174,7 @@ class Interceptor:
         return self._cautions.allows(Provocation(kind, effect), request)
 
     def begin_fault(self, call: Call, fault: Fault) -> None:
-        """Make the calls like this one fail too, until `end_fault`."""
+        """Begin an outage: inject `fault` into later calls like `call`, until `end_fault`."""
         call_fault = fault.call_fault
         assert call_fault is not None
         if call_fault.condition is not None and call.request is not None:
@@ -233,7 +234,10 @@ class Interceptor:
         return call.link_effect
 
     async def on_request(self, request: Facts) -> FaultRule | None:
-        """Return the rule that the broker must apply to a request, once it may go on."""
+        """Return the fault rule, if any, that the broker must apply to a request of the service.
+
+        If a `Trap` holds the request, this first waits for its release.
+        """
         if request.client_id == CLIENT_ID:
             return None
         if request.api in REPERTOIRES:

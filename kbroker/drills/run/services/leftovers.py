@@ -1,6 +1,6 @@
-"""Clears away what a dead instance has left, mostly as the brokers would after its timeouts.
+"""Removes a dead instance's group members and open transactions, without waiting for timeouts.
 
-Where a function takes `groups` or transactional ids as `names`, it leaves all others alone.
+A function that is given `groups`, or transactional ids as `names`, leaves all others alone.
 """
 
 from __future__ import annotations
@@ -34,12 +34,12 @@ _ENDING: Final = ("PrepareCommit", "PrepareAbort", "PrepareEpochFence")
 async def evict(
     hub: Hub, is_dead: Callable[[str], bool], groups: Collection[str] | None = None
 ) -> None:
-    """Remove the members whose ids are `is_dead`, and those that their client has given up.
+    """Remove the group members whose id satisfies `is_dead`, or that their client has abandoned.
 
-    Raises WaitTimeout.
+    Retries until none is left. Raises WaitTimeout.
     """
 
-    # Until a round finds none, since a JoinGroup may still have been on its way.
+    # Until a pass finds none, since a JoinGroup may still have been on its way.
     async def missing() -> str | None:
         try:
             found = await evict_once(hub, is_dead, groups)
@@ -55,7 +55,7 @@ async def evict_once(
     is_dead: Callable[[str], bool] = lambda _: False,
     groups: Collection[str] | None = None,
 ) -> list[str]:
-    """Make one round of `evict`, and return the groups that have lost members.
+    """Remove dead and abandoned group members once, and return the groups that had any.
 
     Raises ClientError or ControlError.
     """
@@ -108,7 +108,10 @@ async def abort_all(hub: Hub, names: Collection[str] | None = None) -> None:
 
 
 async def abort_abandoned(hub: Hub, names: Collection[str] | None = None) -> None:
-    """Abort the transactions that nobody ends, while another instance runs. Raises ClientError."""
+    """Abort the transactions that stay open for `ABANDONED_S`, taking them for a dead instance's.
+
+    This spares those of an instance that is still running. Raises ClientError.
+    """
     async with hub.client() as cluster:
 
         async def ongoing() -> set[tuple[str, int, int | None]]:

@@ -1,4 +1,4 @@
-"""Holds one running service: its processes, its links, and the log of its requests."""
+"""Holds one running service: its processes, its TCP relays, and the log of its requests."""
 
 from __future__ import annotations
 
@@ -58,12 +58,15 @@ class LiveService:
 
     @property
     def call_count(self) -> int:
-        """The number of its calls on all links."""
+        """The number of calls that the service has made through its TCP relays."""
         return sum(each.call_count for each in self.interceptor.relays.values())
 
     @property
     def unreachable_servers(self) -> dict[str, str]:
-        """The last failure of each link to a server. Other services may rightly be down."""
+        """The last connection error of each relay that cannot reach its server, by name.
+
+        Relays to other services under test are left out, since those may rightly be down.
+        """
         return {
             link.name: relay.failure
             for link, relay in self.interceptor.relays.items()

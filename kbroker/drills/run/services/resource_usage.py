@@ -52,8 +52,9 @@ class Sampler:
         given: Collection[int],
         directories: Collection[str] = (),
     ) -> None:
-        """Watch one start. `brokers` are its brokers' ports, and `given` its other own ports.
+        """Prepare to record in `usage` what the services use until they are stopped.
 
+        `brokers` are the brokers' ports, and `given` the other ports that kbroker has assigned.
         Files are watched in the current directory, and in the services' own `directories`.
         """
         self._directories = directories
@@ -81,7 +82,7 @@ class Sampler:
                 self._peers.add(peer)
 
     def finish(self) -> None:
-        """Add what can be told once the service has stopped."""
+        """Add the CPU time, servers and changed files to `usage`, once the service has stopped."""
         usage = self.usage
         usage.cpu_s = max(usage.cpu_s, _cpu_s() - self._cpu_s)
         usage.servers |= {f"port {each}" for each in self._peers - usage.ports}
@@ -100,7 +101,10 @@ def _cpu_s() -> float:
 
 
 def _can_be_shared(path: str, pids: Collection[int]) -> bool:
-    """Return False for what is no file, is named after its process, or belongs to the system."""
+    """Return True if parallel runs of the service might write to this same file.
+
+    That excludes non-files, system files, and files with one of `pids` in their name.
+    """
     is_own = any(int(each) in pids for each in re.findall(r"[0-9]+", os.path.basename(path)))
     return path.startswith("/") and not is_own and not OF_THE_SYSTEM.match(path)
 

@@ -1,6 +1,6 @@
-"""What a drill does to the brokers only for a service in a share group.
+"""Broker operations that a drill needs only for a service that consumes in a share group.
 
-Its functions raise ClientError or ControlError.
+The functions raise ClientError or ControlError.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ OFFSET_RESET: Final = "share.auto.offset.reset"
 
 
 async def start_at_earliest(hub: Hub, cluster: Cluster, group: str) -> None:
-    """Let a group begin at the earliest offset, unless the service or --setup has chosen.
+    """Set a group's `share.auto.offset.reset` to earliest, unless the service or --setup set it.
 
     With the default, a partition in which nothing was acknowledged begins at its end again after
     each restart of its leader or of the service. No client setting prevents that loss.
@@ -35,14 +35,14 @@ async def start_at_earliest(hub: Hub, cluster: Cluster, group: str) -> None:
 
 
 async def expire_locks(hub: Hub, groups: Iterable[str]) -> list[str]:
-    """Let the locks of some groups expire, and return the groups that had any."""
+    """Expire the record locks of share groups now, and return the groups that had any."""
     return [e for e in groups if (await perform(hub, "expire.locks", {"group": e}))["count"]]
 
 
 async def records_at(
     cluster: Cluster, where: TopicPartition, offsets: range
 ) -> list[ConsumedRecord]:
-    """Return those records of a range that are still there."""
+    """Read the records at a range of offsets in a partition, except any that were deleted."""
     reader = Reader(cluster, {where: offsets.start}, Isolation.READ_UNCOMMITTED, BEGINNING)
     found: list[ConsumedRecord] = []
     while (position := reader.positions[where]) < offsets.stop:

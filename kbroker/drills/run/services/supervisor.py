@@ -34,7 +34,7 @@ SIGNAL_COMMAND_S: Final = 60.0
 
 
 class Exit(NamedTuple):
-    """An exit that no drill has caused."""
+    """An exit of a service's process that the drill did not ask for."""
 
     status: int
     text: str  # as `ending_text` has it
@@ -51,7 +51,7 @@ class _Instance:
 
 
 class Supervisor:
-    """Instances have the numbers 1 and 2, and keep them across restarts."""
+    """Runs up to two instances of a service, numbered 1 and 2, and restarts those that exit."""
 
     def __init__(
         self,
@@ -79,7 +79,7 @@ class Supervisor:
 
     @property
     def first_output(self) -> str:
-        """The beginning of it, where a framework names itself."""
+        """The beginning of what the instances have printed, where a framework logs its name."""
         return self._first_output.decode(errors="replace")
 
     @property
@@ -91,7 +91,7 @@ class Supervisor:
         return [pid for each in self._instances.values() if each.group for pid in each.group.pids()]
 
     def has_ended(self, number: int) -> bool:
-        """Return True unless the instance runs, or has yet to finish its stop."""
+        """Return True if the instance was never started, or has exited and will not restart."""
         return number not in self._instances or self._instances[number].ended.is_set()
 
     @property
@@ -110,10 +110,10 @@ class Supervisor:
         self._instances[number].is_restarted = is_restarted
 
     async def send(self, number: int, which: signal.Signals) -> bool:
-        """Signal an instance: with SIGTERM its main process, and otherwise all its processes.
+        """Signal an instance. SIGTERM goes to its main process, other signals to all processes.
 
         Returns False if it did not run, or a process could not be signalled. Raises UserError if
-        the command for signals fails while the instance runs.
+        --signal-command fails while the instance runs.
         """
         group = self._instances[number].group
         if group is None or not group.is_alive():
@@ -128,9 +128,9 @@ class Supervisor:
         return failure is None
 
     async def step(self, number: int, seconds: float) -> None:
-        """Let a frozen instance run for a moment, or as briefly as the command for signals can.
+        """Let a frozen instance run for `seconds`, and freeze it again.
 
-        Raises as `send` does.
+        With --signal-command, it runs as briefly as that command allows. Raises as `send` does.
         """
         if self._signal_command is not None:
             await self.send(number, SIGCONT)
@@ -154,9 +154,10 @@ class Supervisor:
                 await group.pass_on_sigterm(until_delivered=True)
 
     async def wait_stopped(self, number: int, grace_s: float = KILLED_S) -> int | None:
-        """Wait for the end of a stop. Return the status, or None if it took a SIGKILL.
+        """Wait for an instance to exit, and send SIGKILL after `grace_s`.
 
-        Raises UserError if that does not end it either.
+        Returns the exit status, or None if SIGKILL was needed. Raises UserError if the instance
+        survives that too.
         """
         instance = self._instances[number]
         with trio.move_on_after(grace_s):

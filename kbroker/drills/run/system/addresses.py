@@ -1,4 +1,4 @@
-"""Gives one address to a service that cannot use a cluster's list of them.
+"""Falls back to one bootstrap server for a service that cannot parse a list of them.
 
 Many programs split their setting at its colon. They work with a single broker, and then never
 connect to a cluster, or exit at once. One address is enough, since it tells a client the others.
@@ -45,7 +45,7 @@ class FirstStart:
     async def repeat_with_one_address(self) -> None:
         """Restart the service with a single bootstrap server.
 
-        The kill is no fault of any round, so it is not logged.
+        The kill is not an injected fault, so it is not logged.
         """
         instances, system = self.service.instances, self.system
         await instances.supervisor.begin_stop(FIRST, SIGKILL)

@@ -1,4 +1,4 @@
-"""Writes a backlog, which is many copies of the seed at once, and waits until it is consumed."""
+"""Writes a backlog (many copies of the sample input at once), and waits until it is consumed."""
 
 from __future__ import annotations
 
@@ -34,9 +34,10 @@ COPIES_A_TURN: Final = 100
 
 
 async def write_backlog(live: LiveSystem, scenario: Scenario) -> Page:
-    """Begin a round by writing its backlog, and return the ledger page of the first copy.
+    """Begin a round by writing its backlog, which is many copies of the sample input.
 
-    The results of the copies are judged only if ids tell them apart.
+    Returns the `Page` that collects the first copy's results. The results are judged only if ids
+    tell the copies apart.
     """
     copies, is_judged = scenario.backlog_copies, live.ledger.separates_copies
     pages = await _open_pages(live, copies, is_judged=is_judged, is_extra=False)
@@ -48,9 +49,10 @@ async def write_backlog(live: LiveSystem, scenario: Scenario) -> Page:
 async def add_backlog(
     live: LiveSystem, scenario: Scenario, counted: list[Page], change: Change | None
 ) -> None:
-    """Write a backlog amid the input of a running round, and append its pages to `counted`.
+    """Write a backlog, many copies of the sample input, in the middle of a round.
 
-    `change` replaces the input of some copies with unusual records.
+    Each copy's `Page`, which collects its results, is appended to `counted`. `change` replaces the
+    input of some copies with unusual records.
     """
     pages = await _open_pages(live, scenario.backlog_copies, is_judged=True, is_extra=True)
     counted += pages

@@ -20,9 +20,10 @@ POLL_INTERVAL_S: Final = 300.0  # the default of max.poll.interval.ms: no batch 
 def follow_results(
     live: LiveSystem, scenario: Scenario, pages: list[Page], copies: int = 1
 ) -> None:
-    """Make the round's waits measure their progress by the results in `pages`.
+    """Make the round's waits measure progress by the results that arrive for `pages`.
 
-    Pages that are appended to the list later are counted too.
+    A `Page` is one copy of the sample input with its results. Any that are appended to the list
+    later count too.
     """
     # A service that commits each batch and skips known ids may show nothing for a whole batch.
     batch_s = min(2 * scenario.backlog_copies * live.pace.busy_s, POLL_INTERVAL_S)
@@ -35,12 +36,15 @@ def follow_results(
 
 
 class Counting:
-    """Counts the results in ledger pages when it is called. Unchanged pages are cached."""
+    """A callable that counts how many of the expected results have arrived.
+
+    The count for a `Page` (one copy of the sample input) is cached until its results change.
+    """
 
     def __init__(self, live: LiveSystem, pages: list[Page], copies: int = 1) -> None:
-        """Count the results in `pages`.
+        """Prepare to count the results in `pages`, each of which has one copy of the input.
 
-        If the seed has no ids, one page collects the results of all `copies` of the seed.
+        If the input has no ids to tell copies apart, one `Page` has the results of all `copies`.
         """
         self._live, self._pages, self._copies = live, pages, copies
         self._counted: dict[Page, tuple[int, ResultCount]] = {}  # with the page's version

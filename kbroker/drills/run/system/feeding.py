@@ -41,7 +41,7 @@ class Feeder(Protocol):
     def is_idle(self) -> bool: ...
 
     async def send(self, page: Page, inputs: Sequence[Input], *, insists: bool) -> None:
-        """Pass on inputs in the order of their copy. With `insists`, repeat any that fails."""
+        """Give `inputs` to the service in their original order. With `insists`, retry failures."""
 
 
 class TopicFeeder:
@@ -59,7 +59,7 @@ class TopicFeeder:
 
     @contextmanager
     def batching(self, batch_bytes: int) -> Iterator[None]:
-        """Give the batches another limit during the block."""
+        """Limit the size of produced batches to `batch_bytes` during the block."""
         self._batch_bytes = batch_bytes
         try:
             yield
@@ -80,7 +80,10 @@ class TopicFeeder:
     async def write(
         self, topic: str, entries: Sequence[Entry], on_locations: Sequence[OnLocation | None] = ()
     ) -> None:
-        """Write entries, which the watch must not take for results. Raises ClientError."""
+        """Produce input to a topic, and register it so that it is not taken for service output.
+
+        Raises ClientError.
+        """
         if entries:
             self._watch.expect_seeded(topic, visible(entries), on_locations)
             async with self._hub.client() as cluster:
@@ -88,7 +91,10 @@ class TopicFeeder:
 
 
 class CommandFeeder:
-    """Runs the command for each record in turn, in the background: it may wait for a held call."""
+    """Runs the user's --feed command once for each input record, in order.
+
+    It runs in the background, since the command may block on a call that the drill is holding.
+    """
 
     def __init__(self, command: str, environment: Mapping[str, str], log: EventLog) -> None:
         self.acknowledged = 0
@@ -112,7 +118,7 @@ class CommandFeeder:
         await trio.lowlevel.checkpoint()
 
     async def run(self) -> None:
-        """Work until cancelled."""
+        """Run the --feed command for each queued record, until cancelled."""
         while True:
             await self._has_work.wait()
             self._has_work = trio.Event()

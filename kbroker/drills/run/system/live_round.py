@@ -54,7 +54,7 @@ class LiveRound:
 
     @property
     def summary(self) -> RoundSummary:
-        """The summary of the service that is hit, which shows whether the faults happened."""
+        """The summary of the targeted service's events, which shows whether the faults happened."""
         return self.tallies[self.target].summary
 
     @property

@@ -1,4 +1,4 @@
-"""Holds the running brokers and services of one start, on which one round or many are run."""
+"""Holds the running brokers and services, on which one or more scenarios are run in turn."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ _NO_FAULT: Final = Scenario()
 
 
 class LiveSystem:
-    """A `System` while it runs. State that lasts only one round is in `round`.
+    """The running brokers and services of a drill. State that lasts one round is in `round`.
 
     The faults of a round act on one service, its `target`. The properties `profile`, `reading`,
     `instances`, `interceptor` and `log` belong to that service, whereas the `wait_` methods wait
@@ -129,7 +129,7 @@ class LiveSystem:
 
     @property
     def entry(self) -> LiveService:
-        """The first service that takes the seed's input."""
+        """The first service that receives the drill's input records directly."""
         options, profiles = self.system.options, self.system.profile.services
         if options.feed is not None:
             names = placeholders_in(options.feed)
@@ -177,7 +177,7 @@ class LiveSystem:
 
     @property
     def is_seed_read(self) -> bool:
-        """True if some service reads each input topic of the seed, or --feed gives the input."""
+        """True if each topic of the sample input is read by some service, or --feed is used."""
         system = self.system
         return (
             system.options.feed is not None
@@ -191,7 +191,7 @@ class LiveSystem:
         return self.system.profile_of(service.name)
 
     def unaware_of(self, where: TopicPartition) -> list[LiveService]:
-        """Return the services in which some reader of a topic has not found its new partition."""
+        """Return the services with a consumer that has not discovered the new partition `where`."""
         return [
             each
             for each in self.services
@@ -206,9 +206,7 @@ class LiveSystem:
     def begin_round(
         self, limits: Limits, cut_s: float = float("inf"), scenario: Scenario = _NO_FAULT
     ) -> None:
-        """Replace `round` with a new one for `scenario`, and reset what is counted for each
-        round.
-        """
+        """Replace `round` with a new one for `scenario`, and reset the per-round counters."""
         last, tallies = self.round, {}
         for each in self.services:
             summary, known_groups = last.of(each.name).summary, last.of(each.name).known_groups
@@ -238,17 +236,15 @@ class LiveSystem:
         )
 
     def learn(self, profile: Profile) -> None:
-        """Replace the system's profile with one that has the baseline run's latest facts."""
+        """Store `profile`, the latest measurements of how the services behave without faults."""
         self.system = replace(self.system, profile=profile)
 
     def differences_in(self, page: Page) -> Differences:
-        """Compare the results for one copy of the seed with those of the baseline run."""
+        """Compare the results of the input records in `page` with those of the baseline run."""
         return self.expected_results.differences_in(page, page.outputs, self.readings.read_topics)
 
     def differences_by_round(self) -> dict[int, Differences]:
-        """Compare the results of each round with those of the baseline run, by the round's
-        number.
-        """
+        """Return how each round's results differ from the baseline run's, by round number."""
         return self.expected_results.differences_by_round(
             self.ledger.pages.values(), self.readings.read_topics
         )
@@ -256,7 +252,7 @@ class LiveSystem:
     def open_page(
         self, *, is_judged: bool = True, is_aborted: bool = False, is_extra: bool = False
     ) -> Page:
-        """Make a new copy of the seed, and return the ledger page that collects its results."""
+        """Copy the sample input with fresh ids, and return a `Page` that collects its results."""
         copy = self.system.template.copy(self.partition_counts)
         return self.ledger.open_page(Page(copy, is_judged, is_aborted, is_extra))
 
@@ -276,11 +272,11 @@ class LiveSystem:
         return True
 
     async def wait_ready(self) -> None:
-        """Wait until each service is as ready for input as it had to be in the baseline run.
+        """Wait until each service shows the signs of readiness found in the baseline run.
 
         That can mean that it listens on its port, has a position in certain partitions, or has
-        called a link. With --feed, an acknowledgement proves little: it may come from a database,
-        or from an API whose consumer has yet to join its group.
+        called a database or an HTTP server. A success of --feed proves little: it may come from a
+        database, or from an API whose consumer has yet to join its group.
         """
         for each in self.services:
             await self._wait_ready(each)

@@ -1,4 +1,4 @@
-"""Follows a system through a round: how long it has been silent, and how far it has got."""
+"""Tracks how far the services have got in a round, and how long they have been silent."""
 
 from __future__ import annotations
 
@@ -51,17 +51,17 @@ ABANDONED_S: Final = 1.0  # of silence, after which the locks of an idle share g
 
 
 class ResultCount(NamedTuple):
-    """How far the results of a round have got."""
+    """A measure of how many of a round's results have arrived, and whether all have."""
 
     score: int = 0  # rises with each result that is progress
     is_complete: bool = False
 
 
 class Progress:
-    """Does all waiting for the service, so that no wait outlasts a service that is stuck.
+    """Does all waiting for the service, and gives up when the service is stuck.
 
-    Each look advances two clocks: `quiet_s` since the service last did anything, and `stalled_s`
-    since its last new result or commit. `plan/waiting.py` decides from them.
+    Each poll (`look`) advances two timers: `quiet_s` since the service last did anything, and
+    `stalled_s` since its last new result or commit. `plan/waiting.py` decides from them.
     """
 
     def __init__(
@@ -104,7 +104,7 @@ class Progress:
         self._news_at_look = self._news
 
     def feed(self, event: Event) -> None:
-        """Wake the waits, unless the event is one that an idle service keeps causing."""
+        """Wake the waiting tasks, unless the event is routine, such as an idle service's fetch."""
         is_rebalancing = self._readings.is_rebalancing
         if isinstance(event, checker.SharePolled):
             self._share_polls[event.member] += 1
@@ -120,7 +120,10 @@ class Progress:
             await self._news.wait()
 
     async def expect(self, is_met: Callable[[], bool], limit_s: float) -> bool:
-        """Wait for events that are due at once, without any look. Return False after the limit."""
+        """Wait until `is_met`, by events alone, without polling topics or groups.
+
+        This is for events that are due at once. Returns False after `limit_s`.
+        """
         began_s = trio.current_time()
         while True:
             await self._sandbox.catch_up()
@@ -136,10 +139,10 @@ class Progress:
         timeout_s: float | None,
         cut_s: float = float("inf"),
     ) -> None:
-        """Begin to follow a round.
+        """Begin to track the progress of a round.
 
-        From `cut_s` on, it ends as soon as the service shows progress. One that shows none is
-        followed further, since it may be stuck.
+        After the time `cut_s`, the round ends as soon as the service shows progress. A service that
+        shows none is watched further, since it may be stuck.
         """
         self._count_results, self._results = count_results, ResultCount()
         self._counted_version = None
@@ -148,11 +151,11 @@ class Progress:
         self.renew()
 
     def resume(self) -> None:
-        """Take back the end of the round, because more input is to come."""
+        """Reopen a round that has ended, because more input is to come."""
         self.end = None
 
     def renew(self) -> None:
-        """Start the clocks anew, because the round has changed the service's situation."""
+        """Reset the silence and stall timers, since the service's situation has changed."""
         self._watch.note_change()
         if self.end is None:
             self._quiet_s = self._stalled_s = 0.0
@@ -166,11 +169,12 @@ class Progress:
     async def wait(
         self, is_met: Callable[[State], bool], limit_s: float = float("inf"), *, lines: bool = True
     ) -> bool:
-        """Look until a condition is met. Return False after the limit, or if the round has ended.
+        """Poll until `is_met`. Return False after `limit_s`, or if the round has ended.
 
         The time counts against the service: if it stalls, the round ends as stuck.
 
-        Without `lines`, --results is not run: it takes long, and may wait for a held call's lock.
+        Without `lines`, --results is not run: it is slow, and may block on a database lock of a
+        call that the drill is holding.
         """
         deadline = trio.current_time() + limit_s
         while self.end is None:
@@ -196,7 +200,7 @@ class Progress:
         return self.end is None
 
     async def decide(self, decide: Callable[[State], End | None]) -> End:
-        """Look until `decide` ends the round."""
+        """Poll until the round ends or `decide` returns an outcome, and return how it ended."""
         began_s = trio.current_time()
         while self.end is None:
             state = await self.look()
@@ -208,12 +212,12 @@ class Progress:
         return self.end
 
     async def look(self, *, lines: bool = True) -> State:
-        """Read the brokers, advance the clocks, and return the new state."""
+        """Poll the brokers, advance the silence and stall timers, and return the new state."""
         readings, feeder = self._readings, self._feeder
         await self._remove_disconnected()
         await self._expire_abandoned_locks()
         began_s, self._news_at_look = trio.current_time(), self._news
-        # With all results there, --results can only show repeats, which the stop reads too.
+        # With all results there, --results can only show duplicates, which the stop reads too.
         pause_s = min(self._quiet_s, COMPLETE_LINES_S) if self._results.is_complete else 0.0
         if lines := lines and began_s >= self._lines_s + pause_s:
             self._lines_s = began_s
@@ -262,9 +266,9 @@ class Progress:
         return self.state
 
     def measure(self, *services: str) -> Pace:
-        """Return the pace since the last portion of the input, with the commits of some services.
+        """Return how long results and commits took after the latest input was written.
 
-        By default, those of all count.
+        Only the commits of `services` count, or by default those of all services.
         """
         times = self._result_times or [self._fed_s]
         readings = self._readings.by_service
@@ -279,7 +283,7 @@ class Progress:
         )
 
     async def _remove_disconnected(self) -> None:
-        """Remove the members that a silent group waits for, although their client has left them.
+        """Evict group members whose client has disconnected, if a silent group waits for them.
 
         A service may replace its consumer without leaving the group, as Kafka Streams does with a
         thread that has failed. It goes on only when the old member's session has expired.
@@ -299,10 +303,10 @@ class Progress:
                 sandbox.monitor.timeline.add(Noted(trio.current_time(), "group", group, text))
 
     async def _expire_abandoned_locks(self) -> None:
-        """Release the records that stay locked although the service keeps asking for others.
+        """Expire a share group's record locks if the service keeps polling but ignores them.
 
-        A client forgets records whose acknowledgement has failed. They come again only when their
-        locks have expired.
+        A client forgets records whose acknowledgement has failed. They are redelivered only when
+        their locks have expired.
         """
         sandbox, polls = self._sandbox, self._share_polls
         if self._is_baseline_run or not self._share_polls or self._quiet_s < ABANDONED_S:
@@ -316,7 +320,7 @@ class Progress:
                 sandbox.monitor.timeline.add(Noted(trio.current_time(), "group", group, text))
 
     async def _pause(self, least_s: float = 0.0) -> None:
-        """Wait for the next event, or until enough time has passed to matter."""
+        """Sleep between two polls: at least briefly, then until the next event or a timeout."""
         began_s = trio.current_time()
         # Comparing blocks the broker's event loop, so leave that at least as much time again.
         least_s = min(max(least_s, LOOK_S_MIN, self._look_s), LOOK_S_MAX)

@@ -33,10 +33,10 @@ _OF_CONSUMERS: Final = (Site.JOIN, Site.HEARTBEAT, Site.OFFSETS, Site.FETCH)
 
 
 async def begin(live: LiveSystem, *, has_fault: bool = False) -> None:
-    """Write the seed's compacted topics, start the services, and wait until they read input.
+    """Fill the compacted input topics, start the services, and wait until they read input.
 
-    A service that cannot use a list of bootstrap servers is restarted with one address, unless the
-    start itself is the fault (`has_fault`).
+    A service that cannot use a list of bootstrap servers is restarted with one address, unless a
+    fault is injected into the startup itself (`has_fault`).
     """
     tables = live.system.template.tables(live.partition_counts)
     for topic, entries in tables.items():
@@ -130,7 +130,7 @@ async def _wait_until_up(live: LiveSystem) -> dict[LiveService, float]:
 
 
 def _is_late(live: LiveSystem) -> bool:
-    """Return True if the seed's topics are being read, and the wait for the rest is nearly over."""
+    """Return True if all input topics are read, and the wait for other services is nearly over."""
     return live.is_seed_read and live.progress.state.stalled_s >= live.limits.stuck_s - POSITIONS_S
 
 

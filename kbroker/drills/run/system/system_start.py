@@ -1,4 +1,4 @@
-"""Opens all that one start of a system needs: its brokers, its links and its services."""
+"""Starts all that a drill runs on: fresh brokers, the TCP relays and the user's services."""
 
 from __future__ import annotations
 
@@ -115,7 +115,10 @@ async def start_system(
 async def _open_links(
     stack: AsyncExitStack, system: System, service: ServiceOptions, ports: Mapping[str, int]
 ) -> Interceptor:
-    """Open a relay for each link of a service. `ports` has the port of each other service."""
+    """Open a TCP relay to each server that a service calls, and return their `Interceptor`.
+
+    `ports` has the port of each other service.
+    """
     interceptor = Interceptor(EventLog(system.template.ids.issued_in))
     log = interceptor.log
 
