@@ -1,1 +1,1 @@
-"""The part of the test operations that runs beside each broker."""
+"""The code that runs beside each broker to carry out test operations and inject faults."""

@@ -13,12 +13,12 @@ if TYPE_CHECKING:
 
 
 class AgedRecords(RecordAges):
-    """Makes each record older by the steps of the clock that came after its append."""
+    """Adds to each record's age every advance of the test clock made since it was appended."""
 
     __slots__ = ("_steps",)
 
     def __init__(self, steps: Iterable[tuple[int, int]]) -> None:
-        """Take the steps as pairs: the log end offset at the time, and the milliseconds."""
+        """Take each clock advance as a pair: the log end offset then, and the milliseconds."""
         self._steps = sorted(steps)
 
     def added_ms(self, offset: int) -> int:

@@ -34,7 +34,7 @@ SETTLE_S: Final = 30.0
 
 
 def set_clock(parts: Parts, clock: Fields) -> None:
-    """Apply the hub's clock to the coordinators, the cleaner and all logs."""
+    """Apply a test's clock advances to the coordinators, the log cleaner and all logs."""
     advanced_ms = parts.replicas.cleaner.advanced_ms = clock["advanced_ms"]
     parts.groups.get().runtime.advanced_ms = advanced_ms + clock["groups_ms"]
     parts.transactions.get().runtime.advanced_ms = advanced_ms + clock["transactions_ms"]
@@ -44,7 +44,7 @@ def set_clock(parts: Parts, clock: Fields) -> None:
 
 
 async def expire_sessions(parts: Parts, members: Members, by_ms: int) -> None:
-    """Shorten all record locks of share groups, and the sessions of the members that are gone."""
+    """Take `by_ms` off all share groups' record locks and disconnected members' sessions."""
     if shares := parts.services.shares.started:
         locked = shares.delivery.partitions()
         for partition in locked:
@@ -98,7 +98,7 @@ async def expire_state(parts: Parts) -> None:
 
 
 def end_offsets(parts: Parts) -> dict[tuple[bytes, int], int]:
-    """Return where each log that was ever written to ends, by topic id and partition."""
+    """Return the end offset of each log that was ever written to, by topic id and partition."""
     return {
         (each.topic_id, each.index): each.log.log_end_offset
         for each in parts.table
@@ -136,7 +136,10 @@ async def compact(parts: Parts, topic: str) -> None:
 
 
 async def _wait_replicated(parts: Parts) -> None:
-    """Wait briefly for high watermarks to reach the log ends: only records below are removed."""
+    """Wait briefly for each high watermark to reach its log end offset.
+
+    Retention and compaction remove only records below the high watermark.
+    """
     ends = [(each, each.log.log_end_offset) for each in parts.table if not each.offline]
     patience_s = 2 * parts.services.config.replica_fetch_wait_max_ms / 1000
     await _until(lambda: all(each.high_watermark >= end for each, end in ends), patience_s)

@@ -1,4 +1,7 @@
-"""Runs one broker, stops and starts it in the same process, and serves the calls of the hub."""
+"""Runs one broker, stops and starts it in the same process, and serves calls from the `Hub`.
+
+The hub coordinates the test operations of all nodes, and holds the fault rules and the clock.
+"""
 
 from __future__ import annotations
 
@@ -82,7 +85,10 @@ class _Run:
 
 
 class Agent(Calls):
-    """Controls one broker for its hub. `Calls` documents the methods that the hub calls."""
+    """Starts, stops and inspects one broker on behalf of the `Hub`, which runs test operations.
+
+    `Calls` documents the methods that the hub calls.
+    """
 
     def __init__(self, settings: BrokerSettings, call_hub: Call, *, is_temporary: bool) -> None:
         """Create the agent without starting the broker.
@@ -128,7 +134,10 @@ class Agent(Calls):
 
     @asynccontextmanager
     async def running(self) -> AsyncIterator[None]:
-        """Join the hub, and serve clients during the block. Raises what `Broker` raises."""
+        """Register with the `Hub`, and run the broker during the block.
+
+        Raises what `Broker` raises.
+        """
         with ExitStack() as stack:
             stack.callback(self._network.close)
             is_own = self._find_directories(stack)
@@ -159,7 +168,7 @@ class Agent(Calls):
         return await self._parts.peers.connect(host, port)
 
     async def handle(self, name: str, arguments: Fields) -> Any:
-        """Serve a call that `Node.ask` has sent: a method of `Calls`, by its name."""
+        """Call the `Calls` method called `name`, for a remote call sent by `Node.ask`."""
         return await getattr(self, name)(**arguments)
 
     def _find_directories(self, stack: ExitStack) -> bool:
@@ -202,7 +211,7 @@ class Agent(Calls):
             run.ended.set()
 
     def _static_config(self, release: str | None) -> BrokerConfig:
-        """Return the node's own settings, as another release if one is given."""
+        """Return the node's static config, with `kbroker.release` set to `release` if given."""
         other = {} if release is None else {BrokerConfig.kbroker_release.name: release}
         return BrokerConfig({**self._settings.config.static, **other})
 

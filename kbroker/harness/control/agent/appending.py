@@ -24,10 +24,10 @@ if TYPE_CHECKING:
 def append_batches(
     services: Services, topic: str, index: int, batches: Sequence[tuple[int, bytes, int]]
 ) -> int:
-    """Append to a partition that is led here, and return its end. Raises ControlError.
+    """Append batches to a partition that this broker leads, and return its log end offset.
 
-    Each batch comes with the number of offsets that are left out before it, and with the format
-    in which it is stored. No fetch is served between two of them.
+    Each item holds the number of offsets to skip first, the batch, and the message format (magic)
+    to store it in. No fetch is served between two batches. Raises ControlError.
     """
     try:
         partition = services.partitions.get(topic, index)
@@ -57,7 +57,10 @@ def _append(partition: Partition, skipped: int, batch: bytes, now_ms: int) -> No
 
 
 def _append_old(partition: Partition, skipped: int, batch: bytes, magic: int, now_ms: int) -> None:
-    """Append in format 0 or 1. Only a follower's append takes those, so assign the offsets here."""
+    """Append a batch in message format 0 or 1.
+
+    Only the follower's append path accepts these formats, so the offsets are assigned here.
+    """
     log = partition.log
     log.verify_tail()
     offset, bytes_max = log.log_end_offset + skipped, log.config.max_decompressed_batch_bytes

@@ -21,7 +21,11 @@ _HOSTS: Final = ("localhost", "127.0.0.1", "::1")
 
 
 class AuthenticationFaults:
-    """Lasts across restarts of the broker. `count_hit` is given the id of each rule that hits."""
+    """Fails SASL logins or presents an untrusted TLS certificate, as the fault rules require.
+
+    It lasts across restarts of the broker. `count_hit` is called with the id of each rule that
+    fires.
+    """
 
     def __init__(self, count_hit: Callable[[int], None]) -> None:
         self.rules: Mapping[int, FaultRule] = {}

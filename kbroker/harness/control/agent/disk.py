@@ -1,4 +1,4 @@
-"""The disk of a broker under control: it can be full, and a kill releases its locks."""
+"""A disk for tests that can simulate being full, and release a killed broker's locks."""
 
 from __future__ import annotations
 

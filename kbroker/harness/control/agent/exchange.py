@@ -1,6 +1,6 @@
-"""Hands the hub's own Kafka requests straight to a broker's dispatcher.
+"""Passes the Kafka requests of test operations straight to a broker's dispatcher.
 
-They pass no listener, so they need no TLS or SASL, and no fault affects them.
+They bypass the listeners, so they need no TLS or SASL, and no fault affects them.
 """
 
 from __future__ import annotations
@@ -22,7 +22,10 @@ if TYPE_CHECKING:
 
 
 async def exchange(parts: Parts, frame: bytes, address: tuple[str, int]) -> bytes:
-    """Return the frame that responds to `frame`. Raises ControlError if there is none."""
+    """Serve an encoded request and return the encoded response.
+
+    Raises ControlError if the broker closes the connection instead.
+    """
     connection = ConnectionInfo(
         connection_id="control",
         listener=inter_broker_listener(parts.services.config),

@@ -1,4 +1,4 @@
-"""Moves the deadlines of a broker's own timers, mostly to now. Each function returns a count."""
+"""Makes a broker's timeouts expire now, or postpones them. Each function returns a count."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ _END_OF_TIME_MS: Final = 1 << 62  # later than any timestamp that a producer has
 def expire_producers(parts: Parts, topic: str) -> int:
     """Forget the producers of a topic that have no open transaction. Raises ControlError.
 
-    Counts only in the partitions that are led here.
+    Returns how many were forgotten, summed over the partitions that this broker leads.
     """
     count = 0
     for partition in parts.table:
@@ -37,7 +37,7 @@ def expire_producers(parts: Parts, topic: str) -> int:
 
 
 def expire_rebalance(parts: Parts, group_id: str) -> int:
-    """Let the time run out that a group's members have to rejoin, or to give up partitions."""
+    """Expire a group's timeouts for rejoining or revoking partitions, and return their number."""
 
     def is_of_rebalance(event: object) -> bool:
         match event:
@@ -54,7 +54,7 @@ def expire_rebalance(parts: Parts, group_id: str) -> int:
 
 
 def expire_locks(parts: Parts, group_id: str) -> int:
-    """Let the locks of a share group expire, and count their offsets."""
+    """Expire a share group's record locks, and return the number of offsets that were locked."""
     shares, count = parts.services.shares.started, 0
     for partition in shares.delivery.partitions() if shares else ():
         if partition.key.group_id == group_id:
@@ -64,14 +64,17 @@ def expire_locks(parts: Parts, group_id: str) -> int:
 
 
 def extend_sessions(parts: Parts, by_ms: int) -> int:
-    """Let the sessions of all group members end later, unless a heartbeat restarts them."""
+    """Postpone every group member's session timeout by `by_ms`, and return how many there are.
+
+    A heartbeat resets the timeout as usual.
+    """
     runtime = parts.groups.get().runtime
     runtime.bring_forward(lambda event: isinstance(event, SessionDue), -by_ms)
     return sum(isinstance(each, SessionDue) for each in runtime.scheduled())
 
 
 def close_idle_connections(parts: Parts, members: Members) -> int:
-    """Close the connections without a request, except those that heartbeats keep alive."""
+    """Close idle connections, except those on which group members send heartbeats."""
     idle = [each for each in parts.server.idle_connections() if not members.has_member(each.info)]
     for each in idle:
         each.close()

@@ -53,7 +53,10 @@ def read_files(log_dirs: Iterable[str], bytes_max: int) -> Files:
 
 
 def write_files(log_dirs: Iterable[str], files: Files) -> None:
-    """Make `files` the only data, writing just the files that differ. Raises OSError."""
+    """Replace the data in the log directories with `files`. Raises OSError.
+
+    Only the files that differ are written.
+    """
     missing = dict(files)
     for path, entry in reversed(list(_entries(log_dirs))):
         if path in files and _holds(entry, files[path]):

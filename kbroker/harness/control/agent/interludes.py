@@ -1,4 +1,7 @@
-"""The effects of a fault rule that the hub carries out while the request waits."""
+"""Fault effects that make a request wait: holding it, evicting its sender, or moving a leader.
+
+The `Hub`, which controls all nodes, carries them out.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +29,7 @@ log = logging.getLogger("kbroker.control")
 
 
 async def until_stopping(ctx: RequestContext, call_hub: Call, name: str, arguments: Fields) -> None:
-    """Call the hub. Raises CloseConnection if the broker begins to stop first."""
+    """Run the `Hub` call `name`. Raises CloseConnection if the broker begins to stop first."""
 
     async def call() -> None:
         try:
@@ -50,7 +53,7 @@ async def evict_sender(call_hub: Call, request: Message, ctx: RequestContext) ->
 
 
 async def move_away(call_hub: Call, api: str, target: Target, ctx: RequestContext) -> None:
-    """Give another node the partition, group or transactional id that the request is for."""
+    """Move the partition leader or the coordinator that a request addresses to another node."""
     arguments: Fields = {kind: getattr(target, kind) for kind in MOVED_BY[api]}
     name = "move_leader" if "topic" in arguments else "move_coordinator"
     with trio.move_on_after(OPERATION_S_MAX):

@@ -1,4 +1,4 @@
-"""Tells whether a broker's metadata has caught up with the nodes that have gone or come back."""
+"""Checks whether partition leadership has settled after nodes have stopped or come back."""
 
 from __future__ import annotations
 

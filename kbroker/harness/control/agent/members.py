@@ -1,6 +1,6 @@
-"""Tells the members of groups that are alive from those that are gone, by their connections.
+"""Tracks which group members are still alive, by whether their connections are open.
 
-Also notes when each member last took over an assignment.
+Also records when each member last accepted an assignment.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ class _Assignment(NamedTuple):
 
 
 class Members:
-    """The connection on which each member last spoke to its coordinator."""
+    """Tracks each group member's latest connection to its coordinator, and its assignment."""
 
     def __init__(self, network: ControlledNetwork) -> None:
         self._network = network
@@ -80,9 +80,9 @@ class Members:
                 del self._assigned[next(iter(self._assigned))]
 
     def assigned(self, services: Services) -> Assigned:
-        """Return when members took over their assignments, and None for those that are gone.
+        """Return when each group member accepted its assignment, or None for one that is gone.
 
-        With each time comes the number of partitions or tasks that the member listed, if it did.
+        Each time is paired with the number of partitions or tasks that the member reported, if any.
         """
         found: Assigned = {}
         replaced = self._replaced()
@@ -95,10 +95,10 @@ class Members:
         return found
 
     def _replaced(self) -> set[tuple[str, str]]:
-        """Return the members on whose connection another id of their group is joining.
+        """Return the members whose connection is now joining their group under another member id.
 
-        A client may give up its id after an error. The old one cannot speak there again, since a
-        connection serves nothing until the join is over, and the join waits for the old id.
+        A client may drop its member id after an error. The old id cannot send on that connection
+        again: the connection is blocked until the JoinGroup ends, and that waits for the old id.
         """
         last = {id(each.connection): key for key, each in self._heard.items()}
         found = set()
@@ -109,11 +109,14 @@ class Members:
         return found
 
     def has_member(self, connection: ConnectionInfo) -> bool:
-        """Return True if some member last spoke on this connection."""
+        """Return True if some group member sent its latest request on this connection."""
         return any(each.connection is connection for each in self._heard.values())
 
     def disturb(self, connection: ConnectionInfo) -> None:
-        """Forget a connection that a fault has hit: if it closes, its member may still be alive."""
+        """Stop using a connection to judge whether group members are alive.
+
+        Call it when a fault affects the connection, which may then close although its member lives.
+        """
         self._heard = {key: each for key, each in self._heard.items() if each[0] is not connection}
 
     def is_alive(self, services: Services, group_id: str, member_id: str) -> bool | None:

@@ -1,4 +1,7 @@
-"""Uses up a client id's quota of partition mutations, from which the hub's own client is exempt."""
+"""Uses up a client id's partition mutation quota (`controller_mutation_rate`).
+
+This runs inside the broker, because quotas do not apply to the client of the test operations.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +20,11 @@ if TYPE_CHECKING:
 
 
 async def overdraw(services: Services, client_id: str, partitions: int) -> None:
-    """Charge a rate of 1 with its whole burst and so many more partitions. Raises ControlError."""
+    """Exceed a client id's mutation quota by `partitions`, with a validate-only CreateTopics.
+
+    Assumes a `controller_mutation_rate` of 1, and uses up the burst allowance too. Raises
+    ControlError if the quota is already exceeded or the request fails.
+    """
     config = services.config
     burst = config.controller_quota_window_num * config.controller_quota_window_size_seconds
     topic = CreatableTopic(

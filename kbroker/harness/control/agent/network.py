@@ -1,7 +1,7 @@
-"""The network of a broker under control.
+"""A broker's network with support for injected faults.
 
-It keeps the broker's ports across restarts, can refuse connections, and can cut the broker off from
-other nodes. A cut holds back the connections that this node opens; the other nodes do the same.
+It keeps the broker's ports across restarts, can refuse connections, and can isolate the broker from
+other nodes. Isolation stalls the connections that this node opens; the other nodes stall theirs.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ PRUNE_MIN: Final = 64  # closed connections are forgotten each time the table ha
 
 
 class ControlledNetwork:
-    """A `Network` over another one, for all runs of one broker."""
+    """Wraps a `Network` to inject connection faults and keep a broker's ports across restarts."""
 
     def __init__(self, inner: Network) -> None:
         self._inner = inner
@@ -50,9 +50,9 @@ class ControlledNetwork:
                 each.release()
 
     def change_ports(self, ports: Mapping[int, int]) -> dict[int, int]:
-        """Replace ports between two runs, where 0 is a free one. Return what each has become.
+        """Rebind a stopped broker's listeners. `ports` maps old ports to new, with 0 for any.
 
-        Raises OSError.
+        Returns the new port for each old one. Raises OSError.
         """
         changed = {}
         for at, old in enumerate(self._bound):
@@ -72,7 +72,7 @@ class ControlledNetwork:
                 each.set_refusing(each.address[1] in ports)
 
     def cut(self, ports: Collection[int]) -> None:
-        """Hold back all traffic with these ports of other nodes, and only with these."""
+        """Stall all traffic with these ports of other nodes, and resume it for all other ports."""
         self._cut_ports = ports
         self._cut_changed.set()
         self._cut_changed = trio.Event()
@@ -110,7 +110,7 @@ class ControlledNetwork:
 
 
 class _Listener:
-    """A listener that stays reserved while it refuses clients, so that its port is not lost."""
+    """A listener that keeps its port bound while it refuses clients, so that nobody takes it."""
 
     def __init__(self, bound: Listener, inner: Network, network: ControlledNetwork) -> None:
         self.address = bound.address
@@ -190,5 +190,8 @@ class _Stream:
 
 
 def _has_hung_up(transport: Transport) -> bool:
-    """Return whether the peer has closed. Only Linux reports that behind unread requests."""
+    """Return whether the peer has closed the connection.
+
+    If unread requests are still buffered, only Linux can tell.
+    """
     return transport.is_at_end() or (transport.fileno() >= 0 and has_hung_up(transport.fileno()))

@@ -1,4 +1,4 @@
-"""Notes in a journal entry how its request ended, and holds responses back during a pause."""
+"""Records each request's outcome in the journal, and holds responses while a broker is paused."""
 
 from __future__ import annotations
 
@@ -25,7 +25,10 @@ def note_response(entry: Fields, response: Any) -> None:
 
 
 def _may_have_errors(response: Any) -> bool:
-    """Check the two frequent responses directly, which is several times faster than a search."""
+    """Return False if the response is known to have no error code.
+
+    Produce and Fetch responses are checked directly, several times faster than by `note_errors`.
+    """
     if type(response) is ProduceResponse:
         for written in response.responses:
             for write in written.partition_responses:
@@ -73,9 +76,10 @@ class Pause:
 
 
 class DelayedOutcome(DelayedOperation[Any]):
-    """Owns a delayed response, and notes its outcome.
+    """Wraps a delayed operation, such as a waiting Fetch, to record its outcome in the journal.
 
-    A response that becomes due during a pause is built at once, and then waits without a deadline.
+    If it completes while the broker is paused, the response is built at once and held, without a
+    deadline, until the broker resumes.
     """
 
     __slots__ = ("_entry", "_inner", "_pause", "_response")

@@ -46,7 +46,7 @@ class _Reader:
 
 
 class Readers:
-    """The fetches of clients during one run of a broker."""
+    """Tracks which client connections have fetched which partitions since the broker started."""
 
     def __init__(self, network: ControlledNetwork) -> None:
         self._network = network
@@ -87,7 +87,7 @@ class Readers:
 
 
 def _is_in_range(services: Services, reading: Reading) -> bool:
-    """Return False if the client has yet to reset its position."""
+    """Return whether the fetch offset is within the log, so the client needs no offset reset."""
     partition = services.partitions.get(reading.topic, reading.partition)
     return (
         partition is not None
@@ -96,7 +96,7 @@ def _is_in_range(services: Services, reading: Reading) -> bool:
 
 
 def loaded_share_partitions(services: Services, group_id: str) -> list[tuple[str, int]]:
-    """Return the partitions led here in which a share group has its start offset."""
+    """Return the partitions led by this broker for which a share group's start offset is loaded."""
     shares = services.shares.started
     return [
         (each.replica.topic, each.replica.index)
@@ -106,9 +106,10 @@ def loaded_share_partitions(services: Services, group_id: str) -> list[tuple[str
 
 
 def matched_topics(parts: Parts, group_id: str) -> list[str] | None:
-    """Return the topics that a group's regular expressions were resolved to, with its ACLs.
+    """Return the topics that match a group's regex subscriptions and that its ACLs allow.
 
-    Returns None if that was before the newest topic came, or the group is not coordinated here.
+    Returns None if the coordinator last resolved the regexes before the newest topic was created,
+    or if this broker does not coordinate the group.
     """
     from kbroker.broker.coordinators.group.consumer.group import (
         ConsumerGroup,  # not needed for a start

@@ -1,7 +1,7 @@
-"""Responds to some parts of a request with injected errors, and serves the other parts.
+"""Injects errors for some partitions, topics or groups of a request, and serves the rest.
 
-A request that changes something is split, so that the refused parts are never carried out. Fetch
-and Metadata are served whole and their responses amended, because they can be about partitions that
+A request that changes something is split, so that the failed entries are never carried out. Fetch
+and Metadata are served whole and their responses amended, because they can cover partitions that
 they do not name: those of a fetch session, or all.
 """
 
@@ -61,7 +61,7 @@ _IDENTITY: Final = ("name", "topic", "topic_name", "topic_id", "group_id", "tran
 
 
 class Refusals:
-    """The errors for the parts of one request."""
+    """Collects the errors to inject into one request, by partition or group, and responds to it."""
 
     def __init__(self, request: Message, ctx: RequestContext, topic_name: TopicName) -> None:
         self._request = request
@@ -74,15 +74,18 @@ class Refusals:
         self.served = self._all_targets() or [Target()]
 
     def add(self, targets: list[Target], code: ErrorCode, *, is_by_topic: bool) -> None:
-        """Refuse `targets` with `code`. Set `is_by_topic` if a rule names a topic or partition."""
+        """Fail these partitions or groups of the request with `code`.
+
+        Set `is_by_topic` if the fault rule names a topic or partition.
+        """
         self._errors |= dict.fromkeys(targets, code)
         self._is_by_topic |= is_by_topic
         self.served = [each for each in self.served if each not in self._errors]
 
     def redirect(self, targets: list[Target]) -> None:
-        """Send a Fetch to an in-sync follower, as a replica selector does (KIP-392).
+        """Redirect a Fetch to an in-sync follower, as a replica selector does (KIP-392).
 
-        It leaves the partitions alone that this broker does not lead, or that have no follower.
+        Skips the partitions that this broker does not lead, or that have no in-sync follower.
         """
         services = self._ctx.services
         for each in targets if self._ctx.api_version >= READ_REPLICA_VERSION else ():
@@ -100,11 +103,17 @@ class Refusals:
                 )
 
     async def carry_out(self, targets: list[Target], proceed: Handle) -> None:
-        """Serve `targets` and discard the response. Raises what the handler raises."""
+        """Run the handler on only these partitions or groups, and discard the response.
+
+        Raises what the handler raises.
+        """
         await completed(proceed(select(self._request, set(targets), self._topic_name), self._ctx))
 
     async def respond(self, api: Api, proceed: Handle) -> Message | None:
-        """Build the response. Raises CloseConnection if it cannot carry an error (acks=0)."""
+        """Serve the request, and return its response with the injected errors.
+
+        Raises CloseConnection if there is no response to carry an error (acks=0).
+        """
         response = await self._serve_and_refuse(api, proceed)
         for topic in response.responses if isinstance(response, FetchResponse) else ():
             name = topic_of(topic, self._topic_name)
@@ -171,7 +180,10 @@ class Refusals:
         return named
 
     def _refuse_in_share_session(self) -> None:
-        """Let the session advance, but neither acquire nor acknowledge in refused partitions."""
+        """Make the chosen partitions of a share request fail, but let its session epoch advance.
+
+        No records are acquired or acknowledged in those partitions.
+        """
         errors: dict[tuple[str, int], ErrorCode] = {}
         for (_, name, index, _), code in self._errors.items():
             if name is None or index is None or code is ErrorCode.GROUP_AUTHORIZATION_FAILED:
@@ -260,7 +272,11 @@ class Refusals:
 async def _prepare_share_refusal(
     request: ShareFetchRequest | ShareAcknowledgeRequest, code: ErrorCode, ctx: RequestContext
 ) -> None:
-    """End the session that is said to be unknown, or wait as a broker without room for one does."""
+    """Do what a real broker does before it returns this share session error.
+
+    For SHARE_SESSION_NOT_FOUND, close the session. For SHARE_SESSION_LIMIT_REACHED, wait for the
+    ShareFetch's `max_wait_ms`.
+    """
     if code is ErrorCode.SHARE_SESSION_NOT_FOUND:
         delivery = ctx.services.shares.service.delivery
         if session := delivery.sessions.find(request.group_id or "", request.member_id or ""):

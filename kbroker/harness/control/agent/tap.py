@@ -1,6 +1,7 @@
-"""Sees every request of a broker before its handler: journals it, and applies the fault rules.
+"""Intercepts a broker's requests, records them in the journal, and applies the fault rules.
 
-A request that no rule or scout wants costs only its journal entry, and needs no task to wait.
+If no fault rule, chaos mode or drill applies to a request, the only cost is its journal entry, and
+no task is needed to wait for its response.
 """
 
 from __future__ import annotations
@@ -141,7 +142,11 @@ class Tap:
         ctx: RequestContext,
         handle: Handle,
     ) -> Handle:
-        """Wrap the handler in what the rules, the scout and a pause do to this request, if any."""
+        """Return `handle`, wrapped to inject faults into this request if any may apply.
+
+        The wrapper waits while the broker is paused, applies the matching fault rules and any fault
+        that chaos mode or a drill chooses, and ends the rules whose `until` names this API.
+        """
         is_from_client = ctx.client_id not in _INTERNAL_CLIENTS
         scout = self.scout
         if scout is not None and not (is_from_client and scout.watches(api.name)):
@@ -167,7 +172,10 @@ class Tap:
     async def _after_ending(
         self, rule_ids: list[int], proceed: Handle, request: Message, ctx: RequestContext
     ) -> Message | None:
-        """End those of the rules that have had a hit, and then serve the lookup."""
+        """End the given fault rules if they have fired at least once, then serve the request.
+
+        The request is the Metadata or FindCoordinator that the rules name as their `until`.
+        """
         for each in rule_ids:
             await self._take(each, is_lookup=True)
         response: Message | None = await completed(proceed(request, ctx))
@@ -194,7 +202,10 @@ class Tap:
         request: Message,
         ctx: RequestContext,
     ) -> Message | None:
-        """Apply the rules in order. A part that one of them refuses is not offered to the next."""
+        """Serve a request under the fault rules in order, then any fault from chaos or a drill.
+
+        A partition or group that one rule fails with an error is not matched against later rules.
+        """
 
         async def apply(rule_id: int, rule: FaultRule, hit: int = 1) -> None:
             entry["faults"].append(rule_id)
@@ -215,7 +226,10 @@ class Tap:
             return await refusals.respond(api, proceed)
 
     async def _take(self, rule_id: int, *, is_lookup: bool = False) -> int:
-        """Ask the hub whether a rule hits. Return the number of the hit, or 0."""
+        """Ask the `Hub`, which counts for all nodes, whether a fault rule fires on this request.
+
+        Returns how often the rule has fired, including this time, or 0 if it does not fire.
+        """
         try:
             hit, is_active = await self._call_hub("take", {"rule": rule_id, "is_lookup": is_lookup})
         except LinkClosed:  # the rules end with their hub
@@ -233,7 +247,7 @@ class Tap:
         request: Message,
         ctx: RequestContext,
     ) -> None:
-        """Apply the effects that come before the request is served or refused."""
+        """Apply the effects of a fault rule, such as a delay, that precede serving the request."""
         effect = rule.effect
         if effect.delay:
             self.members.disturb(ctx.connection)
@@ -263,7 +277,10 @@ class Tap:
         proceed: Handle,
         ctx: RequestContext,
     ) -> None:
-        """Refuse the matching parts, or raise CloseConnection, if the rule says so."""
+        """Inject the rule's error for the matching partitions or groups, if it has an error.
+
+        Raises CloseConnection if the rule drops the connection or withholds the response.
+        """
         wanted, effect = rule.filter, rule.effect
         if effect.error is not None:
             targets = wanted.among(refusals.served)
@@ -297,7 +314,7 @@ class Tap:
 
 @contextmanager
 def _losing_later(connection: ConnectionInfo) -> Iterator[None]:
-    """Keep the share sessions of a connection during the block, even if its client goes."""
+    """Defer a connection's on-close callbacks, so that its share sessions outlast the block."""
     actions, connection.on_close = connection.on_close or {}, None
     try:
         yield
@@ -307,7 +324,7 @@ def _losing_later(connection: ConnectionInfo) -> Iterator[None]:
 
 
 def _copy_records(request: Message) -> None:
-    """Detach records from the connection's buffer, which is used again while the request waits."""
+    """Copy a Produce's records out of the connection's buffer, which is reused during a wait."""
     if isinstance(request, ProduceRequest):
         for topic in request.topic_data:
             for each in topic.partition_data:
@@ -317,7 +334,7 @@ def _copy_records(request: Message) -> None:
 
 @contextmanager
 def _noting_refusal(entry: Fields) -> Iterator[None]:
-    """Journal the error of a response that the client will not get."""
+    """Catch a RequestError and add it to the journal entry. The client will not see it."""
     try:
         yield
     except RequestError as error:

@@ -1,4 +1,4 @@
-"""The table of operations. Python, HTTP and the command line all go through `perform`.
+"""The test operations and their table. Python, HTTP and the command line all call `perform`.
 
 To add one, write its function, add a row here, and add a typed method in `testing/operations.py`.
 `python packaging/generator` then adds it to the libraries for Java, Go and Node.
@@ -158,7 +158,10 @@ async def perform(hub: Hub, name: str, arguments: Fields) -> Fields:
 
 
 async def _exclusively(hub: Hub, operation: Operation, given: Fields) -> Fields:
-    """Run it in a task of the hub, so that a caller who leaves cannot leave half a restore."""
+    """Run an operation under the `Hub`'s lock, in a background task, and return its result.
+
+    So a caller that is cancelled cannot leave an operation, such as a restore, half done.
+    """
     send, receive = trio.open_memory_channel[Fields | Exception](1)
 
     async def run() -> None:

@@ -1,4 +1,4 @@
-"""Lists, adds and removes ACLs. Names are spelt as by `kbroker acls`."""
+"""Lists, adds and removes ACLs, with the same names as the `kbroker acls` command."""
 
 from collections.abc import Iterable
 from typing import Annotated, Final, TypeAlias

@@ -1,4 +1,4 @@
-"""Reports what chaos has done."""
+"""Reports the faults that chaos mode has injected at random."""
 
 from kbroker.harness.control.hub import Hub
 from kbroker.harness.control.messages import Fields

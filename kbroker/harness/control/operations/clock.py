@@ -47,7 +47,7 @@ async def compact(hub: Hub, topic: Topic) -> None:
 
 
 def count_step(hub: Hub) -> None:
-    """Note that some time is about to pass. Raises ControlError after too many steps."""
+    """Count one advance of the test clock. Raises ControlError if there are too many."""
     if hub.clock.steps == STEPS_MAX:
         raise ControlError(f"The clock cannot be advanced more than {STEPS_MAX} times. Reset it.")
     hub.clock = replace(hub.clock, steps=hub.clock.steps + 1)
@@ -71,7 +71,10 @@ async def age_records(hub: Hub, by_ms: int, topic_id: bytes | None = None) -> No
 
 
 async def expire_state(hub: Hub) -> None:
-    """Publish the clock, and expire transactions and offsets, again if a coordinator moves."""
+    """Send the test clock to all nodes, and have them expire transactions and offsets.
+
+    The expiry is rerun if a coordinator moves meanwhile.
+    """
     await hub.publish()
     epochs = await hub.wait_for_leaders()
     for _ in range(MOVES_MAX):

@@ -1,4 +1,4 @@
-"""Lets one kind of timeout pass at once, while `clock.advance` lets time pass for all."""
+"""Operations that each expire one kind of timeout now, whereas `clock.advance` affects all."""
 
 from dataclasses import replace
 from typing import Annotated, Final
@@ -171,7 +171,7 @@ async def _advance_transactions(hub: Hub, by_ms: int) -> None:
 
 
 async def _setting(hub: Hub, key: str) -> int:
-    """Return the highest value that a running node has for a key."""
+    """Return the highest value of an integer broker config among the running nodes."""
     nodes = [Resource(ResourceType.BROKER, str(each.id)) for each in await hub.running()]
     async with hub.client() as cluster:
         found = [(await describe_configs(cluster, [each]))[each] for each in nodes]

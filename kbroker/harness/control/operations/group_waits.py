@@ -1,4 +1,4 @@
-"""Waits for groups: their members, their readiness to read, and their lag."""
+"""Waits until a consumer group has its members, is ready to read, or has caught up."""
 
 import math
 from collections.abc import Iterable, Mapping, Sequence
@@ -195,7 +195,10 @@ async def _other_groups(cluster: Cluster, group: GroupDescription) -> list[Group
 async def _owners(
     hub: Hub, group: GroupDescription, others: Iterable[GroupDescription]
 ) -> dict[tuple[str, int, str], list[float]]:
-    """Return when the owners in all groups got each partition, by partition and client id."""
+    """Return when the members of all given groups accepted each partition that they own.
+
+    The keys are (topic, partition, client id).
+    """
     assigned = await ask_all(await hub.running(), Calls.assigned)
     owners: dict[tuple[str, int, str], list[float]] = {}
     for found in (group, *others):
@@ -210,7 +213,7 @@ async def _owners(
 
 
 def _taken_over_s(member: GroupMember, time_s: float, size: int | None) -> float:
-    """Return when a member took over its assignment, or infinity if it has taken only a part."""
+    """Return when a member accepted its assignment, or infinity if it owns only some so far."""
     given = member.active_tasks if isinstance(member, StreamsMember) else member.partitions
     return math.inf if size is not None and size < len(given) else time_s
 
@@ -265,7 +268,10 @@ async def _lag_beyond(
 async def _why_skipped(
     hub: Source, group: GroupDescription, behind: Mapping[TopicPartition, int]
 ) -> str:
-    """Explain a lag that stays because a consumer took its first position behind the records."""
+    """Return a hint if the lag may come from a consumer that began past the records, or "".
+
+    That happens with auto.offset.reset=latest.
+    """
     committed = {(p.topic, p.partition) for p in group.partitions if p.committed is not None}
     owners = {
         where: member.client_id

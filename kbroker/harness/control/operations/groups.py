@@ -92,7 +92,10 @@ async def delete(hub: Hub, group: Group) -> None:
 async def emptied(
     hub: Hub, cluster: Cluster, listing: GroupListing, held_apis: Sequence[str] = _JOINS
 ) -> AsyncIterator[None]:
-    """Evict all members and keep them out during the block: only an empty group can be changed."""
+    """Evict a group's members and keep them from rejoining during the block.
+
+    Kafka lets a group be deleted, or its offsets be altered, only while it is empty.
+    """
     holds = []
     try:
         for api in held_apis:
@@ -129,7 +132,10 @@ async def remove_members(
 async def _evict_by_heartbeat(
     cluster: Cluster, listing: GroupListing, member_ids: list[str]
 ) -> None:
-    """Leave in the name of each member. LeaveGroup does not apply to share and streams groups."""
+    """Evict members by sending, for each, the heartbeat with which it would leave the group.
+
+    LeaveGroup does not apply to share and streams groups.
+    """
     group = listing.group_id
     coordinator = await cluster.coordinator(group)
     for member_id in member_ids:

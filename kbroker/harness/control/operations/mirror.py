@@ -1,4 +1,4 @@
-"""Puts a mirror in the place of the cluster, as a failover by DNS or a load balancer does.
+"""Replaces the cluster with a mirror of it, as a failover by DNS or a load balancer does.
 
 The mirror has what MirrorMaker 2 copies with IdentityReplicationPolicy, once it has caught up.
 """

@@ -1,4 +1,4 @@
-"""Puts a member that reads nothing into a group, in place of the group's own members."""
+"""Replaces a group's members with a dummy member that reads nothing."""
 
 from typing import Annotated, Final
 from uuid import uuid4

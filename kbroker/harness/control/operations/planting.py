@@ -1,4 +1,4 @@
-"""Creates the topics of a seed so that they can hold its records, and writes the records."""
+"""Creates the topics of the seed (the file of initial records), and writes its records."""
 
 import logging
 from typing import Final
@@ -23,7 +23,10 @@ logger = logging.getLogger("kbroker.seed")
 
 
 async def plant_seed(hub: Hub) -> None:
-    """Create the seed's topics, and write its records to those that were never written to."""
+    """Create the topics of the seed (the file of initial records), and write its records.
+
+    A topic that has ever been written to gets no records.
+    """
     seed = hub.seed
     if not seed.topics and seed.plant_schemas is None:
         return
@@ -59,7 +62,7 @@ async def _was_written_to(cluster: Cluster, topic: str) -> bool:
 
 
 async def _fit(hub: Hub, cluster: Cluster, topic: str, extent: Extent, *, may_grow: bool) -> None:
-    """Give a topic the partitions and the retention that its records need."""
+    """Give a topic the partitions and the retention that the records about to be written need."""
     if may_grow and len(cluster.topics[topic].partitions) < extent.partition_count:
         await add_partitions(cluster, topic, extent.partition_count)
         await hub.spread_metadata()
@@ -69,7 +72,10 @@ async def _fit(hub: Hub, cluster: Cluster, topic: str, extent: Extent, *, may_gr
 
 
 async def _retain(hub: Hub, cluster: Cluster, topic: str, age_ms: int) -> None:
-    """Let a record of this age stay as long as a new one, or warn if the user's setting forbids."""
+    """Extend a topic's retention by `age_ms` if a record of that age would expire soon.
+
+    If the user has configured the retention, log a warning instead.
+    """
     if (retention := await retention_by_timestamp(cluster, topic)) is None:
         return
     if not expires_soon(age_ms, retention_ms := int(retention.value or 0)):

@@ -120,7 +120,10 @@ async def read_topic(
     partition: int | None = None,
     isolation: Isolation = Isolation.READ_COMMITTED,
 ) -> list[ConsumedRecord]:
-    """Return the records by partition and offset. Raises ControlError beyond READ_BYTES_MAX."""
+    """Return a topic's records, ordered by partition and offset.
+
+    Raises ControlError if they exceed READ_BYTES_MAX.
+    """
     found: list[ConsumedRecord] = []
     size = 0
     partitions = await partitions_of(cluster, topic, partition)
@@ -185,7 +188,7 @@ async def partitions_of(cluster: Cluster, topic: str, only: int | None) -> list[
 async def why_undecided(cluster: Cluster, partitions: Iterable[TopicPartition]) -> str | None:
     """Return a reason to wait if an ended transaction still lacks its markers, or else None.
 
-    Until they are written, it may hide records of these partitions from read_committed consumers.
+    Until the markers are written, read_committed consumers may not see all records of `partitions`.
     """
     wanted = dict.fromkeys(partitions, END)
     stable = await offsets_for(cluster, wanted, Isolation.READ_COMMITTED)
@@ -196,7 +199,7 @@ async def why_undecided(cluster: Cluster, partitions: Iterable[TopicPartition]) 
 
 
 async def _wait_for_markers(hub: Hub, topic: str, partition: int | None) -> None:
-    """Give the markers of ended transactions time to arrive. A fault may keep them away."""
+    """Wait a limited time for the markers of ended transactions, which a fault may block."""
     with suppress(WaitTimeout):
         # A separate client, because a timeout interrupts a request.
         async with hub.client() as cluster:
@@ -220,9 +223,9 @@ async def _check_new_partitions(cluster: Cluster, topic: str, records: Sequence[
 async def _check_served(
     hub: Hub, cluster: Cluster, topic: str, wanted: set[int | None], *, is_write: bool
 ) -> None:
-    """Raise ControlError if a partition needs an election, and there is no majority to hold one.
+    """Raise ControlError if a partition needs an election, but the quorum has no majority.
 
-    None among the `wanted` partitions stands for all.
+    If `wanted` contains None, all partitions of the topic are checked.
     """
     sentence = await hub.lost_majority()
     if sentence is None:

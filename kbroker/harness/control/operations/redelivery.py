@@ -57,9 +57,10 @@ async def _committed(
 
 
 async def _before(cluster: Cluster, where: TopicPartition, start: int, end: int, count: int) -> int:
-    """Return the offset of the record that is `count` before `end`, or `start` if there are fewer.
+    """Return the offset of the `count`th record before `end`, or `start` if there are fewer.
 
-    Markers, aborted records and gaps have offsets too, so it reads ever longer ends of the log.
+    Transaction markers, aborted records and gaps have offsets too, so this reads ever longer ranges
+    before `end` until it has found enough records.
     """
     span, first = count, end
     while first > start:

@@ -1,4 +1,4 @@
-"""Searches the journals of all nodes."""
+"""Searches the client requests that all nodes have recorded in their journals."""
 
 from contextlib import suppress
 from operator import itemgetter

@@ -1,4 +1,4 @@
-"""Resets, saves and restores everything.
+"""Resets, snapshots and restores the state of all brokers.
 
 All three close every broker's logs, read or replace the files, and start the brokers again inside
 their processes. So whatever a broker stores is included, without code for each kind of state.
@@ -115,7 +115,7 @@ async def _replace(hub: Hub, snapshot: Snapshot) -> None:
 async def halted(
     hub: Hub, how: Callable[[Calls], Awaitable[None]] = Calls.halt
 ) -> AsyncIterator[None]:
-    """Keep all brokers down during the block, and then wait until they are in sync."""
+    """Keep all brokers stopped during the block, then restart them and wait for full ISRs."""
     nodes = hub.select(None)
     try:
         await ask_all(nodes, how)

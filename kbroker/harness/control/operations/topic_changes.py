@@ -80,7 +80,7 @@ async def own_configs(cluster: Cluster, topic: str) -> dict[str, str]:
 
 
 async def _complete(cluster: Cluster, topic: Resource, count: int, configs: dict[str, str]) -> None:
-    """Give partitions and configs to a topic that a client has created automatically."""
+    """Add the missing partitions and configs to a topic that a client auto-created first."""
     if len(await partitions_of(cluster, topic.name, None)) < count:
         await topics.add_partitions(cluster, topic.name, count)
     if changes := [Change(ConfigOperation.SET, key, value) for key, value in configs.items()]:

@@ -1,4 +1,4 @@
-"""Creates topics, all or none, and warns of names and sizes that look like mistakes."""
+"""Creates topics, all or none, and warns of likely mistakes in names and partition counts."""
 
 import re
 from collections.abc import Collection, Iterable, Sequence

@@ -93,7 +93,10 @@ async def _levels(cluster: Cluster) -> dict[str, int]:
 
 
 async def _wait_registered(hub: Hub) -> None:
-    """Wait until the controller would allow the new levels. Voters register after their start."""
+    """Wait until the controller would accept the `metadata.version` of the nodes' release.
+
+    Quorum voters register the feature levels that they support only after they have started.
+    """
     highest = {METADATA_VERSION: levels_of(hub.release).fresh[METADATA_VERSION]}
 
     async def missing() -> str | None:

@@ -1,4 +1,7 @@
-"""Waits for conditions. Each check returns None, or a phrase that says what is missing."""
+"""Waits for conditions on topics, partitions, offsets and fault rules.
+
+Each polled function returns None if its condition holds, or else a phrase saying what is missing.
+"""
 
 from collections.abc import Awaitable, Callable
 from contextlib import AbstractAsyncContextManager
@@ -23,7 +26,7 @@ TIMEOUT_S: Final = 30.0
 
 
 class Source(Protocol):
-    """A provider of Kafka clients, such as a hub. Most waits need nothing else."""
+    """A provider of Kafka clients, such as the `Hub`. Most wait operations need nothing else."""
 
     def client(self) -> AbstractAsyncContextManager[Cluster]: ...
 
@@ -147,7 +150,10 @@ async def for_hits(
 async def wait_for(
     hub: Source, missing: Callable[[Cluster], Awaitable[str | None]], limit_s: float
 ) -> None:
-    """Poll with a new client each time. Raises WaitTimeout."""
+    """Poll `missing`, with a new Kafka client each time, until it returns None.
+
+    Raises WaitTimeout after `limit_s`.
+    """
 
     async def look() -> str | None:
         try:
@@ -176,7 +182,7 @@ async def _positions(cluster: Cluster, group: str) -> dict[tuple[str, int], int]
 
 
 async def _spread_metadata(hub: Source) -> None:
-    """Make sure that whichever node is asked next knows all that has happened so far."""
+    """Wait until all nodes have the latest metadata. Does nothing unless given a `Hub`."""
     if isinstance(hub, Hub):
         await hub.spread_metadata()
 
@@ -210,7 +216,7 @@ async def _why_out_of_sync(
 
 
 async def _is_reachable(cluster: Cluster, node_id: int) -> bool:
-    """Ask the node itself, because the metadata lists a dead one until it is fenced."""
+    """Return whether a node accepts a connection. Metadata lists a dead node until it is fenced."""
     try:
         await cluster.connection(node_id)
     except Disconnected:

@@ -1,4 +1,4 @@
-"""Writes the entries of `produce` and of a seed: records, batches, gaps and transactions."""
+"""Writes records, batches, offset gaps and transactions, for `produce` and for seed files."""
 
 import os
 import random
@@ -41,7 +41,7 @@ async def write_records(
 async def write_entries(
     hub: Hub, cluster: Cluster, topic: str, entries: Sequence[Entry], batch_bytes: int = BATCH_BYTES
 ) -> None:
-    """Write entries, so that their offsets follow their order."""
+    """Write records, batches, offset gaps and transactions to a topic in the given order."""
     count = len((await cluster.topic(topic, create=True, needs_leaders=False)).partitions)
     for each in named_partitions(entries):
         check_partition(topic, each, count)

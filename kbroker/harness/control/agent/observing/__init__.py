@@ -1,1 +1,1 @@
-"""Turns the requests of clients into the events of `kbroker.check`. Imported only with --check."""
+"""Turns the requests of clients into events for the checker. Imported only with --check."""

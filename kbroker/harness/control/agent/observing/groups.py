@@ -1,7 +1,7 @@
-"""Watches the requests of consumer groups.
+"""Turns the requests of consumer groups into events for the checker.
 
-Owners and previous offsets come from the coordinator's own state, so they are right after a move of
-the coordinator, a restore, or a change by an administrator.
+Partition owners and previous offsets come from the coordinator's own state, so they are right after
+a move of the coordinator, a snapshot restore, or a change by an administrator.
 """
 
 from __future__ import annotations
@@ -94,7 +94,7 @@ class CommitWatch(Watch[Commit]):
                 self.observer.add(CommitFailed(by, group, member, place, offset, name))
 
     def note_failure(self, api: str, response: Any, failure: str | None) -> None:
-        """Add Failed for any failure, because an earlier fault may have caused it."""
+        """Emit a `Failed` event for any failed commit, as an earlier fault may have caused it."""
         self.add_failure(api, response, failure)
 
     def _offsets(self, request: Commit) -> Iterable[tuple[Place, int]]:
@@ -128,7 +128,10 @@ class CommitWatch(Watch[Commit]):
 def _others_own(
     shard: GroupShard, request: Commit, places: list[Place]
 ) -> Iterable[tuple[str, list[Place]]]:
-    """Yield each other member's client id, and its `places` that the sender does not own."""
+    """Yield each group member's client id with the partitions in `places` that it owns.
+
+    Partitions that the sender of the commit owns are left out.
+    """
     classic = shard.groups.get(request.group_id)
     modern = shard.modern.groups.get(request.group_id)
     members: Mapping[str, Any]
@@ -259,7 +262,11 @@ def _owned_before(subscription: bytes) -> list[tuple[str, int]]:
 
 
 def _note_errors(watch: Watch[Any], codes: Iterable[int]) -> None:
-    """Add Disturbed if a fault rule hit the request, else Dropped if its member was rejected."""
+    """Emit the event, if any, that explains why a member may lose its group membership.
+
+    That is `Disturbed` if a fault rule affected the request, or else `Dropped` if an error code
+    says that the member is unknown or fenced.
+    """
     if watch.faults:
         watch.observer.add(Disturbed(watch.origin(), watch.request.group_id))
     elif any(code in _NO_MEMBER for code in codes):

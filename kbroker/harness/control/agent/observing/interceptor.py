@@ -1,6 +1,7 @@
-"""Shows each request of a client to the watch of its API, which turns it into events.
+"""Passes each client request to its API's `Watch` class, which emits events for the checker.
 
-A watch that raises is not used again, and its request is served as if there were no checker.
+If a `Watch` raises, its API is no longer observed, and the request is served as if there were no
+checker.
 """
 
 from __future__ import annotations
@@ -57,10 +58,10 @@ log = logging.getLogger("kbroker.check")
 
 
 class Interceptor:
-    """Wraps the handlers of one broker with watches."""
+    """Wraps one broker's request handlers, so that requests produce events for the checker."""
 
     def __init__(self, observer: Observer, journal: Journal) -> None:
-        """Create an interceptor, which learns from `journal` which fault rules hit a request."""
+        """Create an interceptor. `journal` tells it which fault rules affected each request."""
         self._observer = observer
         self._journal = journal
 
@@ -106,7 +107,10 @@ class Interceptor:
         return follow(lambda: handle(request, ctx), partial(self._guard, api, served))
 
     def _guard(self, api: str, step: Callable[..., Any], *arguments: Any) -> Any:
-        """Return the result of a step of a watch, or None if the API is not observed any more."""
+        """Call `step`, a method of a `Watch`. If it raises, log that and stop observing the API.
+
+        Returns the method's result, or None if the API is no longer observed.
+        """
         if api in self._observer.unobserved:
             return None
         try:

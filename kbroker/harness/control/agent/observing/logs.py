@@ -1,4 +1,4 @@
-"""Answers the questions of rules about the logs that a broker leads."""
+"""Answers the checker's queries about the logs of the partitions that a broker leads."""
 
 from __future__ import annotations
 
@@ -21,10 +21,10 @@ READABLE_MAX: Final = 2  # no rule needs more to know that there are several
 
 
 def look_up(services: Services, place: Place, start: int, end: int) -> Any:
-    """Return the fields of a `LogPart` for a range of offsets, as built-in types.
+    """Return the log end offset and the first few batches in an offset range of a partition.
 
-    Returns DELETED if the topic is gone, and None if this broker does not lead the partition or
-    cannot read it.
+    The result has the fields of a `LogPart`, as built-in types. It is DELETED if the topic is gone,
+    and None if this broker does not lead the partition or cannot read it.
     """
     if place.topic_id not in services.image.topics_by_id:
         return DELETED

@@ -1,4 +1,4 @@
-"""Collects the events of one broker until the hub takes them, and looks into its logs."""
+"""Buffers one broker's events for the checker, and answers its queries about partition logs."""
 
 from __future__ import annotations
 
@@ -30,7 +30,10 @@ log = logging.getLogger("kbroker.check")
 
 
 class Observer:
-    """Keeps the events that watches add. It lasts across restarts of the broker."""
+    """Buffers the checker's events from one broker until the `Hub` collects them.
+
+    It lasts across restarts of the broker.
+    """
 
     def __init__(self, is_connected: Callable[[ConnectionInfo], bool]) -> None:
         self.is_connected = is_connected
@@ -42,7 +45,7 @@ class Observer:
         self._has_failed_look_up = False
 
     def set_parts(self, parts: Parts | None) -> None:
-        """Note that a run of the broker begins or ends."""
+        """Note that the broker has started with these components, or has stopped if given None."""
         self._parts = parts
         self.add(Disturbed(Origin(monotonic_s())))
 
@@ -55,7 +58,10 @@ class Observer:
         self._size_bytes += size_bytes
 
     def hand_over(self, until_s: float) -> Observed:
-        """Return the events up to a time, whether some were lost, and the cluster's brokers."""
+        """Remove and return the events up to `until_s`.
+
+        The result also says whether any events were lost, and lists the cluster's brokers.
+        """
         events = []
         while self._events and self._events[0][0][1][0] <= until_s:
             packed, size_bytes = self._events.popleft()

@@ -1,4 +1,4 @@
-"""Watches the requests that write and read records."""
+"""Turns the requests that write and read records into events for the checker."""
 
 from __future__ import annotations
 
@@ -111,7 +111,7 @@ class ProduceWatch(Watch[ProduceRequest]):
             self.observer.add(write, len(write.content))
 
     def note_failure(self, api: str, response: Any, failure: str | None) -> None:
-        """Add nothing, because each Written has its failure."""
+        """Emit no `Failed` event, because each `Written` event already carries its error."""
 
     def producer_epoch(self) -> int:
         return max((each.batch.header.producer_epoch for each in self._writes.values()), default=-1)
@@ -153,7 +153,7 @@ class FetchWatch(Watch[FetchRequest]):
                     )
 
     def _offset(self, place: Place) -> int | None:
-        """Return the fetch offset, which an incremental fetch may leave to its session."""
+        """Return a partition's fetch offset, from the fetch session if the request omits it."""
         if place not in self._offsets:
             services = self.ctx.services
             for each in services.fetch_sessions.partitions_of(self.request.session_id):
@@ -163,7 +163,11 @@ class FetchWatch(Watch[FetchRequest]):
 
 
 def _extent(records: Any, offset: int) -> tuple[int, int, int]:
-    """Return `next_offset`, `record_count` and `records_end_offset` of a `Served`."""
+    """Measure the fetched batches from `offset` on, for a `Served` event.
+
+    Returns the offset after the last batch, the number of records, and the offset after the last
+    batch that is not a transaction marker.
+    """
     next_offset, count, records_end_offset = offset, 0, offset
     with suppress(StorageError):  # the client cannot read past a partial or damaged batch either
         for header in _headers(records):

@@ -1,4 +1,4 @@
-"""Follows one request to its end, whichever way its handler responds."""
+"""The base class that turns one request into checker events, and helpers to see how it ends."""
 
 from __future__ import annotations
 
@@ -31,9 +31,10 @@ _FENCED: Final = {ErrorCode.PRODUCER_FENCED.name, ErrorCode.INVALID_PRODUCER_EPO
 
 
 class Watch(Generic[RequestT]):
-    """Observes one request: `serving` sees what the broker does, `ended` what the client is told.
+    """Turns one request into events for the checker.
 
-    The two can differ, because a fault rule may let only a part of the request be served, or none.
+    `serving` sees what the broker does, and `ended` what the client is told. The two can differ,
+    because a fault rule may let only some of the request be served, or none.
     """
 
     EVENTS: ClassVar[tuple[type[Event], ...]] = ()  # all kinds that it adds, but Failed and Fenced
@@ -45,25 +46,25 @@ class Watch(Generic[RequestT]):
         self.faults: list[int] = []
 
     def arrived(self) -> None:
-        """Look at the request, which the broker may change afterwards."""
+        """Inspect the request on arrival, before the broker can modify it."""
 
     def serving(self, request: RequestT) -> Ended | None:
-        """Look at the broker just before its handler runs.
+        """Inspect the broker's state just before the request's handler runs.
 
         May return a callback, which gets the handler's response.
         """
         return None
 
     def ended(self, response: Any, failure: str | None) -> None:
-        """Look at the response that the client gets, or at the failure (see `Ended`)."""
+        """Inspect the response that the client gets, or the name of the error (see `Ended`)."""
 
     def note_failure(self, api: str, response: Any, failure: str | None) -> None:
-        """Add Failed if a fault rule has made the request fail."""
+        """Emit a `Failed` event if a fault rule has made the request fail."""
         if self.faults:
             self.add_failure(api, response, failure)
 
     def note_fencing(self, response: Any, failure: str | None) -> None:
-        """Add Fenced if the broker itself, and not a fault rule, has refused a producer's epoch."""
+        """Emit a `Fenced` event if the broker, not a fault rule, rejected a producer's epoch."""
         name = self._producer_field("transactional_id")
         if name and not self.faults and not _FENCED.isdisjoint(_failures(response, failure)):
             self.observer.add(Fenced(self.origin(), name, self.producer_epoch()))
@@ -72,7 +73,7 @@ class Watch(Generic[RequestT]):
         return int(self._producer_field("producer_epoch"))
 
     def _producer_field(self, name: str) -> Any:
-        """Return a field of the request, or None. AddPartitionsToTxn has its own names."""
+        """Return a request field or None, trying AddPartitionsToTxn's `v3_and_below_` name too."""
         return getattr(self.request, name, getattr(self.request, f"v3_and_below_{name}", None))
 
     def add_failure(self, api: str, response: Any, failure: str | None) -> None:
@@ -114,7 +115,7 @@ def place_of(topic: TopicImage, index: int) -> Place:
 
 
 def follow(call: Callable[[], Result], ended: Ended) -> Result:
-    """Return the result of `call`, and call `ended` once when that is complete."""
+    """Return the result of `call`, and pass its eventual response or error to `ended`, once."""
     try:
         result = call()
     except Exception as error:

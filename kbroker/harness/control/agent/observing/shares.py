@@ -1,7 +1,7 @@
-"""Watches the requests of share groups (KIP-932) for the hub's interceptor. No rule judges them.
+"""Turns the requests of share groups (KIP-932) into events for drills.
 
-Start offsets come from the leader's own state. DescribeShareGroupOffsets reports the stored ones,
-which lag behind by one write.
+No rule of the checker uses these events. Start offsets come from the leader's own state, because
+DescribeShareGroupOffsets reports the stored ones, which lag behind by one write.
 """
 
 from __future__ import annotations
@@ -59,7 +59,7 @@ class ShareWatch(Watch[Exchange]):
             self._note_acknowledgements(response, failure or LOST, monotonic_s())
 
     def note_failure(self, api: str, response: Any, failure: str | None) -> None:
-        """Add nothing, because each ShareAcknowledged has its failure."""
+        """Emit no `Failed` event, because each `ShareAcknowledged` event carries its error."""
 
     @property
     def _delivery(self) -> Delivery | None:
@@ -130,4 +130,4 @@ class ShareMembershipWatch(Watch[ShareGroupHeartbeatRequest]):
             self.observer.add(ShareMemberChanged(self.origin(), group, epoch == LEAVE_EPOCH))
 
     def note_failure(self, api: str, response: Any, failure: str | None) -> None:
-        """Add nothing, because the rules would take it for the failure of a consumer group."""
+        """Emit no `Failed` event, which the checker would mistake for a consumer group's."""
