@@ -1,4 +1,4 @@
-"""Accepts the connections of the hub and of the HTTP services."""
+"""Accepts TCP connections for the test controller (`Hub`) and for the HTTP services."""
 
 from __future__ import annotations
 

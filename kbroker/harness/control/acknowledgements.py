@@ -25,7 +25,7 @@ class Acknowledgement(NamedTuple):
 
 
 def ranges_in(request: ShareFetchRequest | ShareAcknowledgeRequest) -> Iterator[Acknowledgement]:
-    """Yield each run of records that are acknowledged alike, without gaps and unknown types."""
+    """Yield each offset range with one acknowledgement type. Skip gaps and unknown types."""
     for topic in request.topics:
         for partition in topic.partitions:
             where = (topic.topic_id, partition.partition_index)

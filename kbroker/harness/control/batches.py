@@ -1,9 +1,9 @@
-"""A record batch whose stored form a test chooses, and its bytes. It does no I/O.
+"""Describes and encodes record batches whose on-disk layout a test chooses. It does no I/O.
 
-Each form is one that Apache Kafka can have in a log. Those of compaction are as in
-MemoryRecords.filterTo: a batch keeps its base offset and its last offset, whichever records remain.
+Each layout can occur in an Apache Kafka log. Compacted batches are as in MemoryRecords.filterTo: a
+batch keeps its base offset and its last offset, whichever records remain.
 
-Of the topic's settings, only the limits on sizes apply to such a batch.
+Of the topic's settings, only the size limits apply to such a batch.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ _EMPTY_BLOCK: Final = b"\x00\x00\x00\xff\xff"  # of deflate, as a flush writes i
 
 
 class Batch(NamedTuple):
-    """Records that are stored as one batch of this form in each of their partitions."""
+    """Records to store as one batch per partition, and the on-disk layout of those batches."""
 
     records: list[GivenRecord]
     partition: int = 0  # of the records without a key or a partition, or of an empty batch

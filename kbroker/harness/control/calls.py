@@ -1,12 +1,12 @@
-"""The calls that a hub makes to the agent of a node.
+"""The remote calls from the test controller (`Hub`) to the `Agent` that runs beside each broker.
 
     status = await node.ask(Calls.status)
 
-`Agent` implements them. The hub names them here because importing the agent imports the broker,
+`Agent` implements them. They are declared here because importing the agent imports the broker,
 which commands such as `kbroker control` do not need.
 
-A call may cross to another process, by its name and keywords. So parameters are keyword-only, and
-arguments and results must be of built-in types, not subclasses of them (`messages.py`).
+A call may be sent to another process, as a name and keyword arguments. So parameters are
+keyword-only, and arguments and results must be of built-in types, not subclasses (`messages.py`).
 """
 
 from __future__ import annotations
@@ -45,10 +45,13 @@ Assigned: TypeAlias = dict[tuple[str, str], tuple[float, int | None] | None]
 
 
 class Calls(Protocol):
-    """Most calls that need a running broker raise ControlError without one."""
+    """The methods that a test controller (`Hub`) can call on each node.
+
+    Most calls that need a running broker raise ControlError without one.
+    """
 
     async def set_state(self, *, state: Fields) -> None:
-        """Apply the hub's rules and clock, unless a newer state has arrived first."""
+        """Apply the fault rules and the test clock, unless a newer `state` has arrived first."""
 
     async def begin(self) -> None:
         """Start the broker, unless it runs, without waiting for it."""
@@ -75,46 +78,52 @@ class Calls(Protocol):
         """Serve a Kafka request and return the response. Fails if the broker stops meanwhile."""
 
     async def metrics(self) -> list[bytes]:
-        """Return the pages of the node's metrics, or nothing if the broker is down or has none."""
+        """Return the node's metric samples in packed chunks, or [] if it is down or has none."""
 
     async def why_not_ready(self) -> str | None:
         """Return the reason why /ready must fail for this node, or None if it is ready."""
 
     async def formatted(self) -> Files | None:
-        """Return the data as it was formatted, or None if it was in use before this process."""
+        """Return the freshly formatted data files, or None if an earlier process used the data."""
 
     async def read_files(self, *, bytes_max: int) -> Files:
         """Return the files of a stopped broker, for a snapshot."""
 
     async def write_files(self, *, files: Files) -> None:
-        """Replace the files of a stopped broker, and empty its journal."""
+        """Replace the files of a stopped broker, and empty its log of recent requests."""
 
     async def requests(self, *, wanted: tuple[Any, ...], failed: bool | None) -> list[Fields]:
-        """Return the journal's entries that match `wanted`, the fields of a `Filter`."""
+        """Return the recent client requests that match `wanted`, the fields of a `Filter`."""
 
     async def hand_over_requests(self) -> list[Fields]:
-        """Return all entries of the journal, and empty it."""
+        """Return all entries of the node's log of recent client requests, and empty it."""
 
     async def observed(self, *, until_s: float) -> Observed:
         """Remove and return the checker's events up to a time of `monotonic_s()`."""
 
     async def look_up(self, *, spans: list[tuple[tuple[Any, ...], int, int]]) -> list[Any]:
-        """Describe the batches in each span: the fields of a `Place`, a start and an end offset."""
+        """Describe the batches in each offset range of a partition log, for the checker.
+
+        A span is ((topic, partition, topic id), start offset, end offset).
+        """
 
     async def coordinator_partition(self, *, key: str, is_group: bool) -> int:
         """Return the partition of the internal topic that holds a group or a transactional id."""
 
     async def leadership(self, *, away: list[int], running: list[int]) -> tuple[str | None, int]:
-        """Return `why_unsettled` and `coordinator_epochs` for this node's metadata."""
+        """Return why leadership is still changing (or None), and a sum of coordinator epochs.
+
+        `away` and `running` list the ids of the nodes that are unavailable and available.
+        """
 
     async def readers(self, *, topics: list[str]) -> list[tuple[Any, ...]]:
-        """Return the fields of a `Reading` for each partition that a connected client fetches."""
+        """Return each connected client's latest fetch of each partition, as `Reading` tuples."""
 
     async def assigned(self) -> Assigned:
         """Return when each group member took over its assignment."""
 
     async def pending_members(self, *, group: str) -> list[str]:
-        """Return the ids that a classic group has issued, and with which nobody has joined yet."""
+        """Return the member ids that a classic group has issued but no client has joined with."""
 
     async def matched_topics(self, *, group: str) -> list[str] | None:
         """Return the topics that a group's regular expressions match, or None if not known here."""
@@ -129,25 +138,25 @@ class Calls(Protocol):
         """Abort overdue transactions, and expire transactional ids, offsets and groups."""
 
     async def expire_producers(self, *, topic: str) -> int:
-        """Forget the producers of a topic, and count those of the partitions that are led here."""
+        """Drop a topic's producer state. Return the producer count of the partitions led here."""
 
     async def expire_rebalance(self, *, group: str) -> int:
-        """Let the timeouts of a group's rebalance pass, and count them."""
+        """Expire the pending timeouts of a group's rebalance now, and return their number."""
 
     async def expire_locks(self, *, group: str) -> int:
-        """Let the locks of a share group expire, and count their offsets."""
+        """Expire a share group's record locks now, and return the number of offsets affected."""
 
     async def extend_sessions(self, *, by_ms: int) -> int:
-        """Postpone the ends of the sessions of all group members, and count them."""
+        """Extend the session of every group member, and return the number of sessions."""
 
     async def close_idle_connections(self) -> int:
-        """Close the connections that have neither a request nor a member, and count them."""
+        """Close connections with no pending request and no group member. Return their number."""
 
     async def evict_fetch_sessions(self) -> int:
         """Evict the fetch sessions of consumers, and count them."""
 
     async def overdraw_mutations(self, *, client_id: str, partitions: int) -> None:
-        """Use up a client id's controller_mutation_rate of 1, and so many partitions beyond it."""
+        """Exceed a client id's controller_mutation_rate quota of 1 by `partitions` partitions."""
 
     async def change_ports(self, *, ports: list[int] | None) -> list[int]:
         """Move the client listeners of a stopped broker to these ports, or to free ones.
@@ -156,7 +165,7 @@ class Calls(Protocol):
         """
 
     async def check_release(self, *, release: str) -> None:
-        """Raise InvalidArgument unless a release can start with the node's settings and data."""
+        """Raise InvalidArgument unless this Kafka release accepts the node's settings and data."""
 
     async def end_offsets(self) -> dict[tuple[bytes, int], int]:
         """Return the end offset of each log that was ever written to, by topic id and partition."""
@@ -167,7 +176,10 @@ class Calls(Protocol):
     async def append_batches(
         self, *, topic: str, partition: int, batches: list[tuple[int, bytes, int]]
     ) -> int:
-        """Append batches, each after so many unused offsets and in a format. Return the end."""
+        """Append batches to a partition, and return its end offset.
+
+        Each item is (offsets to skip before the batch, encoded batch, message format version).
+        """
 
     async def compact(self, *, topic: str) -> None:
         """Compact this node's replicas of a topic up to their ends."""

@@ -1,6 +1,6 @@
-"""Runs the checker of a hub: merges the events of all nodes by time, and looks into their logs.
+"""Runs the checker, which finds client mistakes, on the events and partition logs of all nodes.
 
-Imported only with --check.
+The events of the nodes are merged by time. Imported only with --check.
 """
 
 from __future__ import annotations
@@ -48,7 +48,7 @@ log = logging.getLogger("kbroker.check")
 
 
 class Checking:
-    """See `interfaces.Checks`."""
+    """Feeds the events of all nodes to the checker. `interfaces.Checks` documents the methods."""
 
     def __init__(self, hub: Hub) -> None:
         allowances = [parse_allowance(each) for each in hub.modes.allow]
@@ -108,7 +108,10 @@ class Checking:
             return []
 
     def _give_up(self, error: Exception) -> None:
-        """Switch off all rules, since any of them may have missed events. The hub goes on."""
+        """Switch off the checker after a bug in it, since any of its rules may have missed events.
+
+        The brokers and the test operations keep running.
+        """
         if not self._has_failed:
             self._has_failed = True
             log.error("The checker has failed, and is switched off.", exc_info=error)
@@ -160,7 +163,7 @@ class Checking:
         return bool(events)
 
     def _is_disturbing(self) -> bool:
-        """Return True if the test does something to nodes that can cost members their place."""
+        """Return True if a clock jump, a pause or a node fault may evict members from groups."""
         hub = self._hub
         has_advanced, self._clock_steps = hub.clock.steps != self._clock_steps, hub.clock.steps
         has_fault = any(each.rule.kind != REQUEST for each in hub.rules.active())
@@ -192,7 +195,7 @@ class Checking:
     async def _answer(
         self, questions: list[LogQuestion]
     ) -> tuple[list[CheckFinding], list[LogQuestion]]:
-        """Look up the questions' spans in the leaders' logs.
+        """Read the offset ranges that the checker asks about from the leaders' logs.
 
         Returns the findings, and the questions to ask again because a partition has no leader.
         """
@@ -216,7 +219,7 @@ class Checking:
     async def _ask_all(
         self, method: Method[P, T], /, *unused: P.args, **arguments: P.kwargs
     ) -> dict[int, T]:
-        """Return the results of the nodes that respond."""
+        """Call `method` on all nodes, and return the results of those that respond, by node id."""
         results: dict[int, T] = {}
 
         async def ask(node: Node) -> None:
@@ -234,7 +237,7 @@ class Checking:
 
 
 def _part(answers: tuple[Any, ...]) -> LogPart | None:
-    """Return the leader's result, or None unless exactly one node has responded as the leader."""
+    """Return the leader's log excerpt, or None unless exactly one node responded as the leader."""
     given = [each for each in answers if isinstance(each, tuple)]
     if len(given) != 1:
         return None

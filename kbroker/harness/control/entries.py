@@ -1,4 +1,4 @@
-"""The kinds of things that `produce` and a seed write to a topic."""
+"""The entries that `produce` and a `--seed` file write: records, gaps, transactions, batches."""
 
 from __future__ import annotations
 

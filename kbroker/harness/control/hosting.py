@@ -1,4 +1,4 @@
-"""Puts hubs and agents together: in one event loop, or over loopback connections."""
+"""Connects the test controller (`Hub`) to its brokers, in one event loop or over loopback TCP."""
 
 from __future__ import annotations
 
@@ -50,10 +50,10 @@ CONNECTIONS_MAX: Final = 256
 
 
 class HubPort:
-    """A loopback port on which a hub serves the agents and tests that know its secret."""
+    """The loopback port on which nodes and tests call a `Hub`. They must first send its secret."""
 
     def __init__(self) -> None:
-        """Listen at once, so that others can connect before the hub runs. Raises OSError."""
+        """Listen at once, so that peers can connect before `serve` runs. Raises OSError."""
         (self._socket,) = bind_sockets(socket.socket, HOST, 0)  # only kbroker dials it
         self._socket.listen()
         self.address = HubAddress(self._socket.getsockname()[1], os.urandom(16).hex())
@@ -93,7 +93,10 @@ async def open_hub(
     make_interceptor: Callable[[Hub, str], RequestInterceptor] | None = None,
     **hooks: bool,
 ) -> AsyncIterator[Hub]:
-    """Run a hub during the block, and serve `port` if there is one. `hooks` are `Hub`'s."""
+    """Run a test controller (`Hub`) during the block, and serve it on `port` if one is given.
+
+    `hooks` are the keyword arguments of `Hub`.
+    """
     raise_descriptor_limit()  # for the brokers and the HTTP services that share its process
     copy_tracebacks()
     hub = Hub(**hooks)
@@ -107,7 +110,7 @@ async def open_hub(
 
 @asynccontextmanager
 async def single_broker(hub: Hub, settings: BrokerSettings, seed: Seed) -> AsyncIterator[Agent]:
-    """Run the only broker of a hub in this event loop. Raises what `Broker` raises."""
+    """Run one broker, controlled by `hub`, in this event loop. Raises what `Broker` raises."""
 
     async def call_hub(name: str, arguments: Fields) -> Any:
         return await _serve_call(hub, agent.handle, name, arguments)
@@ -127,7 +130,7 @@ async def single_broker(hub: Hub, settings: BrokerSettings, seed: Seed) -> Async
 async def cluster_node(
     address: HubAddress, settings: BrokerSettings, *, is_temporary: bool
 ) -> AsyncIterator[Agent]:
-    """Run a node whose hub is elsewhere. Raises what `Broker` raises."""
+    """Run a cluster node, controlled by the `Hub` at `address`. Raises what `Broker` raises."""
     try:
         stream = await trio.open_tcp_stream(HOST, address.port)
     except OSError as error:
@@ -148,10 +151,10 @@ async def _serve_hub(link: Link, agent: Agent, stream: trio.SocketStream) -> Non
 
 
 async def plant(hub: Hub, seed: Seed, created: Sequence[TopicSpec] = ()) -> None:
-    """Create the topics and records of the start, and keep them for resets.
+    """Create the initial topics and records in `seed`, and keep `seed` for later resets.
 
-    Returns when every node knows them, and all other nodes. Raises ControlError.
-    Warns of stored topics that differ from these, or from those that a broker has `created`.
+    Returns when every node knows these topics and all other nodes. Raises ControlError.
+    Warns if topics already on disk differ from those in `seed` or `created` (by the broker itself).
     """
     hub.seed = seed
     formatted = await ask_all(hub.select(None), Calls.formatted)
@@ -175,7 +178,7 @@ async def _compare_topics(hub: Hub, wanted: Sequence[TopicSpec]) -> None:
 
 
 async def _serve_call(hub: Hub, caller: Call, name: str, arguments: Fields) -> Any:
-    """Serve an operation, or one of the calls that only agents and `kbroker.testing` make."""
+    """Dispatch a test operation, or an internal call from a node or from `kbroker.testing`."""
     match name:
         case "join":
             is_first = not hub.nodes
@@ -208,7 +211,7 @@ async def _serve_call(hub: Hub, caller: Call, name: str, arguments: Fields) -> A
 
 
 async def _attach_parts(hub: Hub) -> None:
-    """Start the checker and the interceptor, if the keys of the first node ask for them."""
+    """Start the checker and the drill's request interceptor, if the first node enables them."""
     if hub.modes.check:
         from .checking import Checking
 
@@ -234,7 +237,7 @@ async def _plant_file(hub: Hub, topics: list[str], seed: str | None) -> None:
 
 
 async def _freeze(hub: Hub, node_id: int) -> None:
-    """Save the journal of a node whose process is about to be ended or suspended."""
+    """Save a node's log of recent requests before its process is ended or suspended."""
     node = hub.nodes.get(node_id)
     if node is None:
         return  # the node has not joined the hub yet

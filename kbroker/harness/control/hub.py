@@ -1,4 +1,4 @@
-"""The state that operations work on: the nodes, the fault rules, the clock and the snapshots."""
+"""The test controller and its state: the nodes, the fault rules, the clock and the snapshots."""
 
 from __future__ import annotations
 
@@ -41,7 +41,10 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Clock:
-    """How far the clock was advanced, and the steps of `AgedRecords` for each partition."""
+    """How far a test has advanced the brokers' clock.
+
+    `ageing` lists each advance for each partition, as (log end offset at the time, milliseconds).
+    """
 
     advanced_ms: int = 0
     ageing: dict[tuple[bytes, int], list[tuple[int, int]]] = field(default_factory=dict)
@@ -60,7 +63,7 @@ class Snapshot:
 
 
 class Modes(NamedTuple):
-    """The nodes' keys kbroker.check, .check.allow, .chaos, .release, .strict and .drill."""
+    """The nodes' settings kbroker.check, .check.allow, .chaos, .release, .strict and .drill."""
 
     check: bool = False
     allow: tuple[str, ...] = ()
@@ -73,10 +76,10 @@ class Modes(NamedTuple):
 
 
 class Hub:
-    """Holds the test state of one broker or cluster, and calls the agents of its nodes."""
+    """The test controller of one broker or cluster: holds the test state and calls the nodes."""
 
     def __init__(self, *, has_tap: bool = True, has_metrics: bool = False) -> None:
-        """Create a hub. Without `has_tap`, nodes keep no journal and ignore fault rules."""
+        """Create a controller. Without `has_tap`, nodes log no requests and ignore fault rules."""
         self._hooks = {"has_tap": has_tap, "has_metrics": has_metrics}
         # Reaches the brokers of the cluster that are not under this hub.
         self.connect_other: Connect | None = None
@@ -105,7 +108,7 @@ class Hub:
 
     @property
     def release(self) -> Release:
-        """The oldest release of Apache Kafka that a node responds as."""
+        """The oldest of the Apache Kafka releases that the nodes imitate."""
         names = (self.release_of(each).name for each in self.nodes.values())
         return RELEASES[min(names, key=NAMES.index, default=self.modes.release)]
 
@@ -113,7 +116,12 @@ class Hub:
         return RELEASES[node.release or self.modes.release]
 
     async def serve_agent(self, call: Call, name: str, arguments: Fields) -> Any:
-        """Serve "join", "take", "hold", "provoke" or "refused" for the agent behind `call`."""
+        """Handle a call from a node. `call` is the way to call that node back.
+
+        "join" registers the node, "take" counts a match of a fault rule, "hold" waits until a held
+        request is released, "provoke" asks whether to inject a fault into a request, and "refused"
+        counts a refusal by strict mode.
+        """
         if name == "take":
             rule = self.rules.by_id.get(arguments["rule"])
             if rule is None:
@@ -141,7 +149,7 @@ class Hub:
         return self._state_for(node)
 
     async def _provoke(self, described: tuple[Any, ...]) -> CountedRule | None:
-        """Ask the interceptor, and then chaos, whether to hit a request that an agent describes."""
+        """Ask the drill, then chaos mode, for a fault rule to apply to the described request."""
         is_whole = len(self.nodes) > 1 and not self.cut_off()
         rule = None
         if self.interceptor is not None:
@@ -151,14 +159,14 @@ class Hub:
         return rule
 
     def _take_modes(self, modes: Modes) -> None:
-        """Switch on what the first node asks for. All nodes of a hub have the same keys."""
+        """Enable the test modes that the first node is configured with. All nodes have the same."""
         self.modes = modes
         self.begin_chaos()
         if modes.check or modes.chaos is not None:
             self._hooks["has_tap"] = True
 
     def begin_chaos(self) -> None:
-        """Start the chaos anew from its seed, if there is one."""
+        """Restart random fault injection from its random seed, if kbroker.chaos is set."""
         if self.modes.chaos is not None:
             from .chaos.director import Director
 
@@ -179,7 +187,7 @@ class Hub:
         return [each for each in self.nodes.values() if each.is_paused or each.id in isolated]
 
     async def publish(self) -> None:
-        """Send the rules and the clock to all nodes. One that is away gets them when it is back."""
+        """Send the fault rules and the clock to all nodes. Unreachable nodes get them on return."""
         self._version += 1
         for node in self.select(None):
             with suppress(LinkClosed):
@@ -214,7 +222,10 @@ class Hub:
         return found
 
     async def running(self) -> dict[Node, AgentStatus]:
-        """Return the status of the nodes that run and are not cut off. Raises Disconnected."""
+        """Return the status of each running node that is neither isolated nor paused.
+
+        Raises Disconnected if there is none.
+        """
         statuses = await self.statuses()
         found = {node: each for node, each in statuses.items() if each["state"] == "running"}
         if not found:
@@ -238,18 +249,18 @@ class Hub:
         )
 
     async def check_majority(self) -> None:
-        """Raise ControlError if there can be no controller, and so no change of the metadata."""
+        """Raise ControlError if too few nodes run to elect a controller and change metadata."""
         if sentence := await self.lost_majority():
             raise ControlError(sentence)
 
     async def check_all_running(self, what: str) -> None:
-        """Raise ControlError if a node is down or cut off. `what` is the subject of its message."""
+        """Raise ControlError unless all nodes run and are reachable. `what` starts the message."""
         for node, status in (await self.statuses()).items():
             if (state := status["state"]) != "running":
                 raise ControlError(f"{what} needs all nodes, but node {node.id} is {state}.")
 
     async def check_whole(self, operation: str) -> None:
-        """Raise ControlError if this is the hub of a single broker that belongs to a cluster."""
+        """Raise ControlError if this process controls only one broker of a larger cluster."""
         if self.connect_other is None:
             return
         (node,) = self.nodes.values()
@@ -261,7 +272,7 @@ class Hub:
             )
 
     async def wait_for_leaders(self) -> int:
-        """Wait until other nodes have taken over from those that are away.
+        """Wait until other nodes have taken over from stopped, paused or isolated leaders.
 
         Returns a number that changes when any coordinator does. Raises ControlError at once if
         there is no majority to elect the leaders.
@@ -286,7 +297,10 @@ class Hub:
 
     @asynccontextmanager
     async def client(self) -> AsyncIterator[Cluster]:
-        """Connect a Kafka client through the agents. Raises ClientError."""
+        """Connect a Kafka client whose requests are tunnelled over the nodes' control calls.
+
+        Raises ClientError.
+        """
         running = await self.running()
         newest_first = sorted(running, key=lambda node: -running[node]["metadata_offset"])
         nodes = {running[n]["address"] or running[n]["listening"]: n for n in newest_first}

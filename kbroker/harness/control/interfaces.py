@@ -1,4 +1,4 @@
-"""What a hub needs of the parts that are attached to it, and which in turn use the hub."""
+"""The interfaces of what plugs into the test controller: checker, drill and schema registry."""
 
 from __future__ import annotations
 
@@ -16,41 +16,45 @@ if TYPE_CHECKING:
 
 
 class Checks(Protocol):
-    """The checker at work on a hub's nodes (`checking.py`)."""
+    """The checker, which watches all nodes for client mistakes. `checking.py` implements it."""
 
     def name_framework(self, name: str, listener: str = "") -> None:
-        """Spell the fixes of later findings for this framework, on one listener or on all."""
+        """Word the fixes in later findings for this client framework, on one listener or on all."""
 
     async def catch_up(self) -> bool:
-        """Check what the nodes have seen so far. Return True if there was anything."""
+        """Check the events that the nodes have recorded so far. Return True if there were any."""
 
     async def outcome(self, *, is_final: bool, clear: bool = False) -> CheckOutcome:
-        """Return the findings. With `is_final`, judge as if the clients had finished."""
+        """Return the findings. With `is_final`, add the checks that assume finished clients."""
 
     async def conclude(self) -> None:
-        """Judge as if the clients had finished, because their data is about to be replaced."""
+        """Run the checks that assume finished clients, before the brokers' data is replaced."""
 
     async def start_afresh(self) -> None:
-        """Forget what clients did to data that is gone."""
+        """Forget the client activity seen so far, because the brokers' data has been replaced."""
 
 
 class RequestInterceptor(Protocol):
-    """Follows what clients do, and may hit their requests. The key kbroker.drill names one."""
+    """Watches client requests and may inject faults into them. Selected by kbroker.drill."""
 
     async def begin(self) -> None:
-        """Get ready. The first node has joined, and serves no client until this returns."""
+        """Prepare to intercept. The first node is up, but serves no client until this returns."""
 
     async def provoke(self, described: tuple[Any, ...], *, is_whole: bool) -> CountedRule | None:
-        """Return the rule that hits a request, or None. `is_whole`: the hub reaches all nodes."""
+        """Return the fault rule to apply to a request, or None.
+
+        `described` holds the fields of `Facts`. `is_whole` is True if the cluster has several
+        nodes and none is isolated or paused.
+        """
 
     def feed(self, event: Event) -> None:
         """Take note of an event that the checker has just got."""
 
     async def before_reset(self) -> None:
-        """Keep what is needed of the checker's state, which a reset or restore discards."""
+        """Save the needed checker state before a reset or a snapshot restore discards it."""
 
     async def after_reset(self) -> None:
-        """Begin anew. The data has been replaced, and the nodes have yet to start."""
+        """Start over after the brokers' data was replaced, before the nodes start again."""
 
     async def end(self) -> None:
         """Take note that the clients have finished."""
@@ -60,13 +64,16 @@ class Registry(Protocol):
     """A schema registry."""
 
     def encode_seed(self, seed: Seed) -> Seed:
-        """Do what `read_seed` needs for schemas. Blocks."""
+        """Encode the initial records in `seed` with its schemas, and prepare to register those.
+
+        This call blocks.
+        """
 
     async def encode(self, records: Sequence[GivenRecord]) -> list[GivenRecord]:
         """Encode the keys and values that are JSON. Raises InvalidArgument or ControlError."""
 
     async def decode(self, content: bytes, header: bytes | None = None) -> str | None:
-        """Return JSON text, or None if there is no schema id. Raises ValueError."""
+        """Return a key or value as JSON text, or None without a schema id. Raises ValueError."""
 
     async def decode_all(
         self, contents: Sequence[tuple[bytes | None, bytes | None]]
@@ -74,7 +81,10 @@ class Registry(Protocol):
         """Return the outcome of `decode` for each content and header. Raises ControlError."""
 
     async def other_key(self, key: bytes | None, taken: Collection[bytes | None]) -> bytes | None:
-        """Return a key with the same schema that is not taken, or None. Raises ControlError."""
+        """Return a key with the schema of `key` that is not in `taken`, or None.
+
+        Raises ControlError.
+        """
 
     async def subjects(self) -> Subjects | None:
-        """Return what is registered, or None if the brokers cannot tell now. Changes nothing."""
+        """Return the registered subjects, or None if they cannot be read now. Changes nothing."""

@@ -51,7 +51,11 @@ _Produced = tuple[str | None, int, int, list[_ProducedTopic]]
 
 
 class Journal:
-    """Entries are the fields that the operation `requests` returns, and "targets"."""
+    """A bounded log of recent client requests, kept per API.
+
+    An entry has the fields that the operation `requests` returns, and "targets": the groups,
+    topics, partitions and transactional ids that the request names.
+    """
 
     def __init__(self) -> None:
         self._by_api: dict[str, deque[Fields]] = defaultdict(partial(deque, maxlen=ENTRIES_MAX))
@@ -77,7 +81,10 @@ class Journal:
 
 
 def new_entry(api: str, request: Message, ctx: RequestContext, topic_name: TopicName) -> Fields:
-    """Return the entry of a request that has just arrived. It may still need `describe`."""
+    """Build the log entry of a request that has just arrived.
+
+    A small Produce or Fetch gets its "body" and "targets" only when `describe` is called.
+    """
     names: dict[bytes, str | None] = {}  # a topic may be gone when the entry is read
     kept: _Produced | FetchRequest | None = None
     if type(request) is ProduceRequest:
@@ -105,7 +112,7 @@ def new_entry(api: str, request: Message, ctx: RequestContext, topic_name: Topic
 
 
 def describe(entry: Fields) -> Fields:
-    """Give an entry its "body" and "targets" in place of the request, unless it has them."""
+    """Convert the raw request in a log entry to "body" and "targets", if not yet done."""
     if _REQUEST in entry:
         kept, names = entry.pop(_REQUEST)
         _convert(entry, _produce_of(kept) if type(kept) is tuple else kept, names.get)
@@ -138,7 +145,7 @@ def _keep_produce(
 
 
 def _produce_of(kept: _Produced) -> ProduceRequest:
-    """Rebuild a request, with a range in place of each partition's records."""
+    """Rebuild a logged Produce request, with `range(size)` standing in for each set of records."""
     transactional_id, acks, timeout_ms, topics = kept
     request = ProduceRequest(transactional_id, acks, timeout_ms)
     for name, topic_id, sizes in topics:
@@ -153,7 +160,7 @@ def _produce_of(kept: _Produced) -> ProduceRequest:
 def _keep_fetch(
     request: FetchRequest, topic_name: TopicName, names: dict[bytes, str | None]
 ) -> FetchRequest | None:
-    """Return the request itself, or None if it may be large."""
+    """Return the request if it is small enough to log unconverted, or else None."""
     if request.forgotten_topics_data or request.cluster_id or len(request.rack_id) > TEXT_MAX:
         return None
     items = 0

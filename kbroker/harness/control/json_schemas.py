@@ -44,7 +44,7 @@ _BYTES: Final = {
 
 
 class Schemas:
-    """Converts types. The schemas refer to classes by name, and `named` collects those."""
+    """Converts Python types to JSON Schema. A class becomes a `$ref` to an entry in `named`."""
 
     def __init__(self, named: Fields | None = None) -> None:
         self.named: Fields = {} if named is None else named

@@ -1,4 +1,4 @@
-"""Calls in both directions over one connection, in the format of `messages.py`."""
+"""Remote calls in both directions over one connection, in the format of `messages.py`."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ class LinkClosed(ControlError):
 
 
 class Link:
-    """One end of a connection. Calls work while `run` runs, and may overlap."""
+    """One end of a two-way RPC connection. Calls work while `run` runs, and may overlap."""
 
     def __init__(self, stream: trio.abc.Stream) -> None:
         self._stream = stream
@@ -72,7 +72,7 @@ class Link:
                 waiting.close()
 
     async def _read(self) -> Message | None:
-        """Return the next message, or None at the end. Most need only one call of the stream."""
+        """Return the next message, or None at EOF. Most messages need only one read."""
         received = self._received
         if received:  # calls begin in their order only if each gets a pass of the event loop
             await trio.lowlevel.checkpoint()
@@ -107,9 +107,9 @@ class Link:
 async def receive_until(
     stream: trio.abc.Stream, received: bytearray, size: int, ahead_bytes_max: int = 0
 ) -> None:
-    """Extend `received` to `size` bytes, or to `ahead_bytes_max` more if they have arrived.
+    """Read until `received` has `size` bytes, taking up to `ahead_bytes_max` more if available.
 
-    Raises trio.BrokenResourceError if the stream ends before.
+    Raises trio.BrokenResourceError if the stream ends first.
     """
     while (missing := size - len(received)) > 0:
         piece = await stream.receive_some(min(missing + ahead_bytes_max, RECEIVE_BYTES_MAX))
@@ -120,7 +120,7 @@ async def receive_until(
 
 @asynccontextmanager
 async def plain_nursery() -> AsyncIterator[trio.Nursery]:
-    """Open a nursery that raises the first of its errors, and no group, if all are of one type."""
+    """Open a nursery that raises its first error instead of a group, if all have the same type."""
     try:
         async with trio.open_nursery() as nursery:
             yield nursery

@@ -1,8 +1,8 @@
-"""The messages between tests, brokers and hubs: plain values in `marshal` format, after a length.
+"""The control messages between tests, brokers and their `Hub`: length-prefixed `marshal` data.
 
 A test and its broker's process exchange dicts on a socket pair (`kbroker/testing/child.py`).
 
-A hub is reached on a loopback port. The side that connects first sends the hub's secret, and
+The `Hub` (the test controller) listens on a loopback port. A peer first sends the hub's secret, and
 nothing is decoded before that is checked. Then each message is a tuple:
 
     (CALL, id, name, arguments)    (RESULT, id, "", value)    (ERROR, id, class name, message)
@@ -31,7 +31,7 @@ Fields: TypeAlias = dict[str, Any]
 
 
 class HubAddress(NamedTuple):
-    """The loopback port of a hub, and the secret that it asks for."""
+    """The loopback port of a test controller (`Hub`), and the secret that callers must send."""
 
     port: int
     secret: str

@@ -1,4 +1,4 @@
-"""A node as its hub sees it: the calls to its agent, and a stream to its broker."""
+"""The test controller's handle on a node: remote calls to it, and a stream to its broker."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ CALL_TIMEOUT_S: Final = 60.0
 
 @dataclass(slots=True, eq=False)
 class Node:
-    """A node as the hub knows it."""
+    """The test controller's handle on one broker node: its state, and the way to call it."""
 
     id: int
     call: Call | None = None  # None while its process is gone
@@ -35,7 +35,7 @@ class Node:
     ports: list[int] = field(default_factory=list)
 
     async def ask(self, method: Method[P, T], /, *unused: P.args, **arguments: P.kwargs) -> T:
-        """Call a method of `Calls` on the node's agent. Raises ControlError."""
+        """Call a method of `Calls` on this node, locally or remotely. Raises ControlError."""
         assert not unused, "the parameters of Calls are keyword-only"
         name = method.__name__
         if self.call is None or self.is_frozen:
@@ -49,7 +49,7 @@ class Node:
 async def ask_all(
     nodes: Iterable[Node], method: Method[P, T], /, *unused: P.args, **arguments: P.kwargs
 ) -> dict[int, T]:
-    """Make the same call to several agents at once, and return the results by node id."""
+    """Make the same call on several nodes at once, and return the results by node id."""
     results: dict[int, T] = {}
 
     async def ask(node: Node) -> None:
@@ -62,7 +62,7 @@ async def ask_all(
 
 
 class Tunnel:
-    """A stream to a broker through its agent, for one request at a time."""
+    """A stream that carries Kafka requests to a broker over its control calls, one at a time."""
 
     def __init__(self, node: Node, address: tuple[str, int]) -> None:
         self._node = node

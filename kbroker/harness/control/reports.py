@@ -1,4 +1,4 @@
-"""Puts the results of `findings` and `chaos` into words.
+"""Formats the results of the test operations `findings` and `chaos` as text.
 
 A test's process imports this module, so it must import neither Trio nor the checker.
 """
@@ -40,7 +40,7 @@ def has_seen_nothing(seen: Mapping[str, int]) -> bool:
 
 
 def seen_text(seen: Mapping[str, int]) -> str:
-    """Say what the checker has seen, or warn that this is nothing."""
+    """Summarize the client traffic that the checker has seen, or warn that there was none."""
     clients = count_text(seen["clients"], "client")
     if has_seen_nothing(seen):
         what = f"{clients}, but no records or commits" if seen["clients"] else "no client"
@@ -56,7 +56,10 @@ def seen_text(seen: Mapping[str, int]) -> str:
 
 
 def incident_text(incident: Fields) -> str:
-    """Describe one of the `troubles` of `findings`, as a clause without a full stop."""
+    """Describe an incident, such as a failed commit or an eviction, without a full stop.
+
+    `incident` is an item of `troubles` in the result of the operation `findings`.
+    """
     group, first, last = incident["group"], incident["first_offset"], incident["last_offset"]
     name = _name(incident["client_id"] if group is None else group)
     text = _SENTENCES[incident["kind"]].format(
@@ -70,12 +73,15 @@ def incident_text(incident: Fields) -> str:
 
 
 def _name(text: str) -> str:
-    """Make a name that a client has chosen fit into one line."""
+    """Truncate and escape a client id, group or topic name so that it fits on one line."""
     return printable(text[:NAME_CHARACTERS_MAX]) + ("..." if text[NAME_CHARACTERS_MAX:] else "")
 
 
 def account_text(incidents: Sequence[Fields]) -> str:
-    """Say what the application was put through, for a test that has failed without an error."""
+    """List the failed requests, redeliveries and evictions that the application's clients met.
+
+    The text is for a test that has failed although the checker found no error.
+    """
     if not incidents:
         return f"The checker saw no failed write or commit, and no eviction.\n{_CAVEAT}"
     # The first of each kind comes before the second of any, so that one kind cannot hide the rest.
@@ -89,7 +95,10 @@ def account_text(incidents: Sequence[Fields]) -> str:
 
 
 def chaos_text(chaos: Fields) -> str:
-    """Describe what chaos and strict mode have done. Without chaos, that can be ""."""
+    """Describe the faults that chaos mode injected and the requests that strict mode refused.
+
+    Returns "" if chaos mode is off and nothing was refused.
+    """
     refusals = chaos["strict_refusals"]
     total = sum(refusals.values())
     parts = [] if chaos["seed"] is None else [_hits_text(chaos, total)]
@@ -101,7 +110,7 @@ def chaos_text(chaos: Fields) -> str:
 
 
 def _hits_text(chaos: Fields, refusals: int) -> str:
-    """List the hits of chaos as commands for `kbroker control`."""
+    """List the faults that chaos mode injected, as `kbroker control` commands that replay them."""
     commands = chaos["commands"]
     faults = count_text(chaos["hits"] + refusals, "fault")
     title = f"kbroker's chaos with random seed {chaos['seed']} provoked {faults}"

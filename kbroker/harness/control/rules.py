@@ -1,4 +1,4 @@
-"""Fault rules. Agents match them; the hub counts their hits, so a count holds across nodes."""
+"""Fault rules. Each node matches them, but matches are counted centrally for the whole cluster."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ MOVED_BY: Final[dict[str, tuple[str, ...]]] = {
 
 
 class Effect(NamedTuple):
-    """What a rule does to a request that it hits."""
+    """The fault that a rule injects into a matching request."""
 
     error: str | None = None
     delay: float | None = None
@@ -64,7 +64,10 @@ class Effect(NamedTuple):
 
 
 class FaultRule(NamedTuple):
-    """A fault. Kinds other than REQUEST have no effect, and last until they are removed."""
+    """A fault to inject, and a filter for where it applies.
+
+    Kinds other than REQUEST do not use `effect`, and last until they are removed.
+    """
 
     kind: str
     filter: Filter
@@ -84,7 +87,7 @@ class FaultRule(NamedTuple):
 
 
 class CountedRule:
-    """A rule with its hits, and the limits on them."""
+    """A fault rule with the number of times it has fired (`hits`), and limits on when it fires."""
 
     def __init__(
         self,
@@ -114,7 +117,7 @@ class CountedRule:
         return self.hits - self._released if self.rule.effect.hold else 0
 
     def take(self) -> bool:
-        """Decide whether a matching request is hit, and count it if so."""
+        """Return True if the rule fires for this matching request, and count it if so."""
         if self._skipped < self._skip:
             self._skipped += 1
             return False
@@ -125,18 +128,18 @@ class CountedRule:
         return True
 
     def hit_now(self) -> None:
-        """Count a hit now, as if the rule had already skipped its `skip` requests."""
+        """Fire the rule now, as if it had already skipped its `skip` requests."""
         self._skipped = self._skip
         self.take()
 
     def release(self) -> None:
-        """Let the requests go on that the rule holds now."""
+        """Resume the requests that the rule is holding now."""
         self._released = self.hits
         self._release.set()
         self._release = trio.Event()
 
     async def wait_released(self, hit: int) -> None:
-        """Wait until the held request with this hit number is released."""
+        """Wait until the `hit`-th request that this rule has held is released."""
         while self._released < hit:
             await self._release.wait()
 
@@ -150,7 +153,7 @@ class CountedRule:
         return state | self.rule.fields() | limits
 
     def command(self) -> str:
-        """Return the words after `kbroker control` that add the same rule."""
+        """Return the `kbroker control` arguments that add the same rule."""
         rule = self.rule
         if rule.kind == ISOLATE:
             return f"faults isolate {rule.filter.node}"
@@ -172,7 +175,7 @@ class CountedRule:
 
 
 class Rules:
-    """The rules of one hub. One that is used up or removed stays, so that its hits can be read."""
+    """The fault rules of a cluster. Used-up and removed rules stay, so their counts can be read."""
 
     def __init__(self) -> None:
         self.by_id: dict[int, CountedRule] = {}

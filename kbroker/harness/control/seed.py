@@ -96,7 +96,7 @@ NEEDS_REGISTRY: Final = "Start the schema registry too, with --registry or the o
 
 
 class Extent(NamedTuple):
-    """What a topic must have room for."""
+    """The partition count that a topic's initial records need, and their oldest timestamp."""
 
     partition_count: int  # 0 if no entry names a partition
     oldest_ms: int | None  # None if no entry has a timestamp
@@ -118,7 +118,7 @@ class Seed:
     described: Sequence[TopicArgument] = ()
 
     def after(self, topics: Sequence[TopicArgument]) -> Seed:
-        """Return a copy of the seed with `topics` listed before its own."""
+        """Return a copy with `topics` listed first, so that they override those of equal name."""
         return replace(self, topics=[*topics, *self.topics], described=[*topics, *self.described])
 
 
@@ -127,10 +127,10 @@ def read_seed(
     encode: Callable[[Seed], Seed] | None = None,
     fill: Callable[[str], str] = str,
 ) -> Seed:
-    """Read a seed file, if there is one. Raises UserError, which names the line.
+    """Read initial topics and records from a `--seed` file. Raises UserError, naming the line.
 
     `encode` is the registry's `encode_seed`, or None if there will be no registry. `fill`
-    replaces placeholders in the file's text.
+    replaces placeholders in the file's text. Without a `path`, the result is empty.
     """
     if path is None:
         return Seed()
@@ -190,7 +190,7 @@ def read_seed(
 
 
 def seed_notes() -> Notes:
-    """Return notes whose advice is a line of a seed."""
+    """Return a logger of input hints that words its advice as a line to add to a `--seed` file."""
     return Notes(
         advise=lambda topic, name, value: (
             f"describe the topic with {json.dumps({'topic': topic, name: value})}"
@@ -199,7 +199,10 @@ def seed_notes() -> Notes:
 
 
 def seed_files(path: str) -> list[str]:
-    """List the absolute paths of a seed and its schema files. `read_seed` reports any mistakes."""
+    """List the absolute paths of a `--seed` file and of the schema files that it names.
+
+    Errors in the file are ignored here, since `read_seed` reports them.
+    """
     paths = [path]
     with suppress(UserError):
         for _, fields in _objects(path):
@@ -211,7 +214,7 @@ def seed_files(path: str) -> list[str]:
 def parse_entry(
     entry: object, where: str, partition: int | None, context: SchemaContext, notes: Notes
 ) -> Entry:
-    """Check a record, a gap, a transaction or a batch. Raises InvalidArgument.
+    """Parse a record, an offset gap, a transaction or a batch. Raises InvalidArgument.
 
     `partition` applies unless the entry names its own.
     """
@@ -261,7 +264,7 @@ def with_records(entries: Iterable[Entry], records: Iterable[GivenRecord]) -> li
 
 
 def parse_given(record: object, where: str, context: SchemaContext, notes: Notes) -> GivenRecord:
-    """Check a record, given as its value or as an object. Raises InvalidArgument."""
+    """Parse a record, given as a bare value or as an object of fields. Raises InvalidArgument."""
     if not isinstance(record, dict) or "base64" in record:
         # Without a schema, a bare list is more likely a mistaken [key, value] than JSON.
         record, context = {"value": record}, context._replace(stores_json=False)
@@ -349,7 +352,7 @@ def _check_old_format(batch: Batch, where: str) -> None:
 
 
 def _objects(path: str, fill: Callable[[str], str] = str) -> Iterator[tuple[str, object]]:
-    """Yield the objects of a seed, each with where it begins. Raises UserError."""
+    """Yield (location, JSON object) for each object in a `--seed` file. Raises UserError."""
     # Not splitlines, which also splits at characters that a JSON string may contain.
     lines = re.split(r"\r\n?|\n", fill(read_text(path, "The seed", "surrogateescape")))
     return JsonInput(f"The seed {path}, line").read_all(lines)
@@ -364,7 +367,10 @@ def _extent(entries: Sequence[Entry]) -> Extent:
 
 
 def _topic_name(fields: object, where: str, above: str | None) -> str:
-    """Return the topic that a line names, or the one above it for an export. Raises UserError."""
+    """Return the topic that a line of a `--seed` file names. Raises UserError.
+
+    A record exported by another tool may name none. It gets `above`, the last topic described.
+    """
     if isinstance(fields, dict) and isinstance(name := fields.get("topic"), str):
         return name
     if not isinstance(fields, dict) or not _is_export(fields):

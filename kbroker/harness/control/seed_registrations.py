@@ -1,4 +1,4 @@
-"""The lines of a seed file that register schemas.
+"""Parses the lines of a `--seed` file (initial topics and records) that register schemas.
 
 {"subject": "item", "file": "schemas/item.avsc"}
 {"subject": "orders-value", "file": "schemas/order.avsc",
@@ -34,7 +34,7 @@ class SchemaLine(NamedTuple):
 
 
 def parse_schema_line(fields: Fields, seed_path: str, where: str, position: int) -> SchemaLine:
-    """Check a line, and read the file that it names. Raises UserError."""
+    """Parse a line that registers a schema, and read the file that it names. Raises UserError."""
     for name in ("subject", "file", "type", "compatibility"):
         if not isinstance(fields.get(name, ""), str):
             raise UserError(f"{where}: {name} must be a string.")
@@ -64,7 +64,7 @@ def parse_schema_line(fields: Fields, seed_path: str, where: str, position: int)
 
 
 def schema_path(seed_path: str, name: str) -> str:
-    """Return the path of a file that a seed names, perhaps with the separators of Windows."""
+    """Resolve a schema file's name relative to the `--seed` file. Accepts Windows separators."""
     return os.path.join(os.path.dirname(seed_path), name.replace("\\", "/"))
 
 

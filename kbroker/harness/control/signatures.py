@@ -79,14 +79,14 @@ class Parameter:
 
 
 class Operation:
-    """A function that takes the hub and keyword arguments, and returns plain fields or None."""
+    """A test operation: a function of the `Hub` and keyword arguments, returning a dict or None."""
 
     def __init__(
         self, function: Callable[..., Any], result: object = None, *, is_exclusive: bool = False
     ) -> None:
         """Wrap a function. `result` is the class in `results.py` that describes its result.
 
-        Exclusive operations run one at a time, and to their end even if the caller leaves.
+        Exclusive operations run one at a time, and finish even if the caller disconnects.
         """
         self.function = function
         self.result = result

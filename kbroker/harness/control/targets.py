@@ -1,6 +1,6 @@
 """The groups, topics, partitions and transactional ids of a request, and filters on them.
 
-Kafka's messages name these things in a few regular ways, so one walk serves all APIs.
+Kafka's messages name these in a few regular ways, so one traversal serves all APIs.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ _NAMED_BY: Final = {"resource": {"topic", "group"}, "key": {"group", "transactio
 
 
 class Target(NamedTuple):
-    """One part of a request. A field is None if the request does not name such a thing."""
+    """One thing that a request addresses, such as a partition. Fields it does not name are None."""
 
     group: str | None = None
     topic: str | None = None
@@ -50,7 +50,7 @@ class Target(NamedTuple):
 
 
 class Filter(NamedTuple):
-    """Selects requests for a fault rule or from the journal. None matches everything."""
+    """Selects requests for a fault rule or from the request log. None matches everything."""
 
     api: str | None = None
     node: int | None = None
@@ -80,14 +80,17 @@ class Filter(NamedTuple):
 
 
 def targets_of(request: Struct, topic_name: TopicName) -> list[Target]:
-    """List the parts of a request. There is always at least one."""
+    """List the partitions, topics, groups or transactional ids that a request addresses.
+
+    There is always at least one `Target`, even if all its fields are None.
+    """
     found: list[Target] = []
     _collect(request, _root(request), topic_name, found)
     return found
 
 
 def select(request: StructT, wanted: Container[Target], topic_name: TopicName) -> StructT:
-    """Return a copy of the request with only the wanted parts, of which there must be one."""
+    """Return a copy of the request reduced to the `wanted` targets. At least one must match."""
     selected: StructT | None = _select(request, _root(request), wanted, topic_name)
     assert selected is not None, "no part of the request is wanted"
     return selected

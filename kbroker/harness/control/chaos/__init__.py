@@ -1,6 +1,8 @@
-"""Provokes, from a seed, what Apache Kafka does only rarely. Imported only with kbroker.chaos.
+"""Chaos mode: injects faults that are rare in Apache Kafka, chosen by a random seed.
 
-Beside each broker, `scout.py` describes requests to the hub. There, `director.py` decides which of
-them to hit, with an effect from `repertoire.py` that `cautions.py` does not forbid. Each hit is an
-ordinary fault rule, so the same rules repeat it without chaos.
+Beside each broker, `scout.py` describes requests to the test controller (`Hub`). There,
+`director.py` decides which of them get a fault, from those in `repertoire.py` that `cautions.py`
+allows. Each injected fault is an ordinary fault rule, so the same rules replay it without chaos.
+
+Imported only with kbroker.chaos.
 """

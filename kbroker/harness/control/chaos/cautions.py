@@ -1,9 +1,9 @@
 """Rules out faults that a correct application would not survive, or that Kafka never causes.
 
-- The application can finish: no client is hit more than twice in a row in one API, and after an
+- The application can finish: no client gets more than two faults in a row in one API, and after an
   eviction no other member is evicted until the group has committed.
-- Nothing acknowledged is lost: writes with acks=0 are not hit, and the leaders of a topic that was
-  written with acks=1 are not moved.
+- Nothing acknowledged is lost: writes with acks=0 get no faults, and the leaders of a topic that
+  was written with acks=1 are not moved.
 - No consumer is forced to skip records: if a group starts at a partition's latest offset, no member
   is evicted until the group has committed for that partition.
 """
@@ -32,7 +32,7 @@ _NEED_ALL_REPLICAS: Final = (
 
 
 class Cautions:
-    """What the requests so far have shown about their clients."""
+    """Tracks how clients behave, to decide which faults are safe to inject into a request."""
 
     def __init__(self) -> None:
         self._weak_topics: set[str] = set()  # written without acks=all

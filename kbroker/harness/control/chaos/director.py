@@ -1,8 +1,8 @@
-"""Decides which requests chaos hits, and how. It reads no clock: it only counts requests.
+"""Decides which requests get a fault in chaos mode. It reads no clock: it only counts requests.
 
-The requests of one API for one topic or group are a series. Each series has random numbers of its
-own, so its hits depend on the seed and on its own requests, and not on how clients interleave. It
-begins with the opening of its API. Then ever more requests pass between two hits.
+The requests of one API for one topic or group are a series. Each series has its own random numbers,
+so its faults depend on the random seed and its own requests, not on how clients interleave. Its
+first requests get the faults in `Repertoire.opening`. Then the gaps between faults grow.
 """
 
 from __future__ import annotations
@@ -51,7 +51,7 @@ class _Series:
         return self.passed >= self._due
 
     def draw(self, allowed: list[Provocation]) -> Provocation | None:
-        """Choose the provocation for a request that is due, or None to wait for the next one."""
+        """Choose one of the `allowed` faults for this request, or None to wait for the next one."""
         if self.passed >= OPENING_REQUESTS_MAX:
             self._opening.clear()
         for kind in self._opening:
@@ -68,7 +68,7 @@ class _Series:
 
 
 class Director:
-    """The chaos of one hub, from its start or its last reset or restore."""
+    """Injects random faults into a cluster's requests, from its start or last reset or restore."""
 
     def __init__(self, seed: int, rules: Rules) -> None:
         self.seed = seed
@@ -80,14 +80,21 @@ class Director:
         self._in_a_row: dict[tuple[str, str], int] = {}  # by API and client id
 
     def provoke(self, described: tuple[Any, ...], *, is_whole: bool) -> CountedRule | None:
-        """Decide on the facts that an agent has sent. `is_whole`: the hub reaches all nodes."""
+        """Return the fault rule to apply to a request, or None.
+
+        `described` holds the fields of `Facts`. `is_whole` is True if the cluster has several
+        nodes and none is isolated or paused.
+        """
         facts = Facts(*described)
         if facts.api not in REPERTOIRES:  # only the hub's interceptor wants to see it
             return None
         return self.decide(facts if is_whole else facts._replace(has_other_nodes=False))
 
     def decide(self, facts: Facts) -> CountedRule | None:
-        """Return a rule that has just hit the request, or None. Raises what `Rules.add` raises."""
+        """Add and return a one-shot fault rule for this request, or return None to let it pass.
+
+        Raises what `Rules.add` raises.
+        """
         self._cautions.note(facts)
         series = self._series_of(facts)
         in_a_row = self._in_a_row.pop((facts.api, facts.client_id), 0)
@@ -121,7 +128,7 @@ class Director:
             FaultRule(REQUEST, chosen.filter, effect), count=1, skip=chosen.passed
         )
         rule.hit_now()
-        # When the rules are repeated, later ones do not see a request whose connection this one
+        # When the rules are replayed, later ones do not see a request whose connection this one
         # closes, nor the parts that it refuses.
         for each in series:
             if not (effect.disconnect or (effect.error and each is chosen)):

@@ -1,4 +1,4 @@
-"""The description of a request that passes from a broker's agent to the hub."""
+"""The summary of a client request that a node sends to the test controller to choose a fault."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ Offsets: TypeAlias = dict[tuple[str, int], int]  # by topic and partition
 
 
 class Facts(NamedTuple):
-    """All that chaos needs to know of one request. It has only types that `marshal` can carry."""
+    """The properties of a request that decide which faults it may get, in `marshal`-safe types."""
 
     api: str
     client_id: str

@@ -1,4 +1,4 @@
-"""What chaos may do to the requests of each API.
+"""The faults that chaos mode may inject into the requests of each API.
 
 Apache Kafka can return each of these errors for that API, and every client is expected to retry
 after it. The sources are DelayedProduce and Partition.checkEnoughReplicasReachOffset for errors
@@ -25,7 +25,7 @@ REFUSAL_DELAY_S: Final = 0.1
 
 
 class Kind(Enum):
-    """What an effect means for the client."""
+    """Kinds of injected fault, by what they mean for the client."""
 
     UNACKNOWLEDGED = auto()  # the work is done, but the client cannot know
     REFUSED = auto()
@@ -43,7 +43,7 @@ class Provocation(NamedTuple):
 
 
 class Repertoire(NamedTuple):
-    """The provocations of an API, and how its requests are counted."""
+    """The faults that chaos mode may inject into one API, and how its requests are counted."""
 
     counted_by: Literal["topic", "group"] | None  # transactional ids often differ between runs
     provocations: tuple[Provocation, ...]

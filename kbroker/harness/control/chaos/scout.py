@@ -1,4 +1,4 @@
-"""Runs beside a broker: describes its clients' requests to the hub, and asks what to do to them."""
+"""Runs beside a broker, and asks the test controller which client requests should get a fault."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ class Scout:
     def __init__(
         self, call_hub: Call, has_member: Callable[[ConnectionInfo], bool], *, is_thorough: bool
     ) -> None:
-        """With `is_thorough`, describe more requests and more of each, for an interceptor."""
+        """Set `is_thorough` to report more APIs and more request details, as drills need."""
         self._is_thorough = is_thorough
         self._call_hub = call_hub
         self._has_member = has_member
@@ -59,7 +59,7 @@ class Scout:
     async def ask(
         self, api: str, request: Message, targets: list[Target], ctx: RequestContext
     ) -> tuple[int, FaultRule] | None:
-        """Return the id and the rule with which chaos hits these parts of a request, or None."""
+        """Ask the test controller for a fault for this request. Return (rule id, rule) or None."""
         facts = await _describe(api, request, targets, ctx)
         if self._is_thorough:
             facts = _in_detail(facts, request, targets, ctx)
@@ -143,7 +143,10 @@ def _in_detail(facts: Facts, request: Any, targets: list[Target], ctx: RequestCo
 
 
 def _acknowledged(request: Any, services: Services) -> Offsets:
-    """Return the offset after the last record of each partition that a member is done with."""
+    """Return, per partition, the offset after the last record that a share consumer acknowledges.
+
+    Acknowledgements that only renew a lock do not count.
+    """
     topics = services.image.topics_by_id
     return {
         (topics[topic_id].name, index): end_offset
@@ -170,9 +173,10 @@ def _idempotent_batches(
 
 
 async def _committed(group: str, services: Services) -> Offsets | None:
-    """Return a group's offsets, or None if it is not coordinated here.
+    """Return a group's committed offsets, or None if it is not coordinated here.
 
-    Reads the shard, because an OffsetFetch would make the client's request wait for the replicas.
+    Reads the coordinator's state directly, since an OffsetFetch would make the client's request
+    wait for the replicas.
     """
     partition = services.groups.runtime.partition(services.groups.partition_for(group))
     if isinstance(partition, ErrorCode):

@@ -1,4 +1,5 @@
-"""Triggers: plans that say which requests of clients to hit, and what happens at them.
+"""Triggers: rules that select client requests, and inject faults or run actions when they arrive.
 
-`steps.py` has their terms, `aim.py` chooses the requests, and `firing.py` hits them on a hub.
+`steps.py` defines triggers and their actions, `aim.py` chooses the requests, and `firing.py` runs
+the actions.
 """

@@ -1,4 +1,4 @@
-"""Chooses the requests that triggers hit. It does no I/O, and is told the time."""
+"""Chooses the requests at which fault triggers fire. It does no I/O and reads no clock."""
 
 from __future__ import annotations
 
@@ -25,7 +25,10 @@ ENTRIES_MAX: Final = 10_000  # of each table; the oldest entry is forgotten
 
 
 def is_refusable(write: Written) -> bool:
-    """Return False for the kinds of write that `Cautions` never lets a trigger refuse."""
+    """Return True if a trigger may reject this kind of write.
+
+    Writes with acks=0, and idempotent writes outside a transaction, are never rejected.
+    """
     is_only_idempotent = write.batch.header.has_producer_id and not write.transactional_id
     return write.acks != 0 and not is_only_idempotent
 
@@ -45,7 +48,7 @@ class _Series:
 
 
 class _Transactions:
-    """Tells from a producer's requests so far whether its transactions have a member's offsets."""
+    """Predicts from earlier requests whether a producer's transactions commit consumer offsets."""
 
     def __init__(self) -> None:
         self._has_offsets: Table[str, bool] = Table(ENTRIES_MAX)  # by transactional id, once known
@@ -70,7 +73,7 @@ class _Transactions:
 
 
 class Aim:
-    """The state of some triggers, from a broker's start or its last reset."""
+    """Counts requests to decide when each trigger fires, since the broker's start or last reset."""
 
     def __init__(self, triggers: Sequence[Trigger]) -> None:
         self._triggers = triggers
@@ -83,7 +86,10 @@ class Aim:
         self._transactions = _Transactions()
 
     def decide(self, facts: Facts, now_s: float, *, is_busy: bool = False) -> Hit | None:
-        """Return how to hit a request, or None. With `is_busy`, no new hit begins."""
+        """Return the trigger and the fault to apply to a request, or None.
+
+        With `is_busy`, no trigger fires anew, but an outage in progress still rejects requests.
+        """
         if facts.client_id == CLIENT_ID:
             return None
         self._cautions.note(facts)
@@ -131,7 +137,10 @@ class Aim:
         series.due, series.has_recovered = max(series.gap, 1), False
 
     def _series_of(self, at: int, trigger: Trigger, facts: Facts) -> list[_Series]:
-        """Return the series of a request. A new client makes those due that have recovered."""
+        """Return the trigger's request counters for the topics or groups of this request.
+
+        A new connection makes a counter due at once, if a request has passed since it last fired.
+        """
         found = []
         for name in [None] if trigger.per is None else getattr(facts, f"{trigger.per}s"):
             if (at, name) not in self._series and len(self._series) < SERIES_MAX:
@@ -146,7 +155,10 @@ class Aim:
         return found
 
     def _allowed(self, at: int, trigger: Trigger, facts: Facts) -> Sequence[Provocation | None]:
-        """Return the provocations that may hit a request, from the one whose turn it is."""
+        """Return the trigger's faults that are safe for this request, in round-robin order.
+
+        Returns [None] for a trigger that has no request faults and only runs actions.
+        """
         if not trigger.provocations:
             return [None]
         turn = self._turns[at]

@@ -1,4 +1,4 @@
-"""Carries out triggers on a hub."""
+"""Fires triggers at client requests: runs their actions and returns the fault rules to apply."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ class Firing:
     def __init__(
         self, hub: Hub, triggers: Sequence[Trigger], on_hit: Callable[[Facts, float], None]
     ) -> None:
-        """`on_hit` gets each request that is hit, and the time of monotonic_s() when that began."""
+        """Call `on_hit` whenever a trigger fires, with the request and monotonic_s() at firing."""
         self.hits = 0
         self.failures: dict[str, None] = {}  # the errors of steps
         self._hub = hub
@@ -46,16 +46,16 @@ class Firing:
 
     @property
     def is_busy(self) -> bool:
-        """Whether the steps of a hit are in progress."""
+        """Whether the actions of a fired trigger are still running."""
         return self._busy > 0
 
     async def begin(self, opening: Sequence[Step]) -> None:
-        """Count requests anew, and carry out steps that concern no request."""
+        """Reset the request counters, and run the `opening` actions, which need no request."""
         self._aim = Aim(self._triggers)
         await self._carry_out(opening)
 
     async def decide(self, facts: Facts) -> FaultRule | None:
-        """Hit a request if it is due. Return the rule that its agent must apply, if any."""
+        """Fire a trigger if one is due. Return the fault rule to apply to the request, or None."""
         if facts.api not in REPERTOIRES:
             return None
         hit = self._aim.decide(facts, monotonic_s(), is_busy=self.is_busy)
@@ -68,7 +68,10 @@ class Firing:
         return FaultRule(REQUEST, Filter(facts.api), hit.provocation.effect)
 
     async def _strike(self, hit: Hit, facts: Facts) -> bool:
-        """Carry out a hit's first steps and start the others. Return False if the first failed."""
+        """Run a trigger's `before` actions, then start its `after` actions in the background.
+
+        Returns False, and skips the `after` actions, if a `before` action fails.
+        """
         trigger, has_struck, done = hit.trigger, False, trio.Event()
 
         async def run() -> None:
@@ -91,7 +94,7 @@ class Firing:
         return has_struck
 
     async def _carry_out(self, steps: Sequence[Step], request: Facts | None = None) -> bool:
-        """Carry out steps in order. If one fails, add it to `failures` and return False."""
+        """Run actions in order. If one fails, add its error to `failures` and return False."""
         for step in steps:
             try:
                 await self._step(step, request)

@@ -1,4 +1,4 @@
-"""Decides which requests an outage refuses. It does no I/O, and is told the time."""
+"""Decides which requests a simulated outage refuses. It does no I/O and reads no clock."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ class Outage:
         self.until_s = float("-inf")
 
     def refuses(self, facts: Facts, now_s: float) -> bool:
-        """Refuse a request during the outage, or if it would overtake a batch that was refused.
+        """Return True during the outage, or if the request would overtake a refused batch.
 
         Otherwise the end of the outage would be a second fault, which idempotence does not
         always survive: see the refusals in `Cautions`.

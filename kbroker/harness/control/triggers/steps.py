@@ -1,4 +1,4 @@
-"""The terms in which a hub is told what to do at the requests of clients."""
+"""Defines `Trigger`, which selects client requests for faults, and the actions that it can run."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ CLUSTER_NODES_MIN: Final = 3  # fewer have no majority without one of them
 
 @dataclass(frozen=True, slots=True)
 class Do:
-    """Carry out a test operation."""
+    """An action that runs a test operation by name, as `kbroker control` does."""
 
     operation: str
     arguments: Fields = field(default_factory=dict)
@@ -27,7 +27,7 @@ class Do:
 
 @dataclass(frozen=True, slots=True)
 class Fence:
-    """Fence the producer of the request, as another one with its transactional id does."""
+    """An action that fences the request's producer, by taking over its transactional id."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,10 +40,10 @@ Step: TypeAlias = Do | Fence | Sleep
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Trigger:
-    """Chooses requests of the application, and says what happens at them.
+    """Selects requests of the application, and says which faults and actions they set off.
 
-    The requests that match are counted in a series for each topic or group, or in a single one.
-    While the steps of one hit are in progress, no other request is hit.
+    Matching requests are counted in a series per topic or group (`per`), or all in one. A hit is a
+    request at which the trigger fires. While the actions of one hit run, no trigger fires again.
     """
 
     apis: tuple[str, ...]  # of those that chaos watches
@@ -63,7 +63,7 @@ class Trigger:
 
 
 def arguments_of(request: Facts) -> Fields:
-    """Return the arguments of test operations that `Do.of_request` can name."""
+    """Return a request's node, topic, partition, group and transactional id, for `Do` actions."""
     return {
         "node": request.node,
         "topic": next(iter(request.topics), None),
