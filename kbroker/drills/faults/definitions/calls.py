@@ -165,9 +165,11 @@ def _arm_abort(trigger: Trigger) -> list[Trigger]:
 
 
 # Defines a fault that can hit a call in any phase.
-call_fault: Final = partial(Fault, target=Target.CALL, phases=ANY_PHASE, evidence=(CALL_WAS_HIT,))
+fault_at_call: Final = partial(
+    Fault, target=Target.CALL, phases=ANY_PHASE, evidence=(CALL_WAS_HIT,)
+)
 
-RESET: Final = call_fault(
+RESET: Final = fault_at_call(
     name="reset",
     clause="loses its connection and has no effect",
     past="was reset",
@@ -180,7 +182,7 @@ RESET: Final = call_fault(
     planned=lambda moment: at_work(moment) or moment.is_on_link,
     promise=4,
 )
-LOST_RESPONSE: Final = call_fault(
+LOST_RESPONSE: Final = fault_at_call(
     name="lost-response",
     clause="is carried out, but its response is lost",
     past="was carried out, but its response was lost",
@@ -195,7 +197,7 @@ LOST_RESPONSE: Final = call_fault(
     planned=at_work,
     promise=3,
 )
-TIMED_OUT: Final = call_fault(
+TIMED_OUT: Final = fault_at_call(
     name="timed-out",
     clause="is carried out, but gets an error",
     past="was carried out, but got an error",
@@ -216,7 +218,7 @@ TIMED_OUT: Final = call_fault(
     in_suites=_as_chaos(lambda each: each.effect.after, "unacknowledged"),
     planned=at_work,
 )
-REFUSED: Final = call_fault(
+REFUSED: Final = fault_at_call(
     name="refused",
     clause="is refused",
     past="was refused",
@@ -242,7 +244,7 @@ REFUSED: Final = call_fault(
     call_fault=CallFault(effect=_refusal, on_http=_UNAVAILABLE),
     in_suites=_as_chaos(lambda each: each.kind is Kind.REFUSED),
 )
-DELAYED: Final = call_fault(
+DELAYED: Final = fault_at_call(
     name="delayed",
     clause="hangs",
     manual=f"The call hangs for {OUTAGE_S:g} s, or until the service is killed.",
@@ -255,7 +257,7 @@ DELAYED: Final = call_fault(
     planned=at_work,
     promise=2,
 )
-DOWN: Final = call_fault(
+DOWN: Final = fault_at_call(
     name="down",
     clause="fails, as do all like it for a while",
     past="failed, as did all like it for a while",
@@ -267,7 +269,7 @@ DOWN: Final = call_fault(
     exemptions=_OF_OUTAGES,
     promise=8,
 )
-LONG_DOWN: Final = call_fault(
+LONG_DOWN: Final = fault_at_call(
     name="long-down",
     clause=f"fails, as do all like it for {LONG_OUTAGE_S:g} seconds",
     past="failed, as did all like it for a long while",
@@ -286,7 +288,7 @@ LONG_DOWN: Final = call_fault(
     planned=at_work,
     promise=12,
 )
-PARTITION_DOWN: Final = call_fault(
+PARTITION_DOWN: Final = fault_at_call(
     name="partition-down",
     clause="is refused in one partition, as are all there for a while",
     past="was refused, as were all to its partition for a while",
@@ -299,7 +301,7 @@ PARTITION_DOWN: Final = call_fault(
     planned=at_work,
     promise=2,
 )
-RECORD_DOWN: Final = call_fault(
+RECORD_DOWN: Final = fault_at_call(
     name="record-down",
     clause="fails, as do all for the same record for a while",
     manual=f"For {OUTAGE_S:g} s, the calls that contain one record's `{{{{id}}}}` fail. Those over "
@@ -313,7 +315,7 @@ RECORD_DOWN: Final = call_fault(
     planned=at_work,
     promise=6,
 )
-SPLIT: Final = call_fault(
+SPLIT: Final = fault_at_call(
     name="split",
     clause="is stored by a partition that then fails, while each other refuses one",
     past="was stored but got an error, and one to each other partition was refused",
@@ -331,7 +333,7 @@ SPLIT: Final = call_fault(
     planned=at_work,
     promise=2,
 )
-SHORT: Final = call_fault(
+SHORT: Final = fault_at_call(
     name="short",
     clause="returns only one batch, as do those after it",
     past="returned only one batch, as did those after it",
@@ -347,7 +349,7 @@ SHORT: Final = call_fault(
     planned=at_work,
     is_absorbed=True,
 )
-DENIED: Final = call_fault(
+DENIED: Final = fault_at_call(
     name="denied",
     clause="is not authorized",
     past="was not authorized",
@@ -358,7 +360,7 @@ DENIED: Final = call_fault(
     exemptions=MAY_STOP,
     planned=at_work,
 )
-ABORTABLE: Final = call_fault(
+ABORTABLE: Final = fault_at_call(
     name="abortable",
     clause="gets an error that aborts its transaction",
     past="got an error that aborts its transaction",

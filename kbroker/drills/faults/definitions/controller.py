@@ -26,7 +26,7 @@ from kbroker.drills.faults.profile import TIMER_S, Trait
 from kbroker.drills.faults.sizes import around, lasting
 from kbroker.harness.control.rules import Effect
 
-from .calls import call_fault
+from .calls import fault_at_call
 from .changes import WAS_MET, has_trait, is_alone, reach_request
 from .responses import is_planned
 
@@ -40,7 +40,7 @@ _TIMED_OUT: Final = Condition(dict.fromkeys(apis_at(*_FORWARDED), "REQUEST_TIMED
 
 # ForwardingManagerImpl.onTimeout. A broker passes no NOT_CONTROLLER on, but tries again itself
 # for 60 s. As with timers, the client gets the outcome without the wait.
-NO_CONTROLLER: Final = call_fault(
+NO_CONTROLLER: Final = fault_at_call(
     name="no-controller",
     clause="times out, as after a minute without a controller",
     past="timed out, as after a minute without a controller",

@@ -34,7 +34,7 @@ from kbroker.drills.faults.sizes import lasting
 from kbroker.harness.control.acknowledgements import SHARE_APIS
 from kbroker.harness.control.rules import Effect
 
-from .calls import call_fault
+from .calls import fault_at_call
 from .changes import IN_CLASSIC_GROUP, IN_GROUP, has_trait
 
 if TYPE_CHECKING:
@@ -106,7 +106,7 @@ def _refusal(
     API `condition.until`.
     """
     timing = Timing.OUTAGE if is_lasting or condition.until is not None else Timing.ONCE
-    return call_fault(
+    return fault_at_call(
         name=name,
         clause=clause,
         past=past,
@@ -414,7 +414,7 @@ CORRUPT: Final = _refusal(
 )
 
 # ReplicaManager.findPreferredReadReplica asks a plugin, which may choose any in-sync replica.
-READ_REPLICA: Final = call_fault(
+READ_REPLICA: Final = fault_at_call(
     name="read-replica",
     clause="is sent on to a follower",
     past="was sent on to a follower",

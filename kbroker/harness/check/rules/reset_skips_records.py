@@ -193,8 +193,8 @@ class ResetSkipsRecords(CheckRule):
         is_rebalanced = self._left_s.get(group, -inf) < last.time_s < self._rejoined_s.get(group, 0)
         if not (is_evicted or is_rebalanced):
             return
-        trouble = "an eviction" if is_evicted else "a rebalance"
-        reset.level, reset.why = "error", f"its group had committed nothing before {trouble}"
+        event = "an eviction" if is_evicted else "a rebalance"
+        reset.level, reset.why = "error", f"its group had committed nothing before {event}"
         has_failed = last.refused != NO_OFFSET
         if has_failed and is_evicted:
             reset.offset = max(last.refused, last.start_offset)

@@ -78,14 +78,14 @@ def corrected(new_id, former_id):
         (BY_SYMPTOM, "db.2+reset", found(EARLY), False),
         (UNNAMED, "db.2+reset", found(""), True),
         (UNNAMED, "db.2+reset+sigkill", found(""), True),
-        (replace(UNNAMED, scenarios=["write+reset"]), "write+reset+sigkill", found(""), True),
+        (replace(UNNAMED, cells=["write+reset"]), "write+reset+sigkill", found(""), True),
         (AT_DB, "db.1+down+sigkill", found(""), True),
         (AT_DB, "cache.1+reset", found(""), False),
         (AT_DB, "db.2+reset", found(EARLY), False),
         (UNNAMED, "db.2+reset", found(EARLY), False),
         (UNNAMED, "db.1+reset", found(""), False),
         (UNNAMED, "db.2+down", found(""), False),
-        (replace(UNNAMED, scenarios=["db.2+reset+sigkill"]), "db.2+reset", found(""), False),
+        (replace(UNNAMED, cells=["db.2+reset+sigkill"]), "db.2+reset", found(""), False),
         (
             replace(UNNAMED, harm="stored-twice"),
             "write+reset",
@@ -107,7 +107,7 @@ def test_an_entry_covers_only_its_harm_from_its_cause(entry, name, finding, is_c
 
 def test_an_entry_without_a_cause_or_a_symptom_covers_its_own_scenario_whichever_that_is():
     for each in legal_scenarios()[::7]:
-        entry = replace(UNNAMED, scenarios=[str(each)])
+        entry = replace(UNNAMED, cells=[str(each)])
         assert entries_covering([entry], Observations(scenario=each), found("")), each
 
 
@@ -123,7 +123,7 @@ def test_an_unnamed_cause_is_not_covered_if_its_fault_did_not_happen():
 
 @pytest.mark.parametrize(("earlier", "numbers"), [("db.1+down", [1]), ("db.1+reset", [])])
 def test_the_last_scenario_of_a_history_is_covered_only_after_the_others(earlier, numbers):
-    entry = replace(UNNAMED, scenarios=["db.1+down,db.2+reset"])
+    entry = replace(UNNAMED, cells=["db.1+down,db.2+reset"])
     last = observed("db.2+reset", earlier=[scenario(earlier)])
     assert entries_covering([entry], last, found("")) == numbers
 
@@ -211,6 +211,6 @@ def test_another_error_of_the_same_round_still_fails():
     [(["db.1+down", "commit+sigkill"], [1]), (["commit+sigkill", "db.1+down"], [])],
 )
 def test_a_history_covers_its_last_scenario_only_if_the_others_came_in_its_order(earlier, numbers):
-    entry = replace(UNNAMED, scenarios=["db.1+down,commit+sigkill,db.2+reset"])
+    entry = replace(UNNAMED, cells=["db.1+down,commit+sigkill,db.2+reset"])
     last = observed("db.2+reset", earlier=[scenario(each) for each in earlier])
     assert entries_covering([entry], last, found("")) == numbers

@@ -129,9 +129,9 @@ def test_a_failure_of_the_baseline_run_says_what_to_do_in_place_of_accepting_it(
 @pytest.mark.parametrize(
     ("finding", "changes", "clause"),
     [
-        (EARLY, {"where": ["audit"], "scenarios": ["write+reset"]}, "its where lacks out"),
+        (EARLY, {"where": ["audit"], "cells": ["write+reset"]}, "its where lacks out"),
         (EARLY, {"id": "", "cause": EARLY_CAUSE, "where": ["audit"]}, "its where lacks out"),
-        (EARLY, {"harm": "repeated"}, "its harm is repeated, and this one is lost"),
+        (EARLY, {"harm": "repeated"}, "its harm is duplicated, and this one is lost"),
         (
             EARLY,
             {"id": ""},
@@ -147,8 +147,8 @@ def test_a_failure_of_the_baseline_run_says_what_to_do_in_place_of_accepting_it(
             {},
             "it has this harm and scenario, but this failure has the id harm-after:fault-at-db",
         ),
-        (LOST, {"id": "", "scenarios": ["db.1+reset"]}, "without an id, it covers only db.1+reset"),
-        (EARLY, {"id": "acks-0", "scenarios": ["write+reset"]}, ""),
+        (LOST, {"id": "", "cells": ["db.1+reset"]}, "without an id, it covers only db.1+reset"),
+        (EARLY, {"id": "acks-0", "cells": ["write+reset"]}, ""),
         (EARLY, {"harm": "repeated", "id": "counted-again"}, ""),
     ],
 )
@@ -210,7 +210,7 @@ def test_a_failure_is_not_gone_while_one_round_of_its_scenario_has_that_harm_wit
 
 
 def test_a_history_is_not_cleared_by_its_last_scenario_alone():
-    entry = replace(ENTRY, scenarios=["db.1+down,db.2+reset"])
+    entry = replace(ENTRY, cells=["db.1+down,db.2+reset"])
     for earlier, state in (([], "not checked"), ([scenario("db.1+down")], "no longer fails")):
         passed = Verdict(observed("db.2+reset", earlier=earlier))
         report = report_on([passed], rounds=5, accepted=[entry])
@@ -219,7 +219,7 @@ def test_a_history_is_not_cleared_by_its_last_scenario_alone():
 
 def test_histories_that_end_in_the_same_scenario_each_have_their_own_state():
     names = ["db.1+down", "write+down"]
-    entries = [replace(ENTRY, id="", scenarios=[f"{each},db.2+reset"]) for each in names]
+    entries = [replace(ENTRY, id="", cells=[f"{each},db.2+reset"]) for each in names]
     first, second = (observed("db.2+reset", earlier=[scenario(each)]) for each in names)
     report = report_on([Verdict(first, [LOST]), Verdict(second)], rounds=5, accepted=entries)
     assert [each.state for each in report.accepted] == ["still fails", "no longer fails"]
@@ -272,7 +272,7 @@ def test_the_lines_for_a_system_accept_a_bug_only_in_the_service_that_has_it():
     ],
 )
 def test_a_scenario_without_a_service_or_an_aim_stands_for_any(named, is_covered):
-    name, entry = "pay:commit@billing+eviction", replace(ENTRY, id="", scenarios=[named])
+    name, entry = "pay:commit@billing+eviction", replace(ENTRY, id="", cells=[named])
     assert report_on([failure(name, LOST)], accepted=[entry]).has_failed is not is_covered
     (result,) = report_on([Verdict(observed(name))], rounds=5, accepted=[entry]).accepted
     assert result.state == ("no longer fails" if is_covered else "not checked")

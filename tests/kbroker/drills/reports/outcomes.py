@@ -5,6 +5,7 @@ from xml.etree import ElementTree
 
 from kbroker.drills.bug_grouping import bugs_in
 from kbroker.drills.faults.names import split_service
+from kbroker.drills.old_words import printed
 from kbroker.drills.report_types import (
     DrillFinding,
     DrillReport,
@@ -29,7 +30,12 @@ def finding(rule, level="error", **fields):
 def drill(name, *findings, **fields):
     """Return the result of a drill, which has failed if one of the findings is an error."""
     result = "failed" if any(each.level == "error" for each in findings) else "ok"
-    usual = {"result": result, "reason": "", "trouble": f"Fault of {name}.", "questions": []}
+    usual = {
+        "result": result,
+        "reason": "",
+        "trouble": f"Fault of {printed(name)}.",
+        "questions": [],
+    }
     usual |= {"troubles": [], "unchecked": [], "repeat": f"again {name}", "seconds": 1.5}
     return DrillResult(name=name, findings=list(findings), **usual | fields)
 
@@ -50,9 +56,7 @@ def scenario(name, result):
 
 
 def scenarios(**names):
-    """Return scenarios by their results, as in `scenarios(ok="write+reset", not_reached="a+b
-    c+d")`.
-    """
+    """Return scenarios by their results, as in `scenarios(ok="a+b", not_reached="c+d e+f")`."""
     return [scenario(one, key.replace("_", " ")) for key in names for one in names[key].split()]
 
 

@@ -6,9 +6,7 @@ from kbroker.cli.drill import exit_status
 from kbroker.drills.reports.summary import summary_lines
 from kbroker.drills.reports.text import brief, details
 
-PRIVATE_WORDS = re.compile(
-    r"\b(scenario|moment|essential|account|untried|repeat)s?\b", re.IGNORECASE
-)
+PRIVATE_WORDS = re.compile(r"\b(moment|account|untried|repeat)s?\b", re.IGNORECASE)
 PROMISE_LINE = re.compile(r"  (\w.{13}) (held so far|held|not checked|UNPROVEN|BROKEN)\b.*")
 
 

@@ -52,7 +52,7 @@ CHARGED_TWICE = finding(
     "repeated",
     service="payments",
     sources=["payments:results"],
-    duplicated_in=["placed"],
+    repeated_in=["placed"],
     headline="o17 was charged twice.",
     story=[
         StoryLine(time=0.2, text="orders: wrote it to placed"),
@@ -74,7 +74,7 @@ TIMELINE = [
 
 
 def failed(scenario, *findings):
-    return drill(scenario, *findings, scenarios=scenarios(failed=scenario), timeline=TIMELINE)
+    return drill(scenario, *findings, cells=scenarios(failed=scenario), timeline=TIMELINE)
 
 
 def system(*drills, services=SHOP, **fields):

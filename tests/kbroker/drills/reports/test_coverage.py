@@ -16,9 +16,7 @@ from .outcomes import drill, finding, page_of, report, scenarios, styled, unwrap
 
 CRASH = EssentialResult(name="a crash", cells=["commit+sigkill"], state="happened")
 DEPLOYMENT = EssentialResult(name="a deployment", cells=["busy+sigterm"], state="happened")
-PASSED = drill(
-    "some", scenarios=scenarios(ok="commit+sigkill write+reset", not_reached="db.1+reset")
-)
+PASSED = drill("some", cells=scenarios(ok="commit+sigkill write+reset", not_reached="db.1+reset"))
 
 
 def run(*essential, drills=(PASSED,)):
@@ -53,8 +51,8 @@ def test_the_headline_is_not_green_while_an_essential_fault_is_missing(state):
 
 
 def test_a_chosen_scenario_is_covered_although_the_rest_of_its_essential_fault_is_skipped():
-    crash = replace(CRASH, scenarios=["commit+sigkill", "due-commit+sigkill"], state="skipped")
-    chosen = drill("commit+sigkill", scenarios=scenarios(ok="commit+sigkill"))
+    crash = replace(CRASH, cells=["commit+sigkill", "due-commit+sigkill"], state="skipped")
+    chosen = drill("commit+sigkill", cells=scenarios(ok="commit+sigkill"))
     outcome = run(crash, replace(DEPLOYMENT, state="skipped"), drills=[chosen])
     assert "  - a crash and a deployment. Run without --only and --skip." in details(outcome)
     assert coverage(outcome) == (

@@ -8,7 +8,7 @@ from .outcomes import AWKWARD, cases, drill, finding, missed, moment, report, re
 LOST = finding("lost", results=["7"])
 REPORT = report(
     drill("calm", output="noise"),
-    drill("crash", LOST, faults=["killed"], output="last words", timeline=[moment(2, "fetch")]),
+    drill("crash", LOST, troubles=["killed"], output="last words", timeline=[moment(2, "fetch")]),
     drill("again", LOST, finding("stuck"), reason="it lost one"),
     missed("aborted"),
     drill("zombie", finding("repeated", "note"), reason="2 repeats", unchecked=["a gap"]),

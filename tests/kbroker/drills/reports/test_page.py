@@ -27,7 +27,7 @@ REPORT = report(
         LOST,
         finding("stored-twice", fix=""),
         finding("x", "warning"),
-        faults=["killed"],
+        troubles=["killed"],
         timeline=work(5),
     ),
     missed("aborted", questions=["order"]),
@@ -126,7 +126,7 @@ def test_drills_with_one_cause_link_to_its_explanation():
 def test_with_a_grid_only_the_baseline_run_the_causes_and_the_warnings_are_listed_in_full_view():
     drills = [
         drill("calm"),
-        drill("a", scenarios=scenarios(ok="write+reset")),
+        drill("a", cells=scenarios(ok="write+reset")),
         drill("b"),
         drill("c", LOST, same_as="d"),
         drill("d", LOST, confirmed_in="d"),
@@ -134,7 +134,7 @@ def test_with_a_grid_only_the_baseline_run_the_causes_and_the_warnings_are_liste
         missed("f"),
     ]
     ((shown, *folds),) = styled(page_of(report(*drills)), "list")
-    assert list(map(words, shown.iter("b"))) == ["calm", "d", "e"]
+    assert list(map(words, shown.iter("b"))) == ["baseline", "d", "e"]
     assert [(words(each[0]), *map(words, each.iter("b"))) for each in folds] == [
         ("1 more with a cause above", "c"),
         ("1 not reached", "f"),

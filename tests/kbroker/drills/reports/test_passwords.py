@@ -49,7 +49,7 @@ def test_only_the_password_in_a_command_is_hidden(command, password):
     got = published(command.replace("@@", password))
     assert got.command == shlex.split(command.replace("@@", "[hidden]"))
     assert got.drills[0].repeat == commands.join(
-        ["kbroker", "drill", "--only", "calm", "--", *got.command]
+        ["kbroker", "drill", "--only", "baseline", "--", *got.command]
     )
     assert got.drills[0].result == "ok"
 

@@ -85,7 +85,7 @@ def test_only_the_terminal_shortens_a_long_list_of_what_was_never_hit():
     ],
 )
 def test_a_run_without_a_failure_says_which_services_it_covers(passed, sentence, missed):
-    tried = drill("a", scenarios=scenarios(ok=passed, not_reached="payments:c+d"))
+    tried = drill("a", cells=scenarios(ok=passed, not_reached="payments:c+d"))
     outcome = system(tried, essential=[CRASH])
     assert all(sentence in each(outcome) for each in (junit_text, json_text, html_text))
     assert "that this system can meet" in html_text(outcome)
@@ -102,7 +102,7 @@ def test_many_essential_faults_keep_the_summary_and_the_page_short():
 
 def test_the_grid_has_tables_for_each_service_and_a_row_for_each_aim():
     aimed = "payments:commit@b.1+eviction payments:commit@a+eviction payments:fetch+eviction"
-    drills = failed("orders:write+down", CHARGED_TWICE), drill("a", scenarios=scenarios(ok=aimed))
+    drills = failed("orders:write+down", CHARGED_TWICE), drill("a", cells=scenarios(ok=aimed))
     outcome = system(*drills, untried=["idle+rolling-restart", "orders:write+down:lasts=8s"])
     parts = styled(page_of(outcome), "grid")[0].findall("details")
     assert [(words(each[0]), "open" in each.attrib) for each in parts] == [
@@ -124,7 +124,7 @@ def test_the_timeline_has_lanes_for_each_involved_service_and_one_for_each_other
     lanes = {int(each.get("y")): each.text for each in styled(figure, "lane-name")}
     work = ["fetches", "writes", "commits"]
     assert [*lanes.values()] == [
-        "trouble",
+        "fault",
         "orders",
         *work,
         "process",

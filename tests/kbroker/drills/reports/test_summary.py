@@ -22,9 +22,7 @@ from .summaries import check_summary, states_in
 
 NAMES = ("at-least-once", "exactly-once", "ordered")
 CRASH = EssentialResult(name="a crash", cells=["commit+sigkill"], state="happened")
-PASSED = drill(
-    "crash", scenarios=scenarios(ok="commit+sigkill write+reset", not_reached="db.1+reset")
-)
+PASSED = drill("crash", cells=scenarios(ok="commit+sigkill write+reset", not_reached="db.1+reset"))
 
 
 def promise(name="at-least-once", held=100, broken=0, not_checked=None, **fields):
@@ -46,7 +44,7 @@ def entry(state):
     fields = {
         "reason": "later",
         "harm": "lost",
-        "scenarios": ["a+b"],
+        "cells": ["a+b"],
         "seen_in": [],
         "passed_in": [],
     }
@@ -68,9 +66,7 @@ def drills(draw, name, is_service):
         result = replace(result, result="not reached", reason=f"no call came for {name}")
     if is_service and name != "calm":
         has_warning = result.result == "ok" and any(e.level == "warning" for e in findings)
-        result = replace(
-            result, scenarios=scenarios(**{result.result: name}), has_warning=has_warning
-        )
+        result = replace(result, cells=scenarios(**{result.result: name}), has_warning=has_warning)
     return result
 
 
@@ -188,7 +184,7 @@ def test_a_promise_without_a_checked_result_does_not_count_as_held():
 
 def test_each_reason_why_a_promise_was_not_checked_has_an_explanation():
     texts = {e for name, e in vars(account).items() if name.isupper() and isinstance(e, str)}
-    others = {account.NO_ACTION, account.HELD, account.BROKEN}
+    others = {account.NO_ACTION, account.DUPLICATED, account.HELD, account.BROKEN}
     assert {*EXPLANATIONS} == (texts - others) | {*Exemption}
 
 
@@ -251,9 +247,7 @@ def test_a_suite_is_told_if_kbroker_has_not_seen_its_requests(result, reason):
 
 def test_a_fault_that_did_not_happen_is_listed_once_with_what_to_do():
     crash = replace(CRASH, state="not reached", reason="no call came", to_skip="commit+sigkill")
-    drills = [
-        missed(each, scenarios=scenarios(not_reached=each)) for each in ("commit+sigkill", "a+b")
-    ]
+    drills = [missed(each, cells=scenarios(not_reached=each)) for each in ("commit+sigkill", "a+b")]
     assert gaps_in(run(*drills, essential=[crash])) == [
         "a crash: no call came. To pass without it, add --skip commit+sigkill.",
         '"Fault of a+b": no transaction was made. Try again with --only a+b.',
@@ -263,7 +257,7 @@ def test_a_fault_that_did_not_happen_is_listed_once_with_what_to_do():
 def test_a_drill_whose_reason_has_advice_does_not_ask_for_a_rerun():
     reason = "no result shows the key of its record: add that to --results"
     drills = [
-        replace(missed(each, scenarios=scenarios(not_reached=each)), reason=reason) for each in "ab"
+        replace(missed(each, cells=scenarios(not_reached=each)), reason=reason) for each in "ab"
     ]
     assert gaps_in(run(*drills)) == [f'"Fault of a" and 1 other scenario: {reason}.']
 

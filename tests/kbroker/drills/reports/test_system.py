@@ -99,7 +99,7 @@ def test_long_names_keep_their_ends():
 def test_users_names_stay_text():
     lists = dict.fromkeys(("reads", "writes", "links"), (AWKWARD,))
     services = [replace(SHOP[1], name=AWKWARD, **lists), replace(SHOP[0], calls=[AWKWARD])]
-    lost = finding("lost", service=AWKWARD, sources=[AWKWARD], duplicated_in=[f"{AWKWARD}2"])
+    lost = finding("lost", service=AWKWARD, sources=[AWKWARD], repeated_in=[f"{AWKWARD}2"])
     outcome = system(failed("orders:commit+sigkill", lost), services=services, never_hit=[AWKWARD])
     page = page_of(outcome)
     assert page.find(".//script") is None

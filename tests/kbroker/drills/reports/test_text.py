@@ -63,7 +63,7 @@ def test_a_line_leaves_out_the_warnings_of_the_baseline_run():
 
 def test_a_failure_names_its_results_mistake_fix_faults_and_command():
     twice = finding("stored-twice", count=3)
-    failed = drill("crash", LOST, twice, faults=["a member was evicted"], output="noise")
+    failed = drill("crash", LOST, twice, troubles=["a member was evicted"], output="noise")
     assert above_summary(details(report(drill("calm"), failed, missed("aborted")))) == [
         "Bug 1 of 2: records are lost",
         "crash FAILED. Fault of crash.",
@@ -128,7 +128,7 @@ def test_only_the_same_mistake_is_the_same_bug(first, second, is_same):
 
 
 def test_a_new_mistake_beside_a_known_one_is_explained_with_its_faults():
-    text = details(report(drill("a", LOST), drill("b", LOST, finding("x"), faults=["evicted"])))
+    text = details(report(drill("a", LOST), drill("b", LOST, finding("x"), troubles=["evicted"])))
     assert (text.count("fix of lost"), text.count("fix of x"), text.count("evicted")) == (1, 1, 1)
 
 
@@ -143,7 +143,7 @@ def test_only_the_first_four_new_failures_show_their_output():
 def test_long_lists_and_texts_are_cut_but_never_the_command():
     many = [f"entry {at}" for at in range(20)]
     lost = finding("lost", count=3000, results=["r" * 999, *many], message="m" * 9999)
-    failed = drill("a", lost, faults=many, repeat="c" * 5000)
+    failed = drill("a", lost, troubles=many, repeat="c" * 5000)
     lines = details(report(failed)).split("\n")
     assert [each for each in lines if each.endswith(" more")] == [
         "    and 2,995 more",

@@ -13,7 +13,7 @@ UNTRIED = drill(
     "zombie",
     result="not reached",
     reason="no time",
-    scenarios=scenarios(untried="a+freeze"),
+    cells=scenarios(untried="a+freeze"),
     **ASKING,
 )
 REPORT = report(

@@ -6,6 +6,7 @@ import pytest
 
 from kbroker.drills.judge.grade.facts import Fact
 from kbroker.drills.judge.grade.levels import failing_warnings, level_of, new_warnings, regraded
+from kbroker.drills.old_words import harm_named
 from tests.kbroker.drills.samples import checked, options
 
 # Under each sentence stand the rule of the finding, its facts, and the level that it must get.
@@ -227,7 +228,8 @@ def situations(*tables):
     lines = [line for each in tables for line in each.strip().splitlines()]
     for sentence, line in zip(lines[::2], lines[1::2], strict=True):
         rule, *names, _, level = line.split()
-        yield pytest.param(rule, Fact.of({Fact[each]: True for each in names}), level, id=sentence)
+        facts = Fact.of({Fact[each]: True for each in names})
+        yield pytest.param(harm_named(rule), facts, level, id=sentence)
 
 
 SITUATIONS = [
