@@ -1,8 +1,9 @@
-"""Keeps the log of one service's events, for one start.
+"""Logs the events of one service, for one lifetime of its brokers.
 
-Everything that the drill sees or does goes through the log: the checker's events, the steps that
-are derived from them here, the calls on links, and each signal and operation. `Reading`,
-`RoundSummary` and the waits listen to the log, and stories are told from the steps that it keeps.
+Everything that the drill sees or does goes through the log: Kafka requests, calls to other servers,
+signals and injected faults. `Reading`, `RoundSummary` and the code that waits for the service
+listen to it. It stores the events of type `Step`, from which reports tell what happened to a
+record.
 """
 
 from __future__ import annotations
@@ -42,7 +43,7 @@ RECORDS_MAX: Final = 1000  # marks are kept for only so many records of a batch
 
 
 class Steps(NamedTuple):
-    """The steps that a log has kept, in order of time."""
+    """The events that an `EventLog` still holds, in order of time."""
 
     steps: Sequence[Step] = ()
     forgotten_s: float = float("-inf")  # steps up to this time may be missing
@@ -66,14 +67,14 @@ class EventLog:
         self._shares = ShareSteps()
 
     def steps(self) -> list[Step]:
-        """Return the steps sorted by time, since those of the brokers arrive late."""
+        """Return the stored events sorted by time, since the brokers' events arrive late."""
         return sorted(self._steps, key=lambda each: each.time_s)
 
     def kept(self) -> Steps:
         return Steps(self.steps(), self.forgotten_s)
 
     def last_start_or(self, kind: type[Step]) -> Step | None:
-        """Return the latest step that is either a process start or an instance of `kind`."""
+        """Return the latest event that is either a process start or an instance of `kind`."""
         for step in reversed(self.steps()):
             is_start = isinstance(step, ProcessChanged) and step.change is ProcessChange.START
             if is_start or isinstance(step, kind):
@@ -92,7 +93,7 @@ class EventLog:
         self._tell(event)
 
     def feed(self, event: events.Event) -> None:
-        """Pass an event of the checker to the listeners, and log the steps derived from it."""
+        """Pass a broker event to the listeners, and log the fetch, write or the like it shows."""
         if isinstance(event, events.Served) and event.by.connection in self._dead:
             return  # nobody gets the response to a fetch that a dead instance has left waiting
         self._tell(event)
@@ -190,7 +191,7 @@ class EventLog:
 
 
 def mark_of(key: bytes | None, value: bytes | None) -> int:
-    """Hash a record's key and value, so that a result can be matched to its write without ids."""
+    """Hash a record's key and value, to match output without ids to the request that wrote it."""
     # Unlike hash(), this is the same in the process that replays a recorded round.
     parts = (b"-" if each is None else b"%d:%b" % (len(each), each) for each in (key, value))
     return int.from_bytes(blake2b(b"".join(parts), digest_size=7).digest())

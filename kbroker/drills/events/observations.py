@@ -1,4 +1,4 @@
-"""Defines `Observations`: the observations of one round, apart from its results and its steps."""
+"""Defines `Observations`: what was seen in one round, apart from its output and event log."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ class Violation(NamedTuple):
 
 
 class Waited(NamedTuple):
-    """Work that a service held back until a quiet input topic had new records."""
+    """Output or a commit that a service delayed until an idle input topic got new records."""
 
     topic: str
     results: Sequence[str]  # the delayed results; empty if only the commit was delayed
@@ -119,11 +119,11 @@ class Observations:
 
     @property
     def hit(self) -> ServiceRound:
-        """The observations of the target service, which include the evidence of the faults."""
+        """The observations of the service that the round's faults were injected into."""
         return self.services[self.target]
 
     def of(self, service: str) -> ServiceRound:
-        """Return the observations of the named service, or of the target if the name is empty."""
+        """Return the observations of `service`, or of the faults' target if the name is empty."""
         return self.services[service or self.target]
 
     def with_service(self, changed: ServiceRound) -> Observations:
@@ -138,10 +138,10 @@ class Observations:
         return replace(self, transcript=replace(self.transcript, seconds=seconds))
 
     def is_evicted_in_backlog(self, service: ServiceRound) -> bool:
-        """Return True if a service is stuck in a backlog since it keeps missing its polls.
+        """Return True if a backlog keeps getting a service evicted for polling too late.
 
-        The end "evictions" alone does not show that. A service also gets new members if it exits,
-        or replaces its consumer, at a record that it cannot handle.
+        It is not enough that the round ended with "evictions". A group also gets new members if the
+        service exits, or replaces its consumer, at a record that it cannot handle.
         """
         if not self.scenario.backlog_copies or self.end == "finished" or service.exit is not None:
             return False

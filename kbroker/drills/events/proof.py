@@ -1,8 +1,7 @@
-"""Decides whether a round without any harm counts as `ok`.
+"""Decides whether a round in which nothing went wrong has tested enough to count as `ok`.
 
-A round is `ok` only if the log shows that each of its faults happened, and that the service
-worked afterwards. Only events count as evidence, and not what the code that ran the round
-intended.
+A round is `ok` only if the event log shows that each of its faults happened, and that the service
+worked afterwards. An attempt to inject a fault is not enough.
 """
 
 from __future__ import annotations
@@ -16,7 +15,7 @@ INHERITED: Final = "the service had not recovered from the round before"
 
 
 def why_not_happened(observed: Observations) -> str | None:
-    """Return why a fault of the round is not proven to have happened, or None if all are."""
+    """Return why the events do not show that all of a round's faults happened, or None."""
     if observed.hit.summary.survivors.is_seen:
         return (
             "a process of the service escaped the signal and kept fetching. If it runs in a "
@@ -29,7 +28,7 @@ def why_not_happened(observed: Observations) -> str | None:
 
 
 def why_not_recovered(observed: Observations) -> str | None:
-    """Return why the service is not proven to work after the faults, or None if it is."""
+    """Return why the events do not show that the service worked after the faults, or None."""
     if not observed.hit.summary.has_input_since_faults:
         return "the service took no input after the fault"
     return None if observed.end == "finished" else "the service did not finish after the fault"

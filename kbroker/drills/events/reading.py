@@ -42,10 +42,10 @@ class Reading:
     def __init__(
         self, inputs: Mapping[str, int], *, may_skip: bool = True, unread: Collection[str] = ()
     ) -> None:
-        """Follow the reading of the input topics, and of the topics that groups subscribe to.
+        """Track a service's progress in its input topics and its groups' other topics.
 
-        `inputs` gives their partition counts. `may_skip` is False for a service that is known not
-        to start at the end of its input.
+        `inputs` maps each input topic to its partition count. `may_skip` is False for a service
+        that is known not to start at the latest offset.
         """
         self.inputs = [(topic, index) for topic, count in inputs.items() for index in range(count)]
         # The offset after each partition's last committed record. Transaction markers and aborted
@@ -85,7 +85,7 @@ class Reading:
     def enter_system(self, *, commits: bool) -> None:
         """Treat the service as one of several: ignore other services' groups from now on.
 
-        Its input is then found among the topics that are passed to `offer`.
+        The service's input topics are then those passed to `offer` that it fetches.
         """
         self.is_in_system, self.commits = True, commits
 
@@ -188,7 +188,7 @@ class Reading:
         self.seeded_ends[where] = end_offset
 
     def truncate(self, ends: Mapping[TopicPartition, int]) -> None:
-        """Move all offsets back to the ends of partitions that have lost records."""
+        """Lower the tracked offsets to the new `ends` of partitions that were truncated."""
         for offsets in (self.ends, self.seeded_ends, self.served, self.positions):
             offsets.update({at: min(offsets[at], ends[at]) for at in ends.keys() & offsets.keys()})
 
@@ -268,10 +268,11 @@ class Reading:
         return all(where in self.positions for each in self.members for where in each.partitions)
 
     def has_found(self, where: TopicPartition, usual_groups: Collection[str]) -> bool:
-        """Return True if each of its consumers that reads a topic has found a new partition of it.
+        """Return True if all consumers of a topic have discovered its new partition `where`.
 
-        A fetch names no group, so each group must own the partition. A group without members must
-        have committed there, unless it is none of the `usual_groups` and so may be out of use.
+        A fetch names no group, so each group must have the partition assigned. A group without
+        members must have committed there instead, unless it is not in `usual_groups` and so may be
+        out of use.
         """
         for group in (each for each in self.groups if _reads(each, where[0])):
             if group.members and not any(where in each.partitions for each in group.members):

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 
 class Readings:
-    """Combines the `Reading` of all services. Each member means the same as in `Reading`."""
+    """The fetch and commit progress of all services, with the same attributes as `Reading`."""
 
     def __init__(self, by_service: Mapping[str, Reading]) -> None:
         self.by_service = by_service

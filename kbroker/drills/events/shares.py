@@ -1,4 +1,4 @@
-"""Translates the events of share groups into the kinds of step that consumer groups have."""
+"""Translates share group events into log entries like those of consumer groups."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ class ShareSteps:
         self._last: dict[tuple[str, TopicPartition], list[range]] = {}
 
     def following(self, event: events.Event) -> Iterator[DrillEvent]:
-        """Yield the steps that follow from an event of a share group. Ignore other events."""
+        """Yield the log entries for an event of a share group. Ignore other events."""
         time_s = event.by.time_s
         match event:
             case events.ShareAcquired():

@@ -1,4 +1,4 @@
-"""Keeps counters and flags on the events of one round, which outlast the log's size limit."""
+"""Counts and flags the events of one round, so that the facts survive when the log overflows."""
 
 from __future__ import annotations
 
@@ -61,7 +61,7 @@ class RoundSummary:
         return self.input_s > max(self.proved.values(), default=float("-inf"))
 
     def look_for(self, faults: Sequence[Fault]) -> None:
-        """Set the faults for which later events are checked as evidence."""
+        """Set the faults to watch for, so that later events can show that they happened."""
         self.faults = faults
 
     def note_input(self, time_s: float) -> None:

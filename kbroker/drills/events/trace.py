@@ -1,4 +1,4 @@
-"""Defines the trace of an input record: the logged steps that concern it, with queries on them."""
+"""Defines `Trace`: the logged events that concern one input record, with queries on them."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ class Location:
     seen_s: float = field(default=-EVER, compare=False)  # a time at which the record lay there
 
     def holds_at(self, time_s: float, truncations: Iterable[Truncated]) -> bool:
-        """Return False if a log truncation gave this offset to another record at `time_s`."""
+        """Return False if, due to a log truncation, another record had this offset at `time_s`."""
         first_s, last_s = sorted((self.seen_s, time_s))
         return not any(
             each.where == self.where and each.end <= self.offset and first_s < each.time_s < last_s
@@ -57,7 +57,7 @@ class Location:
 
 
 class Subject(NamedTuple):
-    """The input record that a trace follows, with the marks by which its steps are found."""
+    """An input record, with the ids and hashes that identify the logged events about it."""
 
     name: str = ""  # empty if the result in question names no single input
     location: Location | None = None
@@ -70,7 +70,7 @@ class Subject(NamedTuple):
 
 
 class UpstreamDuplicate(NamedTuple):
-    """Names an earlier service of a system that has passed on a record twice."""
+    """An upstream service that passed a record on twice, through a topic or a call."""
 
     service: str
     topic: str | None = None  # None if it has made a call again
@@ -78,7 +78,7 @@ class UpstreamDuplicate(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Trace:
-    """The steps that concern one input record, together with the faults of its round."""
+    """The logged events about one input record, such as fetches, and its round's faults."""
 
     subject: Subject = field(default_factory=Subject)
     steps: Sequence[Step] = ()
@@ -108,7 +108,7 @@ class Trace:
         return [e for e in self.of(ProcessChanged, after_s, before_s) if e.change in changes]
 
     def is_own(self, step: Called | Wrote | Held) -> bool:
-        """Return True if a call or a write was made for the input record of this trace."""
+        """Return True if the service made this call or write for the traced input record."""
         if isinstance(step, Held) and step.callee is Site.WRITE:
             return any(each.sent_s <= step.time_s <= each.time_s for each in self.of(Wrote))
         return not self.subject.marks.isdisjoint(step.marks)
@@ -117,7 +117,10 @@ class Trace:
         return [each for each in self.of(Called, after_s, before_s) if self.is_own(each)]
 
     def failed_calls(self, after_s: float, before_s: float) -> list[Called]:
-        """Return the link calls that failed between two times, or whose outage lasted into them."""
+        """Return the calls to other servers that failed between two times.
+
+        An earlier call is included if the outage that made it fail lasted beyond `after_s`.
+        """
         return [
             each
             for each in self.of(Called, before_s=before_s)
@@ -128,7 +131,7 @@ class Trace:
 
     @property
     def deliveries(self) -> list[Step]:
-        """The steps that gave the record to the service: fetches, or runs of --feed.
+        """The events that gave the record to the service: fetches, or runs of --feed.
 
         If the record went through several topics, only the fetches from the last topic count.
         """
@@ -142,7 +145,7 @@ class Trace:
         return any(each.delivery_count for each in self.of(Fetched))
 
     def until_redelivery(self) -> Trace | None:
-        """Return the trace up to the first topic that delivered the record twice, or None.
+        """Return a copy that ends at the first topic that delivered the record twice, or None.
 
         Two fetches count as a redelivery only if something between them, such as a restart,
         explains it. Otherwise they may come from two different consumers.
@@ -157,7 +160,7 @@ class Trace:
         return None
 
     def has_reason_to_rewind(self, after_s: float, before_s: float) -> bool:
-        """Return True if a step between two times, such as a restart, justifies refetching.
+        """Return True if an event between two times, such as a restart, justifies refetching.
 
         Faults that the client library should hide from the application do not count.
         """
@@ -176,9 +179,9 @@ class Trace:
 
     @property
     def released_s(self) -> float:
-        """The time at which the service sent the commit or acknowledgement in `release`.
+        """The time at which the service sent the commit or acknowledgement of the record.
 
-        If the drill held the commit, this is earlier than the time at which it was stored.
+        If a fault delayed the commit, this is earlier than the time at which it was stored.
         """
         if (release := self.release) is None:
             return EVER
@@ -204,7 +207,7 @@ class Trace:
 
     @property
     def is_beside_bad_record(self) -> bool:
-        """True if a bad record was put into the partition of the input."""
+        """True if a fault wrote an unusual record to a partition that holds the traced one."""
         partitions = {each.where for each in self.locations}
         return any(each.where in partitions for each in self.of(UnusualInputWritten))
 
@@ -218,9 +221,9 @@ class Trace:
 def steps_of(
     subject: Subject, steps: Sequence[Step], began_s: float, ended_s: float
 ) -> tuple[list[Step], list[Location]]:
-    """Select the steps that concern an input record, and return them with its locations.
+    """Return the logged events that concern an input record, and the offsets that held it.
 
-    Steps that belong to no record, such as signals, are included if they lie between `began_s` and
+    Events that belong to no record, such as signals, are included if they lie between `began_s` and
     `ended_s`.
     """
     locations = list(islice(_locations(subject, steps), LOCATIONS_MAX))
@@ -265,7 +268,7 @@ def truncations_in(steps: Iterable[Step]) -> list[Truncated]:
 
 
 def is_shared(locations: Sequence[Location], steps: Sequence[Step]) -> bool:
-    """Return True if several groups have committed in the topic of one of the locations."""
+    """Return True if several groups have committed offsets in a topic that holds the record."""
     topics = {each.where[0] for each in locations}
     commits = (each for each in steps if isinstance(each, Committed))
     readers = {(each.where[0], each.group) for each in commits if each.where[0] in topics}

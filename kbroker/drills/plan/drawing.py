@@ -1,6 +1,6 @@
-"""Adds variants of scenarios with randomly chosen sizes and loads to a search.
+"""Makes random variants of scenarios, with other fault parameters or with added load.
 
-Each choice is a hash of the search's order number and the scenario's name. So one more planned
+Each choice is a hash of the random seed (--order) and the scenario's name. So one more planned
 scenario does not change the choices for the other scenarios.
 """
 
@@ -32,9 +32,9 @@ def drawn_scenarios(
     number: int,
     fits: Callable[[Scenario], bool],
 ) -> list[Scenario]:
-    """Return variants of `scenarios` that have another size, or one of the `loads` added.
+    """Return random variants of `scenarios`, with another fault parameter or one of `loads`.
 
-    Only variants that are legal and that `fits` accepts are returned.
+    `number` is the random seed. Only variants that are legal and that `fits` accepts are returned.
     """
 
     def some(candidates: Iterable[Scenario], count: int = 1) -> list[Scenario]:
@@ -67,7 +67,7 @@ def _with(scenario: Scenario, load: Fault) -> Scenario:
 
 
 def _resized(scenario: Scenario, target: Target | None = None) -> Iterator[list[Scenario]]:
-    """Yield one list per size of a scenario's faults, with a variant for each other value.
+    """Yield a list per numeric fault parameter, with a scenario for each non-default value.
 
     With `target`, only the fault with that target is varied.
     """

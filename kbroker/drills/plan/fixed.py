@@ -1,6 +1,6 @@
-"""Plans the part of a run that no budget limits: essential faults and kept failures.
+"""Plans the scenarios that run whatever the time budget is: essential and `[[keep]]` ones.
 
-This part depends on which calls the baseline run has made, and not on how long they took.
+The plan depends on which calls the baseline run has made, and not on how long they took.
 """
 
 from __future__ import annotations
@@ -24,8 +24,9 @@ if TYPE_CHECKING:
 
 
 class Fixed(NamedTuple):
-    """An essential fault or a kept failure. If it cannot happen, it has a reason and no
-    scenarios.
+    """An essential fault, or a failure that the user reruns with `[[keep]]`, with its scenarios.
+
+    If it cannot happen to this service, `scenarios` is empty and `reason` says why.
     """
 
     name: str
@@ -37,7 +38,7 @@ class Fixed(NamedTuple):
 def kept_scenarios(
     entry: str, links: Collection[str], services: Collection[str] = ()
 ) -> tuple[Scenario, ...]:
-    """Return the scenarios of an entry of `Options.kept`. Raises InvalidArgument."""
+    """Parse the comma-separated scenario names of a `[[keep]]` entry. Raises InvalidArgument."""
     scenarios = [scenario_named(each.strip(), links, services) for each in entry.split(",")]
     if None in scenarios:
         raise InvalidArgument(
@@ -49,7 +50,10 @@ def kept_scenarios(
 def fixed_part(
     profile: Profile, kept: Sequence[str], links: Collection[str], *, has_cluster: bool
 ) -> list[Fixed]:
-    """Return the essential faults, and then the kept failures. Raises InvalidArgument."""
+    """Return what every run must try: the essential faults, then the `[[keep]]` entries.
+
+    Raises InvalidArgument if an entry is not valid.
+    """
     found = [
         _derived(each, service, profile, has_cluster)
         for each in ESSENTIALS
@@ -64,7 +68,10 @@ def fixed_part(
 def _kept(
     entry: str, scenarios: tuple[Scenario, ...], profile: Profile, has_cluster: bool
 ) -> list[Fixed]:
-    """Return a kept failure once for each service and aim at which it is possible."""
+    """Expand a `[[keep]]` entry for each service, group, producer or topic that it can target.
+
+    If there is none, return one item that has the reason.
+    """
     reasons = {
         each: next(filter(None, (why_impossible(e, profile, has_cluster) for e in each)), "")
         for each in variants(scenarios, profile)

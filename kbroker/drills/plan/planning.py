@@ -54,7 +54,7 @@ class Planned(NamedTuple):
 
 
 class Skipped:
-    """The scenarios that --skip names: by themselves, by their service, or by a drill's fault."""
+    """The scenarios that --skip excludes: by name, by service, or by a skipped drill's fault."""
 
     def __init__(
         self, skip: Sequence[str], links: Collection[str], services: Collection[str]
@@ -72,9 +72,10 @@ class Skipped:
         return self.has(scenario, None)
 
     def has(self, scenario: Scenario, drill: NamedDrill | None) -> bool:
-        """Return True if a scenario is skipped as a part of a named drill, or on its own.
+        """Return True if --skip excludes a scenario, within `drill` if one is given.
 
-        A named drill keeps its own fault, as `early-eviction` does if `eviction` is skipped.
+        Skipping one drill does not remove the fault that defines another: `early-eviction` still
+        runs if `eviction` is skipped.
         """
         if scenario.service in self._services or any(
             e.stands_for(scenario) for e in self._scenarios
@@ -113,10 +114,10 @@ def plan(
     has_cluster: bool,
     more: Sequence[Scenario] = (),
 ) -> list[Planned]:
-    """Return the selected drills, and without `only` a drill for each other possible scenario.
+    """Return the drills that --only and --skip select, each with its possible scenarios.
 
-    The scenarios in `more` are added to those other scenarios, even if no fault's definition
-    plans them.
+    Without --only, every other possible scenario gets a drill of its own. That includes the
+    scenarios in `more`, even if no fault's definition asks for them.
     """
     every = (profile, *profile.services.values())
     links = {str(callee) for each in every for _, callee in each.calls if isinstance(callee, Link)}
@@ -171,8 +172,9 @@ def plan(
 
 
 def why_impossible(scenario: Scenario, profile: Profile, has_cluster: bool) -> str | None:
-    """Return why a scenario cannot happen, or None. In a system, the profile is that of the
-    whole.
+    """Return why a scenario cannot happen to the service, or None if it can.
+
+    With several services, `profile` must describe the whole system.
     """
     if not has_cluster and any(each.nodes is Nodes.CLUSTER_NEEDED for each in scenario.faults):
         return f"it needs a cluster: add --nodes {CLUSTER_NODES_MIN}"
@@ -243,7 +245,7 @@ def _why_no_fit_call(scenario: Scenario, profile: Profile) -> str | None:
 def scenario_named(
     name: str, links: Collection[str], services: Collection[str] = ()
 ) -> Scenario | None:
-    """Parse a scenario's name, or return None if it is a drill's. Raises InvalidArgument."""
+    """Parse a scenario's name, or return None if it names a drill. Raises InvalidArgument."""
     _check_service(name, services)
     service, rest = split_service(name)
     if _names_service(name):
@@ -266,13 +268,13 @@ def _check_service(name: str, services: Collection[str]) -> None:
 
 
 def _names_service(name: str) -> bool:
-    """Return True for a name such as `payments:`, with which --skip spares a service."""
+    """Return True for a name such as `payments:`, which --skip takes for a whole service."""
     service, rest = split_service(name)
     return bool(service) and not rest
 
 
 def _is_skipped(drill: NamedDrill, service: str, skip: Sequence[str]) -> bool:
-    """Return True if --skip names a named drill, for all services or for this one."""
+    """Return True if --skip lists this built-in drill, for all services or for `service`."""
     name = split_service(drill.name)[1]
     return name in NAMED and (name in skip or f"{service}:{name}" in skip)
 
@@ -280,9 +282,9 @@ def _is_skipped(drill: NamedDrill, service: str, skip: Sequence[str]) -> bool:
 def _in_sequence(
     scenarios: Sequence[Scenario], profile: Profile, is_possible: Callable[[Scenario], bool]
 ) -> list[Scenario]:
-    """Expand the scenarios of --only into the whole sequence for each service and aim in turn.
+    """Return the --only scenarios in order, once per service, group, producer or topic to target.
 
-    A scenario that is possible nowhere is kept once, so that the report can say why.
+    A scenario that is possible for no target is kept once, so that the report can say why.
     """
     histories = variants(scenarios, profile)
     fitting = [list(filter(is_possible, each)) or each[:1] for each in zip(*histories, strict=True)]
@@ -293,9 +295,10 @@ def _in_sequence(
 def _of_each_service(
     profile: Profile, scenarios_of: Callable[[Profile], Iterable[Scenario]], only: str = ""
 ) -> list[Scenario]:
-    """Call `scenarios_of` for each service, or for `only`, and repeat each scenario for each aim.
+    """Collect the scenarios that `scenarios_of` returns for each service, or just for `only`.
 
-    Scenarios that hit all services at once are derived from the profile of the whole system.
+    Each scenario is expanded for every group, producer or topic that it can target. Scenarios that
+    affect all services at once are derived from the `Profile` of the whole system.
     """
     if not profile.services:
         found = list(scenarios_of(profile))
@@ -311,8 +314,10 @@ def _of_each_service(
 
 
 def _fitted(drill: NamedDrill, profile: Profile) -> NamedDrill:
-    """Adapt a named drill to the services: add scenarios for links, drop needless timed
-    scenarios.
+    """Adapt a built-in drill's scenarios to the services under test.
+
+    This adds scenarios for calls through --link proxies, and drops those triggered by elapsed time
+    if the service does not need them.
     """
 
     def scenarios_of(own: Profile) -> list[Scenario]:
@@ -328,9 +333,10 @@ def _fitted(drill: NamedDrill, profile: Profile) -> NamedDrill:
 
 
 def _scenarios(profile: Profile) -> Iterator[Scenario]:
-    """Yield the legal scenarios that the faults' definitions plan at the baseline run's calls.
+    """Yield the legal scenarios that combine each fault with the baseline run's requests and calls.
 
-    The caller must still check which of the scenarios are possible for this service.
+    Each fault's definition says where it is worth injecting. The caller must still check which of
+    the scenarios are possible for this service.
     """
     sites = (Site.IDLE, Site.BUSY, Site.HEARTBEAT, Site.DUE_COMMIT)
     moments = [
@@ -366,7 +372,7 @@ def _moments(profile: Profile, phase: Phase) -> Iterator[CallMoment]:
 
 
 def _comes_again(callee: Callee, phase: Phase, profile: Profile) -> bool:
-    """Return True if a call that the baseline run made in a phase will recur in later rounds."""
+    """Return True if later rounds will also make a call that the baseline run made in `phase`."""
     if callee is Site.LIST_OFFSETS:  # a later start has committed offsets, unless it never commits
         return phase is Phase.START and profile.pace.commit_s is None
     if callee in OF_ADMINS:  # a later start may find its topics, and create none
@@ -379,9 +385,10 @@ def _comes_again(callee: Callee, phase: Phase, profile: Profile) -> bool:
 
 
 def link_moments(profile: Profile) -> list[CallMoment]:
-    """Return for each link one moment during the work, the same in every run of a service.
+    """Choose one call on each --link proxy at which to inject a fault, the same in every run.
 
-    If several records share a call, this is the first call, since the number of batches varies.
+    The call is one that the service makes while it processes input. If several records share a
+    call, the first call is chosen, since the number of batches varies.
     """
     found = []
     for (phase, callee), count in profile.calls.items():
@@ -393,11 +400,11 @@ def link_moments(profile: Profile) -> list[CallMoment]:
 
 
 def link_numbers(count: int, profile: Profile, phase: Phase) -> list[int]:
-    """Return the numbers of the calls on a link at which to cause faults, the last first.
+    """Return the ordinal numbers of the calls to a server at which to inject faults, last first.
 
-    Storing one record may take several calls, such as BEGIN, INSERT and COMMIT. If each record has
-    its own calls, the calls of the second record are chosen, so that some work is done and some is
-    not.
+    `count` is the number of calls in the baseline run. Storing one record may take several calls,
+    such as BEGIN, INSERT and COMMIT. If each record has its own calls, those of the second record
+    are chosen, so that some work is done and some is not.
     """
     if phase is not Phase.WORKING:
         # The calls of a stop are few, and those of a timer would only add to their count.

@@ -1,11 +1,11 @@
-"""Puts the scenarios of a search in a weighted random order, since a budget seldom covers all.
+"""Puts scenarios in a weighted random order, since the time budget seldom covers them all.
 
-The order ignores whether a fault led to a new sequence of calls, since that did not find known
-bugs sooner. Preferring the other moments, sizes and pairs of such a fault took 1.2 times as long
-to reach the bug, and only postponing those of the other faults 1.1 times, although the first rule
-did help with a bug that needs a pair. These are geometric means over three faulty Python services
-on which neither rule was tuned, from a replay of 40 orders with the times of `cost_s`, in which 366
-scenarios had recorded outcomes and calls, and the others took those of similar scenarios.
+The order ignores whether a fault led to a new sequence of calls, since that did not find known bugs
+sooner. Preferring the other timings, parameters and pairs of such a fault took 1.2 times as long to
+reach the bug, and only postponing those of the other faults 1.1 times, although the first rule did
+help with a bug that needs a pair of faults. These are geometric means over three buggy Python
+services on which neither rule was tuned, from a replay of 40 orders with the times of `cost_s`, in
+which 366 scenarios had recorded outcomes and calls, and the others took those of similar scenarios.
 """
 
 from __future__ import annotations
@@ -53,7 +53,10 @@ _WEIGHTS: Final[dict[Callee, float]] = {Site.WRITE: 2, Site.END: 2, Site.FETCH: 
 def in_order(
     scenarios: Collection[Scenario], profile: Profile, number: int, tried: Collection[Scenario] = ()
 ) -> list[Scenario]:
-    """Shuffle the scenarios with the seed `number`, and put those that test only a library last."""
+    """Shuffle the scenarios with the random seed `number`.
+
+    Scenarios whose faults the Kafka client library should handle by itself come last.
+    """
     own, absorbed = ([e for e in scenarios if e.is_absorbed == wanted] for wanted in (False, True))
     return [*_shuffled(own, profile, number, tried), *_shuffled(absorbed, profile, number, tried)]
 
@@ -64,9 +67,10 @@ def _shuffled(
     """Order the scenarios so that each kind of fault is tried early.
 
     First comes one scenario of each kind that is not among `tried`, by yield (the estimated chance
-    to find a bug) per second. Then come the larger sizes, mixed with all other scenarios, whose
-    chance to come next is their yield per second. The random numbers are hashes of the scenarios'
-    names, so one more planned scenario hardly moves the others.
+    to find a bug) per second. Then come the faults with larger parameters, such as a longer outage,
+    mixed with all other scenarios, whose chance to come next is their yield per second. The random
+    numbers are hashes of the scenarios' names, so one more planned scenario hardly moves the
+    others.
     """
     usual = replace(profile, pace=_USUAL_PACE)
     named = {scenario for each in NAMED.values() for scenario in each.scenarios}
@@ -95,7 +99,10 @@ def _shuffled(
 
 
 def _firsts(scenarios: Sequence[Scenario], tried: Collection[Scenario]) -> list[Scenario]:
-    """Return the first scenario of each untried kind, and of each fault not covered by those."""
+    """Return the first scenario of each kind of fault that is not in `tried`.
+
+    A scenario is added for each fault that appears in neither those nor `tried`.
+    """
     by_kind: dict[object, Scenario | None] = dict.fromkeys([None, *map(_kind, tried)])
     for each in scenarios:
         by_kind.setdefault(_kind(each), each)
@@ -113,10 +120,11 @@ def is_long_wait(scenario: Scenario) -> bool:
 
 
 def _kind(scenario: Scenario) -> tuple[object, ...] | None:
-    """Return a key for the scenario's kind of fault, or None for most pairs and smaller sizes.
+    """Return a key that identifies the scenario's kind of fault, or None if it has no own kind.
 
-    A kind is a single fault, with the sizes that exceed their defaults. Faults on different links
-    are different kinds, since different code of the service handles them. A pair is a kind only if
+    A kind is a single fault, together with which of its parameters exceed their defaults. Faults in
+    calls to different servers are different kinds, since different code of the service handles
+    them. A scenario with a parameter below its default gets None. So does a pair of faults, unless
     it joins unusual input with a fault whose `leads_with` names that input.
     """
     if (
@@ -142,10 +150,10 @@ def _faults(scenario: Scenario) -> object:
 
 
 def _sizes(scenario: Scenario) -> object:
-    """Return the names of a scenario's changed sizes, as the key by which scenarios count as
-    similar.
+    """Return the names of a scenario's non-default fault parameters, as a similarity key.
 
-    So all lengthened faults are similar. Otherwise they would use up the time of one job.
+    All faults with a longer duration thus count as similar, and are spread out. Otherwise they
+    would use up the time of one job.
     """
     return tuple(size.name for each in scenario.faults for size in each.chosen)
 
@@ -153,8 +161,9 @@ def _sizes(scenario: Scenario) -> object:
 def _by_turn(
     turns: Mapping[Scenario, float], likeness: Callable[[Scenario], object]
 ) -> list[Scenario]:
-    """Sort scenarios by `turns`, and postpone a scenario for each earlier one of equal
-    `likeness`.
+    """Sort scenarios by their value in `turns`, but postpone those that resemble earlier ones.
+
+    Two scenarios resemble each other if `likeness` returns the same key for both.
     """
     counts: Counter[object] = Counter()
     later = {}
@@ -166,8 +175,9 @@ def _by_turn(
 
 
 def with_clusters_together(scenarios: Sequence[Scenario]) -> list[Scenario]:
-    """Group the scenarios that want a cluster in small runs, since changing brokers costs a
-    start.
+    """Reorder scenarios so that those that want a multi-node cluster come in small batches.
+
+    Switching between one broker and a cluster requires a restart.
     """
     places = {each: at for at, each in enumerate(scenarios)}
     on_cluster = [each for each in scenarios if each.wants_cluster]
@@ -202,7 +212,7 @@ def _fault_s(scenario: Scenario) -> float:
 
 
 def _draw(number: int, name: str) -> float:
-    """Return an exponentially distributed number, derived from the order number and a name.
+    """Return an exponentially distributed number, derived from the random seed and a name.
 
     If such numbers are divided by weights, each one's chance to be the smallest is in proportion to
     its weight.
@@ -211,7 +221,7 @@ def _draw(number: int, name: str) -> float:
 
 
 def _spread(number: int, scenario: Scenario) -> float:
-    """Return a factor from 1 to 2, so that short searches do not all meet the same few kinds."""
+    """Return a pseudo-random factor from 1 to 2, so that short runs vary in the faults they try."""
     return 1 + hash_of(f"{number} spread {scenario}") / HASHES
 
 

@@ -1,4 +1,4 @@
-"""Orders the scenarios of a search so that all services of a system, and all aims, take turns."""
+"""Orders scenarios so that the services, groups, producers and topics they target take turns."""
 
 from __future__ import annotations
 
@@ -20,9 +20,10 @@ if TYPE_CHECKING:
 def in_fair_order(
     scenarios: Collection[Scenario], profile: Profile, number: int, tried: Collection[Scenario] = ()
 ) -> list[Scenario]:
-    """Order the scenarios by the random seed `number`, and let services and aims take turns.
+    """Shuffle scenarios with the random seed `number`, letting their targets take turns.
 
-    The scenarios are first ranked as if there were only one service.
+    A target is a service, or one of its groups, producers or topics. The scenarios are first ranked
+    as if there were only one service.
     """
     alike: dict[Scenario, list[Scenario]] = {}
     for each in scenarios:
@@ -42,10 +43,10 @@ def in_fair_order(
 def _dealt(ranked: Sequence[list[Scenario]], number: int) -> Iterator[Scenario]:
     """Yield the scenarios of all lists interleaved, and remove each from its list.
 
-    Each list has scenarios that differ only in service or aim. The nth scenario of a list comes n
-    times as late as its first scenario. So new kinds of fault get most of the time, and the most
-    promising kinds still reach every service early. Each turn goes to the service, and then the
-    aim, that has had the fewest.
+    Each list has scenarios that differ only in their target: the service, and the group, producer
+    or topic. The nth scenario of a list comes n times as late as its first. So new kinds of fault
+    get most of the time, and the most promising kinds still reach every service early. Each turn
+    goes to the target that has had the fewest turns, comparing services first.
     """
     turns = [
         ((at + 1) * (n + 1), n, at) for at, each in enumerate(ranked) for n in range(len(each))

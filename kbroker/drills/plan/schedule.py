@@ -1,4 +1,4 @@
-"""Decides which scenarios one run tries: the essential and kept ones, and then the search."""
+"""Decides which scenarios a run tries: essential and `[[keep]]` ones first, then the others."""
 
 from __future__ import annotations
 
@@ -96,7 +96,10 @@ def _varied(
     chosen: Collection[Scenario],
     number: int,
 ) -> list[Scenario]:
-    """Return variants of this shard's scenarios with other sizes and loads, except skipped ones."""
+    """Return variants of this shard's scenarios with other fault parameters or added load.
+
+    Variants that --skip excludes are left out.
+    """
     alone = (each.faults[0] for each in chosen if not each.is_drawn)
     loads = [each for each in alone if each.target is Target.LOAD]
     skipped = Skipped(options.skip, options.link_names, profile.services)
@@ -111,9 +114,9 @@ def _varied(
 def _is_in_shard(scenario: Scenario, shard: Shard | None) -> bool:
     """Return True if a scenario belongs to the shard, by a hash of the scenario's name.
 
-    Each job of a CI matrix has its own baseline run, which may count a link's calls differently or
-    find other patterns for aims. So the number and the aim of the moment are left out of the hash.
-    Otherwise two jobs could each leave a scenario to the other.
+    Each shard has its own baseline run, which may count calls differently or find other names for
+    groups, producers and topics. So the hash leaves out the call's number and those names.
+    Otherwise two shards could each leave a scenario to the other.
     """
     if shard is None:
         return True
@@ -122,8 +125,9 @@ def _is_in_shard(scenario: Scenario, shard: Shard | None) -> bool:
 
 
 def _of_shard(fixed: Fixed, options: Options) -> tuple[Scenario, ...]:
-    """Return the scenarios of `fixed` in this shard. A kept failure goes where its first scenario
-    is.
+    """Return those scenarios of `fixed` that belong to this run's shard.
+
+    A `[[keep]]` sequence stays together, in the shard of its first scenario.
     """
     deciding = [fixed.scenarios[0] if fixed.is_kept else each for each in fixed.scenarios]
     pairs = zip(fixed.scenarios, deciding, strict=True)
@@ -133,9 +137,7 @@ def _of_shard(fixed: Fixed, options: Options) -> tuple[Scenario, ...]:
 def _narrowed(
     drills: Sequence[Planned], scenarios: set[Scenario], *, has_search: bool
 ) -> list[Planned]:
-    """Restrict the drills to `scenarios`, and drop each drill that thereby loses all its
-    scenarios.
-    """
+    """Restrict the drills to `scenarios`, and drop those that thereby become empty."""
     found = []
     for each in drills:
         left = tuple(scenario for scenario in each.drill.scenarios if scenario in scenarios)

@@ -1,4 +1,4 @@
-"""Expands a scenario that names no service or aim into one scenario for each service and aim."""
+"""Expands a scenario into one for each service, group, producer or topic that it can target."""
 
 from __future__ import annotations
 
@@ -17,15 +17,15 @@ if TYPE_CHECKING:
 
 
 def services_of(profile: Profile) -> list[str]:
-    """Return the names of a system's services, or one empty name."""
+    """Return the names of the services under test, or `[""]` for a single unnamed service."""
     return list(profile.services) or [""]
 
 
 def variants(scenarios: Sequence[Scenario], profile: Profile) -> list[tuple[Scenario, ...]]:
-    """Return a copy of a sequence of scenarios for each service and aim that it leaves open.
+    """Return one variant of a scenario sequence for each choice of its unspecified targets.
 
-    Within one copy, all such scenarios hit the same service, and the same group, producer and
-    topic. The copies are not checked for being possible.
+    Within one variant, all scenarios that named no target get the same service, and the same group,
+    producer and topic. The variants are not checked for being possible.
     """
     found: list[tuple[Scenario, ...]] = []
     for service in services_of(profile):
@@ -34,15 +34,18 @@ def variants(scenarios: Sequence[Scenario], profile: Profile) -> list[tuple[Scen
 
 
 def at_each_aim(scenario: Scenario, profile: Profile) -> list[Scenario]:
-    """Return a copy of a scenario for each group, producer or topic that it could aim at.
+    """Return a variant of a scenario for each group, producer or topic that it could target.
 
-    Returns only the scenario itself if it already has an aim, or there is nothing to choose from.
+    Returns only the scenario itself if it already names one, or there is nothing to choose from.
     """
     return [scenario.aimed(each) for each in _open_aims(scenario, profile)] or [scenario]
 
 
 def why_no_aim(moment: CallMoment, profile: Profile) -> str | None:
-    """Return a reason if the baseline run never saw what the moment aims at, or else None."""
+    """Return an explanation if a fault targets an unknown group, producer or topic, else None.
+
+    Unknown means that the baseline run saw no matching request for it.
+    """
     if not moment.aim:
         return None
     seen = _aims(moment, profile) or {

@@ -1,9 +1,9 @@
 """Decides when a round is over, or the service is stuck.
 
-A round that has all its results ends at once. A service counts as stuck or as having lost results
-only after a silence, whose length grows with the times of the baseline run. The search waits only
-long enough for a suspicion, and a confirmation then waits as long as the user allows. So a busy
-machine fails no service.
+A round that has all its output ends at once. A service counts as stuck or as having lost output
+only after a period of inactivity, which is longer if the baseline run was slow. The first try of a
+scenario uses short timeouts, and the rerun that confirms a failure waits as long as the user
+allows. So a busy machine does not make a service fail.
 """
 
 from __future__ import annotations
@@ -21,13 +21,13 @@ if TYPE_CHECKING:
 EXITS_MAX: Final = 4  # in a row without progress
 GAPS: Final = 4  # a silence counts once it is so many times what the baseline run took
 PAUSE_S: Final = 0.05  # for results to appear behind a fetch
-SETTLE_S: Final = 0.3  # for repeats to appear behind the last result
+SETTLE_S: Final = 0.3  # for duplicates to appear behind the last result
 AUTO_COMMIT_S: Final = 6.5  # stock clients commit every 5 s
 # How long a result may be missing once its input is committed, and a service may make no progress.
 SUSPECT_LOST_S: Final = 4.0
 LOST_S: Final = 15.0
 SUSPECT_STUCK_S: Final = 10.0
-WARNED_STUCK_S: Final = 30.0  # if a stall is only a warning, which no patient repeat follows
+WARNED_STUCK_S: Final = 30.0  # if a stall is only a warning, which gets no patient rerun
 PATIENCE_S: Final = 60.0
 
 
@@ -55,9 +55,10 @@ class State:
 
 
 def limits_of(pace: Pace, patience_s: float | None, *, is_thorough: bool) -> Limits:
-    """Return how long to wait before results count as lost, and the service as stuck.
+    """Return how long to wait before output counts as lost, and the service as stuck.
 
-    The limits are long if `is_thorough`, as for a confirmation, and short during the search.
+    The timeouts are long if `is_thorough`, as when a failure is being confirmed, and otherwise
+    short.
     """
     pause_s = GAPS * pace.gap_s
     stuck_s = patience_s or (PATIENCE_S if is_thorough else SUSPECT_STUCK_S)
@@ -69,7 +70,7 @@ def limits_of(pace: Pace, patience_s: float | None, *, is_thorough: bool) -> Lim
 
 
 def timeout_of(timeout_s: float | None, scenario: Scenario) -> float | None:
-    """Return the user's --timeout, extended for a scenario with larger sizes than the defaults."""
+    """Return the user's --timeout, extended for a longer fault or more load than the default."""
     if timeout_s is None:
         return None
     usual = scenario.plain
@@ -81,7 +82,8 @@ def timeout_of(timeout_s: float | None, scenario: Scenario) -> float | None:
 def baseline_end(state: State, pace: Pace, stuck_s: float, silence_s: float) -> End | None:
     """Return how a baseline round has ended, or None if the drill should keep waiting.
 
-    `pace` is that of the round so far. Results may come for `silence_s` after the last commit.
+    `pace` is the service's speed in the round so far. Output may still come for `silence_s` seconds
+    after the last commit.
     """
     is_committed = state.is_committed and state.is_drained
     if is_committed and state.is_complete:

@@ -1,8 +1,8 @@
-"""Gives each job of a search its next scenario.
+"""Queues the scenarios of a search, and hands them out to its parallel jobs.
 
 Scenarios that wait for minutes have a queue of their own. A few jobs take them from the beginning
-of the search, so that they end within the budget and delay nothing else. The other jobs take them
-only when no short scenario is left.
+of the search, so that they end within the time budget and delay nothing else. The other jobs take
+them only when no short scenario is left.
 """
 
 from __future__ import annotations
@@ -89,7 +89,7 @@ class Agenda:
 
     @contextmanager
     def waiting(self) -> Iterator[None]:
-        """Count the calling job as busy with a long wait during the block."""
+        """Count the calling job as busy with a minutes-long scenario during the `with` block."""
         self._waiting_jobs += 1
         try:
             yield
@@ -105,8 +105,8 @@ class Agenda:
     def _keeps_first(self, queue: deque[Scenario]) -> bool:
         """Return True if the first scenario of a queue should be run now.
 
-        Otherwise drop it if it would exceed the budget, or move it to the end if its outcome is
-        foreseeable.
+        Otherwise drop the scenario if it would exceed the time budget, or move it to the end of the
+        queue if a similar scenario has already failed.
         """
         scenario = queue[0]
         if not self._budget.admits(scenario):
@@ -123,10 +123,10 @@ class Agenda:
         return False
 
     def _keep_to_own_brokers(self) -> None:
-        """Move a scenario to the front that suits the calling job's brokers: a cluster or one node.
+        """Move to the front a scenario that suits the calling job's cluster or single broker.
 
-        Clusters are expensive, so only the first few jobs that meet a scenario for one take such
-        scenarios.
+        Clusters are expensive, so only a few jobs run them: the first ones that find a cluster
+        scenario at the head of the queue.
         """
         head, job = self._short[0], trio.lowlevel.current_task()
         if self._jobs - self._waiting_jobs == 1 or head in self._essential:

@@ -21,9 +21,7 @@ class Announcer:
         self._open: dict[Scenario, set[BugKey]] = {}  # announced, and without a final verdict
 
     def announce(self, suspect: Verdict) -> None:
-        """Name the scenario and the worst harm of a round, unless its bugs are already
-        announced.
-        """
+        """Tell the user a failed round's scenario and worst error, once per suspected bug."""
         scenario, bugs = (
             suspect.observed.scenario,
             {bug_of(suspect.observed, e) for e in suspect.errors},
@@ -33,6 +31,6 @@ class Announcer:
             self._tell(f"{SUSPECTED} {scenario}: {harm_clause(suspect.errors[0])}. Confirming it.")
 
     def close(self, scenario: Scenario, *, has_failed: bool) -> None:
-        """Take back what was announced for a scenario, unless it has led to a failure."""
+        """Tell the user that an announced bug was not confirmed, unless `has_failed`."""
         if self._open.pop(scenario, None) and not has_failed:
             self._tell(f"{SUSPECTED} {scenario}, but not confirmed.")

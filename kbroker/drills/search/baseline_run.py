@@ -1,8 +1,9 @@
 """Makes the baseline run, which shows how a service behaves without any fault.
 
-The first round writes all seed records at once, and the second writes them in portions. Together
-they give the expected results and the service's profile. If the seed has ids, both rounds are
-run without restarting the service, which shows whether later rounds can share a start too.
+The first round writes all input records at once, and the second writes them in portions. Together
+they give the expected output and the service's behavior and speed (`Profile`). If the records have
+`{{id}}` or `{{round}}` placeholders, both rounds run without restarting the service, which shows
+whether later rounds can do without restarts too.
 """
 
 from __future__ import annotations
@@ -71,7 +72,7 @@ class _OneStart(NamedTuple):
 async def baseline_run(options: Options, template: Template) -> Baseline:
     """Run the service without faults, and return the verdict and what was learned about it.
 
-    This also chooses the number of jobs, unless the user has. Raises UserError.
+    This also chooses the number of parallel jobs, unless the user has set it. Raises UserError.
     """
     began_s = trio.current_time()
     system = System(options=options, template=template, turns=Turns(options.on_long_work))
@@ -102,7 +103,7 @@ async def baseline_run(options: Options, template: Template) -> Baseline:
 
 
 async def _attempt(system: System, usage: Usage | None) -> tuple[Baseline, list[str]]:
-    """Run both baseline rounds, on one start of the service if possible and otherwise on two.
+    """Run both baseline rounds, restarting the service between them only if necessary.
 
     Returns the outcome, and sentences for the report on what the drills cannot check.
     """
@@ -163,10 +164,11 @@ async def _on_one_start(system: System, usage: Usage | None) -> _OneStart:
 async def _on_two_starts(
     system: System, usage: Usage | None, earlier: Sequence[BaselineRound]
 ) -> Baseline:
-    """Run each of the two baseline rounds on a fresh start of the service, and return the outcome.
+    """Run each baseline round on a freshly started service, and return the outcome.
 
-    `earlier` are two rounds of one start that differed, perhaps because the first had left some
-    state. If a fresh service has yet other outcomes than both, another start would not help.
+    `earlier` has two rounds that ran without a restart and gave different output, perhaps because
+    the first left some state behind. If a fresh service's outcomes differ from both, the baseline
+    run fails without a second round.
     """
     async with start_system(system, _first_limits(system), usage=usage) as live:
         (first,) = await _stop(live, [await _at_once(live)])
@@ -183,7 +185,7 @@ async def _on_two_starts(
 
 
 def _observed(live: LiveSystem, rounds: Sequence[BaselineRound]) -> BaselineRun:
-    """Collect the baseline rounds and the facts about the system as input for the judge."""
+    """Bundle the baseline rounds and the facts about the services for `judge_baseline`."""
     system = live.system
     return BaselineRun(
         rounds=rounds,
@@ -197,7 +199,10 @@ def _observed(live: LiveSystem, rounds: Sequence[BaselineRound]) -> BaselineRun:
 
 
 def _judged(live: LiveSystem, rounds: Sequence[BaselineRound]) -> Baseline:
-    """Judge both baseline rounds. If they pass, add the expected results to the returned system."""
+    """Compare both baseline rounds, and return the verdict with the system's description.
+
+    If the rounds pass, the description includes the output that later rounds must produce.
+    """
     verdict, reference = judge_baseline(live.system.options, _observed(live, rounds))
     if reference is None:
         return Baseline(verdict, live.system)
@@ -212,14 +217,14 @@ def _judged(live: LiveSystem, rounds: Sequence[BaselineRound]) -> Baseline:
 
 
 def _first_limits(system: System) -> Limits:
-    """Return the time limits for the first start, when the service's speed is still unknown."""
+    """Return the timeouts for the service's first run, when its speed is still unknown."""
     return limits_of(Pace(), system.options.patience_s, is_thorough=True)
 
 
 async def _at_once(live: LiveSystem, wanted: int | None = None) -> BaselineRound:
-    """Run a baseline round that writes all input at once, and record each service's profile.
+    """Run a baseline round that writes all input at once, and record how each service behaves.
 
-    The round is complete with `wanted` results, if that number is known.
+    `wanted` is the number of output records that completes the round, if it is known.
     """
     page, entry = _begin(live, wanted), live.entry
     early = {each: {topic for topic, _ in each.reading.positions} for each in live.services}
@@ -245,8 +250,8 @@ async def _at_once(live: LiveSystem, wanted: int | None = None) -> BaselineRound
 async def _in_portions(live: LiveSystem, first: BaselineRound) -> BaselineRound:
     """Run a baseline round that writes its input in portions, as rounds with a fault do.
 
-    The requests that each service makes for the middle portion go into its profile, since faults
-    will be aimed at them.
+    The requests that each service makes for the middle portion are recorded in its `Profile`, since
+    later rounds inject their faults at those requests.
     """
     page, profile = _begin(live, len(first.outputs) or None), live.system.profile
     portions, tallies = portions_of(page.copy.inputs), live.round.tallies
@@ -280,9 +285,9 @@ def _has_finished_portion(state: State) -> bool:
 
 
 def _begin(live: LiveSystem, wanted: int | None) -> Page:
-    """Begin a baseline round, and return the ledger page that will collect its results.
+    """Begin a baseline round, and return the `Page` that holds its input and collects its output.
 
-    The round is complete with `wanted` results, if that number is known.
+    `wanted` is the number of output records that completes the round, if it is known.
     """
     live.begin_round(live.limits)
     for each in live.readings:
@@ -300,9 +305,7 @@ def _begin(live: LiveSystem, wanted: int | None) -> Page:
 
 
 async def _finish(live: LiveSystem, page: Page, start_s: float, silence_s: float) -> BaselineRound:
-    """Wait until the service has finished a baseline round or is stuck, and return what was
-    seen.
-    """
+    """Wait until the service finishes a baseline round or is stuck, and return the observations."""
     progress, readings = live.progress, live.readings
 
     def decide(state: State) -> End | None:
@@ -341,10 +344,10 @@ async def _finish(live: LiveSystem, page: Page, start_s: float, silence_s: float
 
 
 async def _stop(live: LiveSystem, rounds: Sequence[BaselineRound]) -> list[BaselineRound]:
-    """Stop the services, and add the requests that they make while stopping to their profiles.
+    """Stop the services, and record in each `Profile` the requests made during shutdown.
 
-    Returns the rounds with any failure of the --results command. Raises UserError if a link or
-    --feed has not worked.
+    Returns the rounds with any failure of the --results command added. Raises UserError if a --link
+    proxy or the --feed command has not worked.
     """
     last = rounds[-1]
     killed = await live.stop(may_hurry=last.observed.end != "finished")

@@ -28,8 +28,9 @@ class Budget:
     """The time that --budget gives the search. It starts with the first non-essential scenario."""
 
     def __init__(self, schedule: Schedule, profile: Profile, jobs: int, slowdown: float) -> None:
-        """Create a budget. Work took `slowdown` times as long in the baseline run as on a free
-        CPU.
+        """Create the time budget of a search.
+
+        `slowdown` is the factor by which other load on the CPU slowed down the baseline run.
         """
         self._schedule, self._profile, self._jobs = schedule, profile, jobs
         self._slowdown = slowdown
@@ -73,14 +74,12 @@ class Budget:
             self._taken_s += max(seconds - _own_wait_s(scenario), 0.0)
 
     def round_s(self, scenario: Scenario) -> float:
-        """Estimate the seconds that a scenario's round will take, given the speed of earlier
-        ones.
-        """
+        """Estimate a scenario's duration in seconds, corrected by the speed of earlier rounds."""
         wait_s, factor = _own_wait_s(scenario), max(self._taken_s / self._estimated_s, 1.0)
         return wait_s + (self._cost_s(scenario) - wait_s) * factor
 
     def forecast(self) -> str:
-        """Return sentences on how long the run will take, or an empty string without scenarios."""
+        """Return a message on how long the run will take, or "" if it has no scenarios."""
         schedule, sentences = self._schedule, []
         essential = schedule.essential
         others = [each for each in schedule.scenarios if each not in essential]
@@ -123,9 +122,9 @@ class Budget:
         return f"Tried {done} of {count_text(len(schedule.scenarios), 'scenario')}.{left}"
 
     def _cost_s(self, scenario: Scenario) -> float:
-        """Estimate the seconds of a round from the baseline run alone.
+        """Estimate a scenario's duration in seconds from the baseline run alone.
 
-        The service's pace was measured under the machine's load, so only kbroker's own part is
+        The service's speed was measured under the machine's load, so only kbroker's own overhead is
         multiplied by the slowdown.
         """
         return cost_s(scenario, self._profile.of(scenario.service)) + ROUND_S * (self._slowdown - 1)
@@ -145,7 +144,5 @@ class Budget:
 
 
 def _own_wait_s(scenario: Scenario) -> float:
-    """Return the seconds that a scenario waits on purpose, which no faster machine would
-    shorten.
-    """
+    """Return the seconds that a scenario waits on purpose, however fast the machine is."""
     return scenario.wait_s if scenario.is_long or scenario.load.wait_s else 0.0

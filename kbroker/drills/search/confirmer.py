@@ -1,11 +1,11 @@
 """Gives a round with an error its final verdict, by rerunning it on fresh services.
 
-This module manages that work within the search: it leaves out bugs that are already confirmed,
-gives each suspicion an `Allowance` of time, and tries the smaller sizes of `reducing.py`. The
-reruns themselves, and the counting of their failures, are in `reproducing.py`.
+This module skips bugs that are already confirmed, limits the time for each failure (`Allowance`),
+and tries milder faults, such as a shorter outage (`reducing.py`). The reruns themselves, and the
+counting of their failures, are in `reproducing.py`.
 
-The other jobs go on meanwhile. They pause only for one last rerun of a failure, which shows that
-they are not its cause.
+The other parallel jobs go on meanwhile. They pause only for one last rerun of a failure, which
+shows that they are not its cause.
 """
 
 from __future__ import annotations
@@ -67,7 +67,7 @@ class Confirmer:
         worklog: Worklog,
         kept: Collection[tuple[Scenario, ...]],
     ) -> None:
-        """Create a confirmer. `kept` are the sequences of scenarios that the user has kept."""
+        """Create a confirmer. `kept` has the scenario sequences of `[[keep]]` entries."""
         self.announcer, self._kept = Announcer(system.options.on_long_work), kept
         self._system, self._scenario_runner, self._suspicions = system, scenario_runner, suspicions
         self._verdicts, self._budget, self._worklog = verdicts, budget, worklog
@@ -131,9 +131,7 @@ class Confirmer:
     def _rerunner(
         self, suspect: Verdict, bugs: Collection[BugKey], allowance: Allowance
     ) -> Rerunner:
-        """Return a function that reruns scenarios, and removes errors of `bugs` from the
-        verdict.
-        """
+        """Return a function that reruns scenarios and ignores errors of the known `bugs`."""
 
         async def rerun(*scenarios: Scenario, is_thorough: bool) -> Rerun:
             # What looked like a stall may be a crawl through a backlog, which can go on for hours.
@@ -148,9 +146,7 @@ class Confirmer:
         return rerun
 
     async def _confirm(self, suspect: Verdict, rerun: Rerunner, allowance: Allowance) -> Ruling:
-        """Rerun a failed scenario by itself, and if it passes, after the scenarios that came before
-        it.
-        """
+        """Rerun a failed scenario alone and, if it passes, after those that preceded it."""
         scenario, earlier, blamed = suspect.observed.scenario, suspect.observed.earlier, None
         turns, before_s = self._system.turns, self._worklog.seconds(scenario)
         self._worklog.begin(scenario, f"confirming the failure in {scenario}")
@@ -195,10 +191,10 @@ class Confirmer:
     async def _reduce(
         self, suspect: Verdict, rerun: Rerunner, allowance: Allowance
     ) -> tuple[Verdict, set[Scenario]]:
-        """Try a failed scenario with less input, and with other smaller sizes while there is time.
+        """Retry a failed scenario with a smaller backlog and, if time allows, milder faults.
 
-        Returns the verdict on the smallest scenario that shows the harm, and the smaller scenarios
-        that did not.
+        Returns the verdict on the mildest variant that fails in the same way, and the variants that
+        did not.
         """
         scenario, least, passed = suspect.observed.scenario, suspect, set()
 
@@ -247,16 +243,17 @@ class Confirmer:
 
 
 def _shows_harm_of(suspect: Verdict, error: DrillFinding) -> bool:
-    """Return True if an error of a smaller scenario can be confirmed in place of a suspect's.
+    """Return True if `error`, seen with a milder fault, counts as the failure of `suspect`.
 
-    A service that is slow in a backlog looks stuck, which hides what it does to the results.
+    The rules must be equal, unless `suspect` stalled in a backlog. A slow service looks stuck
+    there, which can hide lost or wrong output, so those errors count too.
     """
     is_hidden = suspect.observed.scenario.backlog_copies and is_stall(suspect)
     return error.rule in (suspect.errors[0].rule, *(("lost", "wrong") if is_hidden else ()))
 
 
 def _with_known(known: Sequence[tuple[DrillFinding, Scenario]], found: Verdict) -> Verdict:
-    """Add the errors of already confirmed bugs to the verdict on the rest of their round."""
+    """Add the errors of already confirmed bugs back to the verdict `found`."""
     if not known:
         return found
     others = found.findings[len(found.errors) :]

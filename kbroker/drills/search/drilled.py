@@ -1,4 +1,4 @@
-"""Puts a service through the baseline run and the search, and builds the report of its drills."""
+"""Runs a service first without faults and then under fault scenarios, and builds the report."""
 
 from __future__ import annotations
 
@@ -166,8 +166,8 @@ async def drill_service(
 async def _follow(search: Search, schedule: Schedule, on_progress: OnProgress) -> None:
     """Report the progress of the search to `on_progress` once a second.
 
-    It is counted in scenarios until all required ones have run. After that it is counted in seconds
-    of the budget, since most other scenarios stay untried.
+    Progress is counted in scenarios until all required ones have run. After that it is counted in
+    seconds of the time budget, since most other scenarios stay untried.
     """
     is_whole = schedule.search_s == math.inf
     scenarios = schedule.scenarios if is_whole else schedule.essential

@@ -1,9 +1,9 @@
-"""Finds out whether a service repeats or loses records without any fault.
+"""Finds out whether a service duplicates or loses records without any fault.
 
-The baseline run takes only seconds, so it misses harm that a slower timer of the service does. The
-fault that happens to be run at that time then gets the blame. So if the search has seen harm
-that its fault does not explain, a fresh service gets baseline rounds for as long as that harm took
-to appear.
+The baseline run takes only seconds, so it misses damage done by a slow timer in the service. The
+fault that is being injected when the timer fires then gets the blame. So if the search has seen a
+loss or duplicates that the fault does not explain, a fresh service is run without faults for as
+long as the problem took to appear.
 """
 
 from __future__ import annotations
@@ -44,15 +44,13 @@ _VERBS: Final = {"lost": "loses", DUPLICATED: "duplicates"}  # by rule, the wors
 
 @dataclass(frozen=True, slots=True)
 class Faultless:
-    """A loss or a repeat of records that has happened in rounds without any fault."""
+    """A loss or duplication of records that happened in rounds without any fault."""
 
     verdict: Verdict  # on its first round with that harm, which is its only error
     repeat: str  # the shell command with which the user can see this failure again
 
     def in_place_of(self, system: System, baseline: Verdict) -> DrillResult:
-        """Return a failed result for the baseline run, to replace its earlier pass in the
-        report.
-        """
+        """Return a failed result for the baseline run, to replace its pass in the report."""
         own = self.verdict.observed
         transcript = replace(own.transcript, unchecked=baseline.observed.transcript.unchecked)
         observed = replace(own, transcript=transcript, unreached=None)
@@ -65,10 +63,10 @@ class Faultless:
         return replace(result, repeat=self.repeat, confirmed_in=None)
 
     def clear(self, verdicts: FinalVerdicts) -> None:
-        """Remove this kind of harm from the verdicts on faults, since they did not cause it.
+        """Remove findings of this loss or duplication from the verdicts of fault scenarios.
 
-        A scenario keeps its error if it failed in every rerun, and sooner after the service's start
-        than the harm came without a fault.
+        The faults did not cause it. A scenario still keeps its error if it failed in every rerun,
+        and sooner after the service started than the problem appeared without a fault.
         """
         rule, baseline = self.verdict.errors[0].rule, self.verdict.observed
         sure = {
@@ -97,10 +95,10 @@ class Faultless:
 
 
 async def try_without_fault(system: System, verdicts: FinalVerdicts) -> Faultless | None:
-    """Run baseline rounds if any verdict has harm that its fault does not explain.
+    """Run the service without faults if a round has an unexplained loss or duplicates.
 
-    Returns the harm that these rounds show, or None if they pass or are not needed. Raises
-    UserError.
+    Returns the loss or duplication that this run shows, or None if it passes or is not needed.
+    Raises UserError.
     """
     suspects = [
         e for scenario in verdicts for e in verdicts.on_rounds(scenario) if _is_unexplained(e)
@@ -150,11 +148,10 @@ def _rereads(observed: Observations) -> bool:
 
 
 async def _first_harm(system: System, seconds: float) -> Verdict | None:
-    """Run baseline rounds on a fresh service for `seconds`, and look for lost or duplicated
-    records.
+    """Run a fresh service without faults for `seconds`, and look for losses and duplicates.
 
-    Returns the verdict on the first round with a loss, or else on the first with needless repeats,
-    or else None.
+    Returns the verdict on the first round with a loss, or else on the first with unexplained
+    duplicates, or else None.
     """
     limits = limits_of(system.profile.pace, system.options.patience_s, is_thorough=True)
     async with start_system(system, limits) as live:
@@ -182,13 +179,13 @@ async def _first_harm(system: System, seconds: float) -> Verdict | None:
 def _needless_duplicates(live: LiveSystem, verdicts: list[Verdict]) -> DrillFinding | None:
     """Return the last round's finding on duplicated records, if it has one.
 
-    Returns None if a failed request or an exit of the service explains the repeats.
+    Returns None if a failed request or an exit of the service explains the duplicates.
     """
     last = verdicts[-1]
     found = next((e for e in last.findings if e.rule == DUPLICATED and e.level != "note"), None)
     if found is None:
         return None
-    # A busy machine can make a request fail, and the repeats may come only in the next round.
+    # A busy machine can make a request fail, and duplicates may come only in the next round.
     has_failures = any(
         own.summary.has_failures for e in verdicts[-2:] for own in e.observed.services.values()
     )
@@ -212,6 +209,6 @@ def _failed(observed: Observations, finding: DrillFinding) -> Verdict:
 
 
 def _repeat_command(options: Options, suspect: Verdict) -> str:
-    """Return the shell command that runs the suspected round again, with those before it."""
+    """Return the shell command that reruns a suspect round, and the rounds that preceded it."""
     scenarios = suspect.history or [*suspect.observed.earlier, suspect.observed.scenario]
     return history_command(options, [str(each) for each in scenarios])

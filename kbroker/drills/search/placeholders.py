@@ -28,9 +28,10 @@ class _Left(NamedTuple):
 
 
 def with_placeholders_left(options: Options, finding: DrillFinding) -> DrillFinding:
-    """Add the first unreplaced placeholder to a finding that a service fails or is stuck.
+    """Mention an unreplaced placeholder in a finding about a failed or stuck service.
 
-    The finding also keeps its own fix, since the user may have meant the braces as text.
+    The first one found, such as {bootstrap}, is given as the cause. The finding also keeps its own
+    suggested fix, since the user may have meant the braces as text.
     """
     if finding.rule not in (COMMAND_FAILED, "stuck"):
         return finding
@@ -49,7 +50,7 @@ def with_placeholders_left(options: Options, finding: DrillFinding) -> DrillFind
 
 
 def _in_single(options: Options, service: ServiceOptions) -> Iterator[_Left]:
-    """Yield the placeholders that a single service got as text, since no option enables them."""
+    """Yield the placeholders left in a lone service's commands because substitution is off."""
     texts = {
         "the command": " ".join(service.command),
         "--setup": options.setup or "",
@@ -62,7 +63,7 @@ def _in_single(options: Options, service: ServiceOptions) -> Iterator[_Left]:
 
 
 def _in_system(options: Options, service: ServiceOptions) -> Iterator[_Left]:
-    """Yield the placeholders in a service's settings for addresses that it is not given."""
+    """Yield the address placeholders in a service's settings that are not defined for it."""
     names = [each.name for each in options.named_services]
     ports = [f"{{{each}.port}}" for each in (*names, *service.links)]
     texts = {

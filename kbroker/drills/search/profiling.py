@@ -1,4 +1,4 @@
-"""Builds the profile of each service from its baseline rounds: how it uses Kafka, and how fast."""
+"""Measures in the baseline run how each service uses Kafka, and how fast it is (`Profile`)."""
 
 from __future__ import annotations
 
@@ -33,16 +33,16 @@ CHANGELOG: Final = "-changelog"
 
 
 def learn(live: LiveSystem, change: Callable[[LiveService, Profile], Profile]) -> None:
-    """Update each service's profile with `change`, and combine them into the system's profile."""
+    """Apply `change` to each service's `Profile`, and recompute the one for the whole system."""
     profiles = {each.name: change(each, live.profile_of(each)) for each in live.services}
     live.learn(profiles[UNNAMED] if UNNAMED in profiles else _of_system(profiles))
 
 
 def _of_system(profiles: Mapping[str, Profile]) -> Profile:
-    """Combine the profiles of several services into one for faults that hit them all.
+    """Merge the services' `Profile`s into one, for faults that affect all services at once.
 
-    It is based on the service that takes the input, but includes each property of the others that
-    makes a fault unfair or a wait longer, such as keeping state or starting slowly.
+    The result is based on the service that takes the input. It includes each property of the others
+    that rules out a fault or lengthens a wait, such as keeping state or starting slowly.
     """
     every = list(profiles.values())
     entries = [each for each in every if not each.is_downstream] or every
@@ -70,9 +70,9 @@ def _of_system(profiles: Mapping[str, Profile]) -> Profile:
 def after_first_round(
     live: LiveSystem, page: Page, early: Collection[str], service: LiveService, profile: Profile
 ) -> Profile:
-    """Return a service's profile with the facts from the first baseline round.
+    """Return `profile` updated with the service's behavior in the first baseline round.
 
-    `early` are the topics in which the service had a position before any input was written.
+    `early` has the topics that the service was fetching before any input was written.
     """
     reading, interceptor, tally = service.reading, service.interceptor, live.round.of(service.name)
     summary, groups, system = tally.summary, reading.groups, live.system
@@ -141,9 +141,10 @@ def after_second_round(
     service: LiveService,
     profile: Profile,
 ) -> Profile:
-    """Return a service's profile with the facts from the second baseline round.
+    """Return `profile` updated with the service's behavior in the second baseline round.
 
-    `of_work` counts the calls that the service made for the middle portion of the input.
+    That round writes its input in portions. `of_work` counts the requests and calls that the
+    service made for the portion during which other rounds inject their fault.
     """
     tally = live.round.of(service.name)
     calls = in_phase(Phase.WORKING, {each: of_work.get(each) or 1 for each in tally.calls})
@@ -175,7 +176,7 @@ def after_second_round(
 
 
 def _with_topics(live: LiveSystem, service: LiveService, profile: Profile) -> Profile:
-    """Add the topics that a service has read and written, and its groups, to its profile."""
+    """Return `profile` with the topics that the service has read and written, and its groups."""
     written = {topic for topic, _ in live.round.of(service.name).summary.written}
     reads, writes = (
         each - live.watch.internal_topics for each in (service.reading.read_topics, written)
@@ -191,10 +192,10 @@ def _with_topics(live: LiveSystem, service: LiveService, profile: Profile) -> Pr
 def _with_aims(
     live: LiveSystem, service: LiveService, first: RoundSummary, profile: Profile
 ) -> Profile:
-    """Add the groups, producers and topics at which a fault can be aimed to a profile.
+    """Return `profile` with the groups, producers and topics that a fault can single out.
 
     Only those that were active in both baseline rounds count, since the run fails if an essential
-    fault finds nothing to hit.
+    fault never triggers.
     """
     second = live.round.of(service.name).summary
     members = {each.group_id for each in service.reading.groups if each.members}
@@ -231,9 +232,9 @@ def _with_aims(
 
 
 def topology_of(live: LiveSystem, page: Page) -> Topology:
-    """Return which topics and links connect the services, and which service wrote each result.
+    """Return the topics and calls that connect the services, and who wrote each output record.
 
-    `page` has the results of the first baseline round.
+    `page` has the output of the first baseline round.
     """
     if not live.system.options.named_services:
         return Topology()

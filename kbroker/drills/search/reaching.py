@@ -1,4 +1,4 @@
-"""Checks that the baseline run has used each service, each link and the command of --feed."""
+"""Checks that the baseline run exercised each service, each --link proxy and --feed."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 
 
 def is_silent(live: LiveSystem, service: LiveService) -> bool:
-    """Return True if a service has neither used Kafka nor been called through a link."""
+    """Return True if a service has neither used Kafka nor been called by another service."""
     return not _has_worked(live, service) and (live.has_read or not live.is_seed_read)
 
 
@@ -34,7 +34,7 @@ def _has_worked(live: LiveSystem, service: LiveService) -> bool:
 
 
 def check_reached(live: LiveSystem, last: BaselineRound) -> None:
-    """Raise UserError if a link or --feed has not worked, or was never used."""
+    """Raise UserError if a --link proxy or the --feed command did not work or was never used."""
     options, has_worked = live.system.options, live.has_read and last.observed.end != "exits"
     for service in live.services:
         for name, failure in service.unreachable_servers.items():
@@ -64,5 +64,8 @@ def check_reached(live: LiveSystem, last: BaselineRound) -> None:
 
 
 def _has_callee(live: LiveSystem, last: BaselineRound) -> bool:
-    """Return True if each silent service is the target of a link, which may just be unused."""
+    """Return True if each service that showed no activity is the target of a --link proxy.
+
+    An unused proxy may then be the reason.
+    """
     return {*last.silent} <= {to for each in live.services for to in each.options.links.values()}

@@ -1,4 +1,4 @@
-"""Finds the smallest sizes, such as the length of an outage, with which a scenario still fails."""
+"""Shrinks the parameters of a failed scenario, such as an outage's length, while it fails."""
 
 from __future__ import annotations
 
@@ -16,11 +16,10 @@ if TYPE_CHECKING:
 
 
 def smaller_backlogs(scenario: Scenario) -> list[Scenario]:
-    """Return a scenario with each backlog that is smaller than its own and the default, least
-    first.
+    """Return variants of a scenario with smaller backlogs of input, smallest first.
 
-    The time of a round grows with its backlog, so all of these together cost less than the
-    scenario.
+    Each backlog is below both the scenario's own and the default. The time of a round grows with
+    its backlog, so all variants together take less time than the original.
     """
     return [
         scenario.resized(fault, size, value)
@@ -34,8 +33,9 @@ def smaller_backlogs(scenario: Scenario) -> list[Scenario]:
 async def smallest(scenario: Scenario, fails: Callable[[Scenario], Awaitable[bool]]) -> Scenario:
     """Return the simplest form of a failed scenario for which `fails` is still True.
 
-    If the scenario combines faults with a load, each part is first tried alone. Then each size is
-    reduced in turn. The scenario is returned unchanged if nothing simpler fails.
+    If the scenario combines faults with a load, such as a backlog, each is first tried alone. Then
+    each numeric parameter is reduced in turn. The scenario is returned unchanged if nothing simpler
+    fails.
     """
     for part in scenario.parts if scenario.of(Target.LOAD) else ():
         if await fails(part):
@@ -50,10 +50,11 @@ async def smallest(scenario: Scenario, fails: Callable[[Scenario], Awaitable[boo
 async def _smallest_value(
     scenario: Scenario, fault: Fault, size: Size, fails: Callable[[Scenario], Awaitable[bool]]
 ) -> Scenario:
-    """Return the scenario with one size set to the smallest value that fails, found by bisection.
+    """Bisect for the smallest failing value of the fault parameter `size`.
 
-    If the default value fails, it is taken even if a smaller one would, since every search has the
-    scenario with the default. A backlog below the default is left to `smaller_backlogs`.
+    Returns the scenario with that value. If the default value fails, it is taken even if a smaller
+    one would, since every search includes the scenario with the default. A backlog below the
+    default is left to `smaller_backlogs`.
     """
     value = fault.size(size)
     if size.unit is Unit.COPIES and value < size.default:

@@ -1,11 +1,11 @@
 """Reruns a failed scenario on fresh services, and counts how often it fails again.
 
 It also finds the fewest faults, and the fewest earlier rounds, that the failure needs. These
-functions know nothing of the budget, other jobs or known bugs; `confirmer.py` adds those.
+functions know nothing of the time budget, parallel jobs or known bugs; `confirmer.py` adds those.
 
-A rerun begins only if the `Allowance` has time for it, except for those without which a failure
-that recurs would go unreported: the first of each count, one replay of the rounds before a harm to
-the results, and those of `recurs`.
+A rerun begins only if the `Allowance` has time for it, except where a recurring failure would
+otherwise go unreported: the first rerun of each series, one replay of the rounds that preceded a
+failure other than a stall, and the reruns of `recurs`.
 """
 
 from __future__ import annotations
@@ -67,11 +67,11 @@ async def reproduce(
 ) -> Rerun:
     """Rerun a failed scenario, and return a verdict that says how often it has failed again.
 
-    `parts` are scenarios with only one of its faults. They are tried first, and one that fails by
+    `parts` are scenarios with only some of its faults. They are tried first, and one that fails by
     itself is reported instead.
 
-    A service that is only slower than the search had expected passes, but not before all reruns
-    have passed: it could be slow and also lose a record now and then.
+    A service that is merely slower than expected passes, but only after all reruns have passed: it
+    could be slow and also lose a record now and then.
     """
     for part in (each for each in parts if allowance.admits([each])):
         if (alone := (await rerun(part, is_thorough=False)).verdict).errors:
@@ -85,13 +85,13 @@ async def reproduce(
 async def reproduce_history(
     suspect: Verdict, passes: int, rerun: Rerunner, allowance: Allowance
 ) -> Verdict | None:
-    """Rerun a failed scenario after the earlier scenarios of its start. It has passed `passes`
-    times alone.
+    """Rerun a failed scenario after those that had preceded it on the same running service.
 
-    Returns None if it still passes, or if there is no time to try. Otherwise the verdict names the
-    first earlier scenario that is needed, since that one has left the service broken, and its
-    `history` lists the sequence. If the last scenario turns out to fail alone now and then, the
-    verdict is on that scenario and has no history.
+    The scenario has passed `passes` times alone. Returns None if it still passes, or if there is no
+    time to try. Otherwise the verdict names the first earlier scenario that is needed, since that
+    one has left the service broken, and its `history` lists the sequence. If the last scenario
+    turns out to fail alone now and then, the verdict is on that scenario and its `history` is
+    empty.
     """
     last, earlier = suspect.observed.scenario, suspect.observed.earlier
 
@@ -176,9 +176,9 @@ async def _count_failures(
 ) -> Rerun:
     """Rerun a sequence of scenarios several times, and return a verdict with the count of failures.
 
-    If no rerun fails, the suspect's errors become warnings, or are dropped if the service turns out
-    to be only slow. After a failure, it goes on only while there is time for another as slow. If
-    the failure `has_recurred` in these scenarios, the time cannot run out before that.
+    If no rerun fails, the errors of `suspect` become warnings, or are dropped if the service turns
+    out to be only slow. After a failed rerun, another begins only if there is time for one that
+    takes as long. With `has_recurred`, the time limit is ignored until a rerun has failed.
     """
     failed: list[Verdict] = []
     slow: Rerun | None = None
@@ -209,9 +209,9 @@ async def _count_failures(
 
 
 def _cleared(suspect: Verdict, slow: Rerun, *, is_out_of_time: bool) -> Rerun:
-    """Return the slow rerun that passed, with a remark on the error that is put down to slowness.
+    """Return the slow but passing rerun, with a note that blames the first error on slowness.
 
-    The report mentions it, since on a busy machine that error may have been a rare bug.
+    The report shows the note, since on a busy machine that error may have been a rare bug.
     """
     first, observed = suspect.errors[0], slow.verdict.observed
     until = f" before {_OUT_OF_TIME}" if is_out_of_time else ""

@@ -36,9 +36,9 @@ SLOW_MARGIN: Final = 1.5  # times the longest silence from which the service has
 
 
 class Rounds:
-    """Runs and judges the rounds of one start of the service.
+    """Runs and judges consecutive rounds on a service without restarting it.
 
-    A result may arrive after its round has ended, so each round is judged twice: at once, to choose
+    Output may arrive after its round has ended, so each round is judged twice: at once, to choose
     what to do next, and finally when the service has stopped.
     """
 
@@ -83,7 +83,10 @@ class Rounds:
         self._stopped_s = trio.current_time()
 
     def has_wrong_results(self) -> bool:
-        """Return True if a result differs in a field, even if an invariant allows that."""
+        """Return True if a field of any output differs from the baseline run's.
+
+        This includes differences that the user's --invariant command allows.
+        """
         differences = self._differences(self._live.ledger.pages.values())
         return any(each.wrong or each.other_extra for each in differences.values())
 
@@ -100,7 +103,7 @@ class Rounds:
         )
 
     def _observed(self, rounds: Sequence[Observations]) -> Start:
-        """Collect the rounds, results and requests of this start as input for the judge."""
+        """Bundle the rounds, output and logged events since the service started, for judging."""
         live = self._live
         return Start(
             rounds=rounds,
@@ -130,10 +133,10 @@ class Rounds:
 
 
 class ScenarioRunner:
-    """Starts the service for each job and each rerun, and learns how long to wait for it."""
+    """Starts a fresh service to run scenarios on, and adapts the timeouts to its speed."""
 
     def __init__(self, system: System, detailed: Collection[Scenario]) -> None:
-        """Create a runner. Rounds of `detailed` scenarios keep their timeline even if they pass."""
+        """Create a runner. Passing rounds keep their event timeline only if in `detailed`."""
         self._system, self._detailed = system, detailed
         pace, patience_s = system.profile.pace, system.options.patience_s
         self._limits = limits_of(pace, patience_s, is_thorough=False)
@@ -166,7 +169,8 @@ class ScenarioRunner:
     ) -> Rerun:
         """Run scenarios in order on one fresh service, and return the verdict on the last.
 
-        A backlog that the service is still working off at the time `cut_s` is not reached.
+        If the service is still working through a backlog at the time `cut_s`, the round ends and
+        counts as not reached, which is neither a pass nor a failure.
         """
         async with self.start(scenarios[0], is_thorough=is_thorough) as rounds:
             for scenario in scenarios:
@@ -178,9 +182,9 @@ class ScenarioRunner:
         return Rerun(verdict, wait_s if wait_s >= min(self._limits) else None)
 
     def wait_longer(self, silence_s: float) -> None:
-        """Raise the search's time limits, since the service has recovered after `silence_s`.
+        """Raise the timeouts, since the service has recovered after `silence_s` of inactivity.
 
-        They never exceed the limits that the user allows.
+        The timeouts never exceed those that the user allows.
         """
         limits = zip(self._limits, self._thorough, strict=True)
         self._limits = Limits(*(min(max(a, SLOW_MARGIN * silence_s), b) for a, b in limits))

@@ -52,8 +52,8 @@ class Search:
     ) -> None:
         """Prepare to try the scenarios of a schedule in order.
 
-        Rounds of `detailed` scenarios keep their timeline even if they pass. `on_verdict` is called
-        with a scenario whenever its final verdict is added or changed.
+        Rounds of `detailed` scenarios keep their event timeline for the report even if they pass.
+        `on_verdict` is called with a scenario whenever its final verdict is added or changed.
         """
         self.verdicts = FinalVerdicts()  # each error in them has been confirmed
         # The user's kept sequences of scenarios that have not been run in full, each with the
@@ -112,7 +112,10 @@ class Search:
                 self._settle(scenario, earlier, self._confirmer.without_reruns(verdict))
 
     async def _recheck_accepted(self) -> None:
-        """Rerun the scenarios of accepted failures that have passed, since one pass may be luck."""
+        """Rerun scenarios that passed although an `[[accept]]` entry expects them to fail.
+
+        A single pass may be luck.
+        """
         options, worklog = self._system.options, self._worklog
         for number in range(1, len(options.accepted) + 1):
             for scenarios in scenarios_to_recheck(options, number, self.verdicts):
@@ -145,9 +148,7 @@ class Search:
             await self._system.turns.wait_free()
 
     async def _try(self, first: Scenario) -> None:
-        """Start the service, run a scenario, and go on with other scenarios that need no
-        restart.
-        """
+        """Start the service, run `first`, and continue with scenarios that need no restart."""
         self._worklog.begin(first, f"trying {first}")
         if self._needs_to_be_alone(first):
             async with self._system.turns.alone():
@@ -158,10 +159,10 @@ class Search:
         await self._settle_all(verdicts)
 
     async def _try_history(self, scenarios: tuple[Scenario, ...]) -> None:
-        """Run a sequence of scenarios that the user has kept, without restarting the service.
+        """Run a sequence of scenarios from a `[[keep]]` entry, without restarting the service.
 
-        If the service needs a restart midway, the remaining scenarios go back to the agenda, and
-        the sequence is noted in `missed_histories`.
+        If the service needs a restart midway, the remaining scenarios are queued again, and the
+        sequence is noted in `missed_histories`.
         """
         self._worklog.begin(scenarios[0], f"trying {scenarios[0]}")
         verdicts = await self._run_start(scenarios)
@@ -176,11 +177,10 @@ class Search:
             self.missed_histories.pop(scenarios, None)
 
     async def _try_long(self, scenario: Scenario) -> None:
-        """Run a scenario that waits for minutes, on a start of the service that has no other
-        scenario.
+        """Start the service just for one scenario that waits for minutes, and run it.
 
-        If another job must run alone meanwhile, the scenario is cancelled and goes back to the
-        agenda.
+        If another job needs the machine to itself meanwhile, the scenario is cancelled and queued
+        again.
         """
         self._worklog.begin(scenario, f"trying {scenario}")
         with self._agenda.waiting():
@@ -190,10 +190,11 @@ class Search:
     async def _run_giving_way(
         self, first: Scenario, limit_s: float, *, takes_more: bool
     ) -> list[Verdict]:
-        """Run scenarios on one start, which is cancelled `limit_s` after a job asks to run alone.
+        """Start the service and run scenarios, but stop if another job needs to run alone.
 
-        Returns the verdicts. After a cancellation, it returns only those with an error or a loss,
-        and puts the last two scenarios back on the agenda.
+        The run is cancelled `limit_s` seconds after that job asks. Returns the verdicts. After a
+        cancellation, it returns only those with an error or a lost record, and queues the last two
+        scenarios again unless they are among those.
         """
         begun = [first]
         with self._system.turns.giving_way(limit_s):
@@ -247,9 +248,7 @@ class Search:
         return verdict
 
     def _take_next(self, rounds: Rounds, last: Verdict) -> Scenario | None:
-        """Take the next scenario for the running service, or return None if it should be
-        stopped.
-        """
+        """Take the next scenario for the running service, or return None to have it stopped."""
         copies = sum(each.backlog_copies for each in rounds.scenarios)
         is_full = copies * self._system.profile.seed_records > START_RECORDS_MAX
         if is_full or not rounds.can_go_on or self._system.turns.should_leave:
@@ -283,16 +282,17 @@ class Search:
         return ESSENTIAL_RETRIES if scenario in self._essential else 1
 
     def _is_last_chance(self, scenario: Scenario) -> bool:
-        """Return True if this is the last try to make an essential scenario's fault happen.
+        """Return True if this is the last try to trigger an essential scenario's fault.
 
-        Another miss would fail the run, so this try waits as long as the user allows.
+        If the fault does not happen this time either, the run fails. So this try waits as long as
+        the user allows.
         """
         return self._retried[scenario] == ESSENTIAL_RETRIES
 
     async def _settle_all(self, verdicts: Sequence[Verdict]) -> None:
-        """Give the rounds of a start their final verdicts, after rerunning those with an error.
+        """Record the final verdicts of finished rounds, after rerunning those with an error.
 
-        A scenario whose fault did not happen may go back to the agenda.
+        A scenario whose fault did not happen may be queued again.
         """
         for each in verdicts:
             self._note(each)
@@ -316,9 +316,7 @@ class Search:
                 self._rerun_suspected()
 
     def _retry_if_missed(self, verdict: Verdict) -> None:
-        """Put a scenario back on the agenda if its round has shown nothing and it has retries
-        left.
-        """
+        """Queue a scenario again if its round was inconclusive and it has retries left."""
         observed, scenario = verdict.observed, verdict.observed.scenario
         is_missed = scenario in self._essential and not (verdict.is_reached or verdict.errors)
         if (observed.is_void or is_missed) and self._retried[scenario] < self._retries(scenario):
@@ -326,11 +324,11 @@ class Search:
             self._agenda.put_first(scenario)
 
     def _rerun_suspected(self) -> None:
-        """Put the scenarios with unconfirmed errors back on the agenda, once jobs run one at a
-        time.
+        """Queue the non-essential scenarios with unconfirmed errors again.
 
-        The jobs may have caused those errors by disturbing each other, and rerunning them all would
-        use up the limited number of confirmations.
+        This is called when parallel jobs switch to running one at a time. They may have caused
+        those errors by disturbing each other, and confirming each error would use up the limited
+        number of confirmations.
         """
         for each in reversed(list(self._suspected)):
             observed = each.observed

@@ -1,11 +1,12 @@
 """Decides which failed rounds are rerun, and what follows from their reruns. It does no I/O.
 
-An error in one round is only a suspicion, since a busy machine or another job may have caused it.
-It fails the run once reruns on a fresh service show it again. Each bug is confirmed only once.
+An error in one round is only a suspicion, since a busy machine or a parallel job may have caused
+it. It fails the run once reruns on a fresh service show it again. Each bug is confirmed only once.
 
-The outcome of the essential scenarios must not depend on the budget, and a loss must not stay a
-warning because a hang was found first. So the reruns of essential scenarios, and those of each new
-kind of harm, may exceed the budget. Others get reruns only if these should fit into it.
+The outcome of the essential scenarios must not depend on the time budget, and a loss must not stay
+a warning because a hang was found first. So the reruns of essential scenarios, and those of each
+new kind of error, may exceed the budget. Other failures get reruns only if these should fit into
+it.
 """
 
 from __future__ import annotations
@@ -45,7 +46,7 @@ class Suspicions:
     def __init__(
         self, essential: Collection[Scenario], verdicts: Mapping[Scenario, Verdict]
     ) -> None:
-        """Start with no suspicions. The search adds its final verdicts to `verdicts`."""
+        """Start with no suspected bugs. The caller adds final verdicts to `verdicts` later."""
         self._essential, self._verdicts = essential, verdicts
         self._suspects: set[Scenario] = set()  # that have failed, and have not been cleared
         self._bugs: dict[BugKey, Scenario] = {}  # with the scenario in which each was confirmed
@@ -68,9 +69,7 @@ class Suspicions:
         self._suspects.discard(scenario)
 
     def is_foreseeable(self, scenario: Scenario) -> bool:
-        """Return True if a similar scenario has already failed, so that this one would add
-        little.
-        """
+        """Return True if a similar scenario has already failed, so this one would add little."""
         if scenario.has_unreadable_record:
             return self._is_blocked_by_bad_record
         if any(each != scenario and scenario.includes(each) for each in self._suspects):
@@ -84,11 +83,10 @@ class Suspicions:
         return len(self.known_errors(verdict)) < len(verdict.errors)
 
     def known_errors(self, suspect: Verdict) -> list[tuple[DrillFinding, Scenario]]:
-        """Return a round's errors that need no reruns, each with the scenario that has confirmed
-        it.
+        """Return a round's already confirmed errors, each with the scenario that confirmed it.
 
-        That scenario has shown the same bug, or has done the same harm with only some of this
-        round's faults.
+        That scenario has shown the same bug, or the same kind of error with fewer or milder faults.
+        These errors need no reruns.
         """
         parts = self._verdicts_on_parts(suspect.observed.scenario) if suspect.errors else []
         of_parts = {
@@ -107,9 +105,9 @@ class Suspicions:
         self._occurrences[_faults_of(scenario)] += 1
 
     def time_to_confirm_s(self, suspect: Verdict, needed_s: float, left_s: float) -> float:
-        """Return the seconds that the budget leaves to the reruns of a failed round, or 0.
+        """Return how many seconds may be spent on rerunning a failed round, or 0 for none.
 
-        `needed_s` is their estimated time, and `left_s` is the rest of the budget.
+        `needed_s` is the estimated time of the reruns, and `left_s` is the rest of the time budget.
         """
         is_new_harm = any(each.rule not in self._harms for each in suspect.errors)
         if suspect.observed.scenario in self._essential:
@@ -121,23 +119,27 @@ class Suspicions:
         return left_s if needed_s <= left_s else 0.0
 
     def may_reduce(self, scenario: Scenario) -> bool:
-        """Return True if a failure in a scenario may be reported with smaller sizes."""
+        """Return True if a failed scenario may be retried with a milder fault or less input."""
         # A kept failure is essential, and has been reduced by the run that found it.
         return (
             bool(scenario.is_drawn or scenario.backlog_copies) and scenario not in self._essential
         )
 
     def time_to_reduce_s(self, scenario: Scenario, needed_s: float, left_s: float) -> float:
-        """Return how many seconds may be spent on trying a failed scenario with smaller sizes.
+        """Return how many seconds may be spent on retrying a failure with milder faults.
 
-        `needed_s` of the budget's `left_s` are reserved for the reruns that follow.
+        `left_s` is the rest of the time budget, of which `needed_s` are reserved for the reruns
+        that confirm the failure.
         """
         if not self.may_reduce(scenario):
             return 0.0
         return max(left_s - needed_s, 0.0 if self._bugs else REDUCTION_S)
 
     def note_attempt(self, scenario: Scenario, ruling: Ruling, left_s: float) -> None:
-        """Count an attempt to confirm a failure against the limit, even if it ran out of time."""
+        """Count an attempt to confirm a failure toward `CONFIRMATIONS_MAX`.
+
+        An attempt that ran out of time counts too, but one for an essential scenario does not.
+        """
         if scenario not in self._essential:
             self._confirmations += 1
             self._is_overdue |= left_s <= 0 and not (ruling.verdict.errors or ruling.elsewhere)
@@ -169,10 +171,10 @@ class Suspicions:
         return Ruling(own, found)
 
     def blame_history(self, suspect: Verdict, alone: Verdict, blamed: Verdict) -> Ruling:
-        """Move a failure to the earlier round that has caused it, and return both verdicts.
+        """Attribute a failure to the earlier round that caused it, and return both verdicts.
 
-        The suspect has passed its reruns `alone`. `blamed` is the verdict on the sequence of
-        scenarios after which it fails.
+        `alone` is the verdict on the suspect scenario's own reruns, which passed. `blamed` is the
+        verdict on the sequence of scenarios that does fail.
         """
         self._suspects.add(blamed.observed.scenario)
         self._note_confirmed(blamed, blamed.observed.scenario)
@@ -186,15 +188,14 @@ class Suspicions:
             self._harms.add(each.rule)
 
     def _verdicts_on_parts(self, scenario: Scenario) -> list[Verdict]:
-        """Return the verdicts on scenarios with only some of a scenario's faults, or smaller
-        sizes.
-        """
+        """Return the verdicts on variants of a scenario that have fewer or milder faults."""
         return [self._verdicts[e] for e in self._verdicts if e != scenario and scenario.includes(e)]
 
 
 def _faults_of(scenario: Scenario) -> object:
     """Return a key that is equal for scenarios that are likely to show the same bug.
 
-    It consists of the faults without their sizes and, for a fault, the call that it hits.
+    The key has the faults without their parameters, such as durations. If a fault affects a single
+    request or call, the key also has the type of that request or the server called.
     """
     return scenario.plain.faults, scenario.moment.callee if scenario.call_fault else None

@@ -47,7 +47,7 @@ class Worklog:
             self._spent_s[work.owner] += trio.current_time() - work.began_s
 
     def seconds(self, owner: Hashable) -> float:
-        """Return the total time charged to an owner, including work that is still going on."""
+        """Return the total time spent on `owner`, such as a scenario, including ongoing work."""
         going_on = (each for each in self._open.values() if each.owner == owner)
         return self._spent_s[owner] + sum(trio.current_time() - each.began_s for each in going_on)
 
@@ -60,7 +60,7 @@ class Worklog:
     async def telling(
         self, tell: Callable[[str], None], progress: Callable[[], str] | None = None
     ) -> AsyncIterator[None]:
-        """Call `tell` every 30 s during the block, with the `progress` and any slow work."""
+        """Pass a progress message, and one on each slow task, to `tell` every 30 s in the block."""
         async with plain_nursery() as nursery:
             nursery.start_soon(self._tell, tell)
             if progress is not None:

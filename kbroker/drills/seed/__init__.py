@@ -1,1 +1,1 @@
-"""Makes the input of a service: copies of the seed file's records, each with its own ids."""
+"""Makes a service's input: the records of the --seed file, with fresh ids for each round."""

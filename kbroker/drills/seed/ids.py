@@ -1,9 +1,10 @@
-"""Assigns the numbers that replace `{{id}}` and `{{round}}`, and finds them in results.
+"""Assigns the ids that replace `{{id}}` and `{{round}}` in input, and finds them in output.
 
-Each copy of the seed has a block of numbers: the first for `{{round}}`, and then one for each
-record. So the ids in a result tell which copy it was made from, and adding a constant to them gives
-the result of another copy. All numbers have nine digits, fit a 32-bit integer and take five bytes
-as a varint, so that this addition changes no length in a binary value.
+The records of the --seed file are written many times, and each such copy gets a block of numbers:
+the first for `{{round}}`, and then one for each record. So the ids in an output record tell which
+copy it was made from, and adding a constant to them gives the output for another copy. All numbers
+have nine digits, fit a 32-bit integer and take five bytes as a varint, so that this addition
+changes no length in a binary value.
 """
 
 from __future__ import annotations
@@ -38,7 +39,7 @@ class _Found(NamedTuple):
 
 
 def mark_placeholders(text: str) -> str:
-    """Replace `{{id}}` and `{{round}}` in a seed's text with `ID_MARK` and `ROUND_MARK`."""
+    """Replace `{{id}}` and `{{round}}` with stand-in numbers, so the --seed file can be parsed."""
     return _PLACEHOLDER.sub(lambda found: str(ID_MARK if found[1] == "id" else ROUND_MARK), text)
 
 
@@ -52,26 +53,32 @@ def is_binary(content: bytes) -> bool:
 
 
 class Ids:
-    """Hands out the blocks of numbers for one search."""
+    """Allocates a block of ids for each copy of the input records, and finds them in output."""
 
     def __init__(self, first: int, record_count: int) -> None:
         """Hand out ids from `first` on.
 
-        A random `first` avoids the ids that earlier searches have left in the service's database.
+        A random `first` avoids the ids that earlier runs have left in the service's database.
         """
         self._first = first
         self._size = record_count + 1
         self._count = 0
 
     def new_copy(self) -> int:
-        """Reserve ids for a new copy and return its number. Raises UserError if none are left."""
+        """Reserve ids for another copy of the input records, and return that copy's number.
+
+        Raises UserError if no ids are left.
+        """
         if self.round_of(self._count + 1) > END:
             raise UserError("The seed has so many records that the fresh ids have run out.")
         self._count += 1
         return self._count - 1
 
     def round_of(self, copy: int) -> int:
-        """Return the value of `{{round}}`. The ids of the copy's records follow it."""
+        """Return the first number in a copy's block of ids, which replaces `{{round}}`.
+
+        The ids of that copy's input records follow it.
+        """
         return self._first + copy * self._size
 
     def copies_in(self, content: bytes | None) -> set[int]:
@@ -85,7 +92,10 @@ class Ids:
         return {each for each in found if self._copy_of(each) == copy}
 
     def translate(self, content: bytes, source: int, target: int) -> bytes:
-        """Replace the numbers of one copy with those of another, each in its own encoding."""
+        """Replace the ids from block `source` in `content` with those from block `target`.
+
+        Each id keeps its encoding, such as decimal digits or a varint.
+        """
         changed = bytearray(content)
         for position, number, encode in self._find(content):
             if self._copy_of(number) == source:

@@ -1,8 +1,8 @@
-"""Makes the copies of the seed, and divides each into the portions of a round.
+"""Makes each round's input from the --seed file, and splits it into portions around a fault.
 
-The input topics are written while the service reads, so that a consumer at `latest` sees them and
-a round knows when the service is at work. The other topics, such as the tables of a join, are there
-from the start.
+The input topics are written while the service reads, so that a consumer at `latest` sees them and a
+round knows when the service is at work. The other topics, such as the tables of a join, are filled
+beforehand.
 """
 
 from __future__ import annotations
@@ -72,15 +72,15 @@ class Portions(NamedTuple):
 
 
 class Template:
-    """The parsed seed from which copies are made, before ids are filled in and JSON is encoded."""
+    """The parsed --seed file, from which each round's input records are made with fresh ids."""
 
     def __init__(
         self, seed: Seed, encode: Callable[[Seed], Seed] | None, chosen: Sequence[str] = ()
     ) -> None:
-        """Take the `chosen` topics and those with ids as input, or else the largest topic.
+        """Choose the input topics: those in `chosen` or with id placeholders, else the largest.
 
-        Raises UserError if the seed has no records for the input, or a placeholder in a topic's
-        name.
+        Raises UserError if the --seed file has no records for the input, or a placeholder in a
+        topic's name.
         """
         self._seed = seed
         self._encode = encode if seed.schemas and encode else lambda each: each
@@ -112,9 +112,10 @@ class Template:
         return {t: _placed(each, counts[t], start_ms) for t, each in others.items()}
 
     def copy(self, counts: Mapping[str, int]) -> Copy:
-        """Return a copy of the input with fresh ids. `counts` has each topic's partition count.
+        """Return the input records with fresh ids. `counts` has each topic's partition count.
 
-        If the seed has no placeholders, all copies are equal, even in their timestamps.
+        If the --seed file has no placeholders, every call returns equal records, even in their
+        timestamps.
         """
         number, records, now_ms = 0, self._encoded.records, self._now_ms
         if self.has_ids:
@@ -133,12 +134,15 @@ class Template:
         return Copy(number, inputs)
 
     def unencoded(self, copy: Copy, position: int) -> GivenRecord:
-        """Return a record of a copy with its ids, but as it is before a schema encodes it."""
+        """Return the record at `position` in `copy`, with its ids but before schema encoding."""
         *earlier, topic = copy.topics[: position + 1]
         return visible(self._filled(copy.number)[topic])[earlier.count(topic)]
 
     def encoded(self, topic: str, record: GivenRecord) -> GivenRecord:
-        """Encode a record with the seed's schemas. Raises InvalidArgument if it does not fit."""
+        """Encode a record with the schemas of the --seed file.
+
+        Raises InvalidArgument if the record does not match its schema.
+        """
         return visible(self._encode(replace(self._seed, records={topic: [record]})).records[topic])[
             0
         ]
@@ -160,7 +164,7 @@ class Template:
 
 
 def portions_of(inputs: Sequence[Input]) -> Portions:
-    """Split a copy into the portions that are written before, during and after a fault.
+    """Split a round's input into the portions that are written before, during and after a fault.
 
     If there are too few records for all portions, `during` is filled first, and then `after`.
     """
@@ -226,7 +230,7 @@ def _input_topics(seed: Seed, wanted: Sequence[str]) -> list[str]:
 
 
 def _placed(entries: Iterable[Entry], partition_count: int, start_ms: int) -> list[Entry]:
-    """Give each record a partition and a timestamp, so that all copies are alike."""
+    """Give each record a partition and a timestamp if it has none, the same way in every round."""
     numbers, keyless = count(), count()
 
     def place(record: GivenRecord) -> GivenRecord:

@@ -1,4 +1,4 @@
-"""Reads the file of --seed."""
+"""Reads the --seed file, which holds the input records of a drill."""
 
 from __future__ import annotations
 
@@ -17,10 +17,10 @@ if TYPE_CHECKING:
 def drill_seed(
     path: str | None, encode: Callable[[Seed], Seed] | None, *, is_service: bool
 ) -> Seed:
-    """Read the seed file. Raises UserError if it is not valid.
+    """Read the --seed file of input records. Raises UserError if it is not valid.
 
-    For a service, the placeholders are kept and JSON is not yet encoded, since each copy of the
-    seed gets its own ids first.
+    For a service, the id placeholders are kept and JSON is not yet encoded with its schema, since
+    each round fills in its own ids first.
     """
     if not is_service:
         return read_seed(path, encode)

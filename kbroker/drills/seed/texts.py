@@ -1,7 +1,8 @@
-"""Finds the texts in a record of the seed, and inserts characters into them.
+"""Finds the strings in an input record, and inserts test characters into them.
 
-An insertion stands between two marks, so that it can be found in any result, however the service
-has escaped it. Texts are changed before a schema encodes them, so that it can refuse the change.
+The characters are put between `OPENING` and `CLOSING`, so that they can be found in any output,
+however the service has escaped them. Strings are changed before schema encoding, so that the schema
+can reject the change.
 """
 
 from __future__ import annotations
@@ -32,7 +33,7 @@ _LETTER: Final = re.compile(r"[^\W\d_A-Z]")
 
 
 class Text(NamedTuple):
-    """A string in the JSON of a key or a value, or else the whole key or value."""
+    """A string value in a record's JSON key or value, or the whole key or value if not JSON."""
 
     part: str  # "key" or "value"
     member: str  # the name of the last JSON member that begins before it, if any
@@ -60,7 +61,7 @@ class Insertion(NamedTuple):
 
 
 def texts_of(record: GivenRecord) -> Iterator[Text]:
-    """Yield the texts of a record that is not yet encoded, those of its value first."""
+    """Yield the strings in a record's value and then in its key, before schema encoding."""
     for part in ("value", "key"):
         content = _content(record, part)
         if not content.lstrip().startswith(("{", "[", '"')):
@@ -75,9 +76,10 @@ def texts_of(record: GivenRecord) -> Iterator[Text]:
 
 
 def with_insertion(record: GivenRecord, insertion: Insertion) -> GivenRecord:
-    """Insert characters after the first small letter of a text, where no id is split.
+    """Return a record with characters inserted into one of its strings, without splitting an id.
 
-    Raises ValueError if they are bytes, and the text belongs to parsed JSON.
+    They go after the first lowercase letter, or at the end if the string has none or has escapes.
+    Raises ValueError if they stand for invalid UTF-8 and the string belongs to parsed JSON.
     """
     place, characters = insertion
     letter = None if "\\" in place.text else _LETTER.search(place.text)
@@ -97,7 +99,7 @@ def with_insertion(record: GivenRecord, insertion: Insertion) -> GivenRecord:
 
 
 def insertions_in(text: str) -> list[str]:
-    """Return what stands between each two marks in the text of a result."""
+    """Return each substring of `text` that stands between `OPENING` and `CLOSING`."""
     return _INSERTED.findall(text)
 
 

@@ -1,1 +1,1 @@
-"""Chooses how many jobs drill a service at a time."""
+"""Chooses how many parallel jobs, each with its own brokers and service, a drill uses."""

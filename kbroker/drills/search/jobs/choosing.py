@@ -28,16 +28,16 @@ class Choice(NamedTuple):
 
 
 def is_open(options: Options) -> bool:
-    """Return True if the user has not set the number of jobs, and more than one could help.
+    """Return True if the user has not set --jobs, and running scenarios in parallel could help.
 
     Scenarios that are chosen by name get one job, since they may reproduce a failure that needs
-    them in sequence on one start.
+    them to run in order without a restart of the service.
     """
     return options.chooses_jobs and len(options.only) != 1 and not options.is_sequence
 
 
 def choose(options: Options, usage: Usage, machine: Machine) -> Choice:
-    """Return the number of jobs that CPU and memory allow, and a sentence that tells the user.
+    """Return how many parallel jobs CPU and memory allow, and a message that explains it.
 
     The number is 1 if the jobs might share a port, a file or a database.
     """

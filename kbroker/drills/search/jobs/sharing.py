@@ -29,7 +29,10 @@ _NAME_WITH_JOB: Final = re.compile(rf"(?<![\w./-])[\w./-]*{_JOB}[\w.-]*")
 
 
 def remedies(options: Options, usage: Usage) -> list[str]:
-    """Return what the user must do before jobs can run side by side, as imperative clauses."""
+    """Return the changes that the user must make so that parallel jobs share no resources.
+
+    Each is an instruction, such as "put {job} into the path of out.db".
+    """
     found = [*_of_whole(options)]
     for service in options.services:
         found += [*_of_service(options, service), *_of_links(options, service)]
@@ -121,8 +124,9 @@ def _of_usage(options: Options, usage: Usage) -> Iterator[str]:
 
 
 def _names_of_first_job(options: Options) -> set[str]:
-    """Return the paths and port numbers that contain {job}, with the 1 of the baseline run for
-    it.
+    """Return the configured paths and ports that contain {job}, with {job} replaced by 1.
+
+    These are the names that the baseline run has used.
     """
     texts = (
         text.replace("{service}", each.name) if options.named_services else text
@@ -144,14 +148,19 @@ def _tells_service(options: Options, service: ServiceOptions) -> bool:
 
 
 def _may_know_job(options: Options, service: ServiceOptions) -> bool:
-    """Return True if a service's settings contain {job}, or a link's remedy will ask for that."""
+    """Return True if there is no need to tell the user to pass {job} to this service.
+
+    Either its settings already contain {job}, or it uses an external server, for which `_of_links`
+    gives that advice.
+    """
     return bool(_servers(service)) or _tells_service(options, service)
 
 
 def _servers(service: ServiceOptions) -> list[str]:
-    """Return the names of a service's links to external servers, such as a database.
+    """Return the names of the --link proxies from a service to external servers.
 
-    Links to other services are left out, since each job runs its own copy of those.
+    Proxies to other services under test are left out, since each parallel job runs its own
+    instances of those.
     """
     return [name for name, target in service.links.items() if not isinstance(target, str)]
 
