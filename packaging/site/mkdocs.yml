@@ -102,7 +102,7 @@ nav:
       - Configuration: configuration.md
       - APIs: apis.md
       - Drills: drill-reference.md
-      - Faults: drill-faults.md
+      - Faults in drills: drill-faults.md
       - Differences: differences.md
       - Kafka releases: releases.md
       - Groups: groups.md

@@ -1,4 +1,4 @@
-"""Accepts TCP connections for the test controller (`Hub`) and for the HTTP services."""
+"""Accepts TCP connections for the test hub (`Hub`) and for the HTTP services."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The remote calls from the test controller (`Hub`) to the `Agent` that runs beside each broker.
+"""The remote calls from the test hub (`Hub`) to the `Agent` that runs beside each broker.
 
     status = await node.ask(Calls.status)
 
@@ -45,7 +45,7 @@ Assigned: TypeAlias = dict[tuple[str, str], tuple[float, int | None] | None]
 
 
 class Calls(Protocol):
-    """The methods that a test controller (`Hub`) can call on each node.
+    """The methods that a test hub (`Hub`) can call on each node.
 
     Most calls that need a running broker raise ControlError without one.
     """

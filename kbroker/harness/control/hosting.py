@@ -1,4 +1,4 @@
-"""Connects the test controller (`Hub`) to its brokers, in one event loop or over loopback TCP."""
+"""Connects the test hub (`Hub`) to its brokers, in one event loop or over loopback TCP."""
 
 from __future__ import annotations
 
@@ -93,7 +93,7 @@ async def open_hub(
     make_interceptor: Callable[[Hub, str], RequestInterceptor] | None = None,
     **hooks: bool,
 ) -> AsyncIterator[Hub]:
-    """Run a test controller (`Hub`) during the block, and serve it on `port` if one is given.
+    """Run a test hub (`Hub`) during the block, and serve it on `port` if one is given.
 
     `hooks` are the keyword arguments of `Hub`.
     """

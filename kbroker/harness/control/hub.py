@@ -1,4 +1,4 @@
-"""The test controller and its state: the nodes, the fault rules, the clock and the snapshots."""
+"""The test hub and its state: the nodes, the fault rules, the clock and the snapshots."""
 
 from __future__ import annotations
 
@@ -76,7 +76,7 @@ class Modes(NamedTuple):
 
 
 class Hub:
-    """The test controller of one broker or cluster: holds the test state and calls the nodes."""
+    """The test hub of one broker or cluster: holds the test state and calls the nodes."""
 
     def __init__(self, *, has_tap: bool = True, has_metrics: bool = False) -> None:
         """Create a controller. Without `has_tap`, nodes log no requests and ignore fault rules."""

@@ -1,4 +1,4 @@
-"""The interfaces of what plugs into the test controller: checker, drill and schema registry."""
+"""The interfaces of what plugs into the test hub: checker, drill and schema registry."""
 
 from __future__ import annotations
 

@@ -2,7 +2,7 @@
 
 A test and its broker's process exchange dicts on a socket pair (`kbroker/testing/child.py`).
 
-The `Hub` (the test controller) listens on a loopback port. A peer first sends the hub's secret, and
+The `Hub` (the test hub) listens on a loopback port. A peer first sends the hub's secret, and
 nothing is decoded before that is checked. Then each message is a tuple:
 
     (CALL, id, name, arguments)    (RESULT, id, "", value)    (ERROR, id, class name, message)
@@ -31,7 +31,7 @@ Fields: TypeAlias = dict[str, Any]
 
 
 class HubAddress(NamedTuple):
-    """The loopback port of a test controller (`Hub`), and the secret that callers must send."""
+    """The loopback port of a test hub (`Hub`), and the secret that callers must send."""
 
     port: int
     secret: str

@@ -1,4 +1,4 @@
-"""The test controller's handle on a node: remote calls to it, and a stream to its broker."""
+"""The test hub's handle on a node: remote calls to it, and a stream to its broker."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ CALL_TIMEOUT_S: Final = 60.0
 
 @dataclass(slots=True, eq=False)
 class Node:
-    """The test controller's handle on one broker node: its state, and the way to call it."""
+    """The test hub's handle on one broker node: its state, and the way to call it."""
 
     id: int
     call: Call | None = None  # None while its process is gone

@@ -1,4 +1,4 @@
-"""The summary of a client request that a node sends to the test controller to choose a fault."""
+"""The summary of a client request that a node sends to the test hub to choose a fault."""
 
 from __future__ import annotations
 

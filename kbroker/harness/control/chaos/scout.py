@@ -1,4 +1,4 @@
-"""Runs beside a broker, and asks the test controller which client requests should get a fault."""
+"""Runs beside a broker, and asks the test hub which client requests should get a fault."""
 
 from __future__ import annotations
 
@@ -59,7 +59,7 @@ class Scout:
     async def ask(
         self, api: str, request: Message, targets: list[Target], ctx: RequestContext
     ) -> tuple[int, FaultRule] | None:
-        """Ask the test controller for a fault for this request. Return (rule id, rule) or None."""
+        """Ask the test hub for a fault for this request. Return (rule id, rule) or None."""
         facts = await _describe(api, request, targets, ctx)
         if self._is_thorough:
             facts = _in_detail(facts, request, targets, ctx)
