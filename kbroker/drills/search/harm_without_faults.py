@@ -43,7 +43,7 @@ _VERBS: Final = {"lost": "loses", DUPLICATED: "duplicates"}  # by rule, the wors
 
 
 @dataclass(frozen=True, slots=True)
-class Faultless:
+class HarmWithoutFaults:
     """A loss or duplication of records that happened in rounds without any fault."""
 
     verdict: Verdict  # on its first round with that harm, which is its only error
@@ -94,7 +94,7 @@ class Faultless:
         verdicts.revise(cleared)
 
 
-async def try_without_fault(system: System, verdicts: FinalVerdicts) -> Faultless | None:
+async def try_without_fault(system: System, verdicts: FinalVerdicts) -> HarmWithoutFaults | None:
     """Run the service without faults if a round has an unexplained loss or duplicates.
 
     Returns the loss or duplication that this run shows, or None if it passes or is not needed.
@@ -115,7 +115,7 @@ async def try_without_fault(system: System, verdicts: FinalVerdicts) -> Faultles
         f"{first.observed.scenario} needs any fault."
     )
     found = await _first_harm(system, seconds)
-    return None if found is None else Faultless(found, _repeat_command(options, first))
+    return None if found is None else HarmWithoutFaults(found, _repeat_command(options, first))
 
 
 def _is_unexplained(verdict: Verdict) -> bool:
