@@ -80,7 +80,7 @@ def test_no_promise_holds_in_a_round_that_was_void():
     assert found == {"at-least-once": (0, 0, {NOT_JUDGED: 12})}
 
 
-def test_a_repeat_that_looks_like_another_outcome_is_listed_as_not_checked():
+def test_a_duplicate_that_looks_like_another_outcome_is_listed_as_not_checked():
     report = replay(without_further_baseline_rounds(load("pod-name-with-invariant"))).report()
 
     assert (report.bugs, report.unverified_promises) == ([], ["exactly-once"])
@@ -92,7 +92,7 @@ def test_a_repeat_that_looks_like_another_outcome_is_listed_as_not_checked():
     assert f"times, since {Exemption.INVARIANT}." in html_text(report)
 
 
-def test_a_repeat_with_other_values_does_not_count_as_held_under_at_least_once():
+def test_a_duplicate_with_other_values_does_not_count_as_held_under_at_least_once():
     recording = load("transactions").with_options(expect="at-least-once")
     ((_, start),) = recording.starts
     page = next(iter(start.ledger.pages.values()))
@@ -162,7 +162,7 @@ def test_with_an_invariant_the_baseline_run_says_that_a_changed_value_would_pass
     assert said.startswith("A changed value in invoices. With --invariant")
 
 
-def test_a_repeat_in_a_compacted_topic_fails_the_baseline_run_only_if_no_value_would_show_it():
+def test_a_duplicate_in_a_compacted_topic_fails_the_baseline_run_only_if_no_value_would_show_it():
     recording = load("counts-in-memory").with_options(expect="exactly-once")
     recording = recording._replace(
         baseline=replace(recording.baseline, compacted_topics={"invoices"})
@@ -178,7 +178,7 @@ def test_a_repeat_in_a_compacted_topic_fails_the_baseline_run_only_if_no_value_w
 
 
 @pytest.mark.parametrize(("tables", "errors"), [({"retries"}, 0), ({"retries", "invoices"}, 1)])
-def test_exactly_once_fails_the_baseline_run_only_if_none_of_its_places_would_show_a_repeat(
+def test_exactly_once_fails_the_baseline_run_only_if_none_of_its_places_would_show_a_duplicate(
     tables, errors
 ):
     def with_key(output, order):
@@ -306,7 +306,7 @@ def test_a_service_whose_outcomes_are_random_is_pointed_to_an_invariant_which_le
 
 
 @pytest.mark.parametrize("harmed", [0, 1])
-def test_a_buffer_that_is_reused_in_either_baseline_round_is_reported_as_a_loss_and_a_repeat(
+def test_a_buffer_that_is_reused_in_either_baseline_round_is_reported_as_a_loss_and_a_duplicate(
     harmed,
 ):
     recording = load("transactions")
@@ -318,7 +318,7 @@ def test_a_buffer_that_is_reused_in_either_baseline_round_is_reported_as_a_loss_
     assert [(each.rule, each.count) for each in errors] == [("lost", 1), ("repeated", 1)]
 
 
-def test_another_outcome_in_an_earlier_service_does_not_count_as_a_repeat_there():
+def test_another_outcome_in_an_earlier_service_does_not_count_as_a_duplicate_there():
     recording = load("example-system-fixed")
     ((_, start),) = recording.starts
     blame = Blame(recording.options, replay(recording).reference, start)
@@ -331,7 +331,7 @@ def test_another_outcome_in_an_earlier_service_does_not_count_as_a_repeat_there(
     assert duplicated_in(Differences(other_extra=placed)) == []
 
 
-def test_the_same_unusual_result_twice_is_a_repeat_although_an_invariant_allows_it_once():
+def test_the_same_unusual_result_twice_is_a_duplicate_although_an_invariant_allows_it_once():
     recording = load("transactions").with_options(invariant="true")
     expected_results, page = (
         replay(recording).reference.expected_results,
@@ -347,9 +347,7 @@ def test_the_same_unusual_result_twice_is_a_repeat_although_an_invariant_allows_
 
 
 def with_baseline_values(name, change, **options):
-    """Return a recording whose baseline results are made by `change` from each result and its
-    id.
-    """
+    """Return a recording in which `change` makes each baseline result from it and its id."""
     recording = load(name).with_options(**options)
 
     def changed(output):

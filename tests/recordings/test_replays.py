@@ -303,7 +303,7 @@ def test_no_recording_contains_an_absolute_path():
         assert path.findall("\n".join(set(texts_in(stored)))) == [], name
 
 
-def test_a_repeat_after_a_crash_is_an_error_only_if_exactly_once_is_expected():
+def test_a_duplicate_after_a_crash_is_an_error_only_if_exactly_once_is_expected():
     allowed = drill_in(report_of("billing-crashes"), CRASH)
     assert (allowed.outcome, allowed.reason) == ("ok", "1 duplicate, as at-least-once allows")
     strict = verdicts_of("billing-crashes", expect="exactly-once")
@@ -320,7 +320,9 @@ def test_a_repeat_after_a_crash_is_an_error_only_if_exactly_once_is_expected():
         ("no-commit", "idle+sigterm", "warning repeated: rereads-without-commits"),
     ],
 )
-def test_under_at_least_once_a_repeat_is_a_note_or_if_avoidable_a_warning(name, scenario, verdict):
+def test_under_at_least_once_a_duplicate_is_a_note_or_if_avoidable_a_warning(
+    name, scenario, verdict
+):
     assert verdicts_of(name, expect="at-least-once")[scenario] == [verdict]
 
 
@@ -411,7 +413,7 @@ def test_evictions_in_a_backlog_come_first_and_blame_no_bad_record_even_without_
     assert report.tolerated == []
 
 
-def test_an_earlier_crash_does_not_excuse_the_repeat_of_a_record_that_is_fetched_again_later():
+def test_an_earlier_crash_does_not_excuse_the_duplicate_of_a_record_that_is_fetched_again_later():
     recording = load("leased-outbox")
     ((_, start),) = recording.starts
     steps, began_s = start.steps[UNNAMED].steps, start.rounds[-1].began_s

@@ -26,7 +26,7 @@ def test_a_failed_baseline_run_has_a_line_for_each_promise_of_the_options():
     assert "  ordered        BROKEN by 1 bug: reordered records\n" in brief(report)
 
 
-def test_notes_on_allowed_repeats_do_not_follow_a_bug_in_the_terminal():
+def test_notes_on_allowed_duplicates_do_not_follow_a_bug_in_the_terminal():
     failed = report_of("example-system")
     assert "allowed-repeat" not in details(failed)
     assert "allowed-repeat" in json_text(failed)
@@ -102,7 +102,7 @@ def test_copies_in_the_baseline_run_are_a_warning_unless_exactly_once_is_expecte
     assert [(each.level, each.rule) for each in baseline.findings] == [("warning", "repeated")]
 
 
-def test_a_baseline_run_lists_each_lost_result_once_although_the_other_round_repeats_it():
+def test_a_baseline_run_lists_each_lost_result_once_although_the_other_round_duplicates_it():
     lost, _ = replay(load("baseline-buffer-reused")).baseline.errors
     assert len(lost.results) == len({*lost.results})
 

@@ -1,6 +1,4 @@
-"""Bugs that only one scenario of a drill shows. Each fails there, and its twin passes that
-scenario.
-"""
+"""Bugs that only one scenario of a drill shows. Each fails there, and its twin passes."""
 
 import os
 import subprocess

@@ -1,6 +1,4 @@
-"""Each finding on a JVM framework comes again in its scenario, and the fix in its report avoids
-it.
-"""
+"""Each finding on a JVM framework recurs in its scenario, and the fix in its report avoids it."""
 
 from typing import NamedTuple
 

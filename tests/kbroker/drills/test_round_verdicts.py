@@ -18,7 +18,7 @@ WARNED = replace(checked("stuck", "warning"), message="It blocks a partition")
 
 
 @pytest.mark.parametrize("others", [(), (scenario("write+down"),)])
-def test_a_later_round_of_a_scenario_does_not_hide_an_unconfirmed_loss(others):
+def test_an_unconfirmed_loss_is_still_reported_if_its_scenario_passes_later(others):
     verdicts, tried = FinalVerdicts(), observed().scenario
     verdicts.add(tried, (), Verdict(observed(), [replace(LOST, level="warning")]), 1.0)
     verdicts.add(tried, others, Verdict(observed(), [WARNED]), 2.0)

@@ -107,7 +107,7 @@ def test_each_fault_excuses_the_harm_that_a_correct_service_cannot_avoid():
             assert Exemption.LOSS not in each.exemptions, each
 
 
-def test_a_service_may_exit_and_repeat_records_after_any_outage_of_its_calls():
+def test_a_service_may_exit_and_duplicate_records_after_any_outage_of_its_calls():
     outages = [e for e in FAULTS.values() if e.call_fault and e.call_fault.timing is Timing.OUTAGE]
     assert [
         e.name for e in outages if Exemption.DUPLICATES | Exemption.RESTARTS not in e.exemptions

@@ -83,7 +83,7 @@ def test_a_junit_failure_without_a_finding_is_still_a_failure():
     )
 
 
-def test_a_junit_case_that_passed_mentions_its_repeats_and_gaps():
+def test_a_junit_case_that_passed_mentions_its_duplicates_and_gaps():
     text = cases(REPORT)["zombie"][0].text
     assert text.startswith("2 repeats\nNote in zombie:\n  duplicated: harm of repeated")
     assert text.endswith("Not checked: a gap")

@@ -119,13 +119,13 @@ def test_a_drill_that_failed_for_another_question_neither_acquits_nor_blames():
         ("reordered", "order", "Reorders, as allowed"),
     ],
 )
-def test_allowed_repeats_and_reordering_are_mentioned(level, rule, question, verdict):
+def test_allowed_duplicates_and_reordering_are_mentioned(level, rule, question, verdict):
     found = answer(question, drill("a", finding(rule, level), questions=ALL))
     assert (found.status, found.verdict) == ("warning", verdict)
     assert found.evidence == ["Happened in a, where it is allowed.", "1 drill passed."]
 
 
-def test_a_warning_puts_its_question_at_risk_and_hides_no_allowed_repeats():
+def test_a_warning_puts_its_question_at_risk_and_hides_no_allowed_duplicates():
     warned = [drill(name, finding("commit-one-short", "warning")) for name in "ab"]
     found = answer("duplicates", *warned)
     assert (found.status, found.verdict) == ("warning", "At risk")
@@ -134,7 +134,7 @@ def test_a_warning_puts_its_question_at_risk_and_hides_no_allowed_repeats():
     assert found.evidence == ["Happened in c, where it is allowed.", "See commit-one-short below."]
 
 
-def test_a_retry_that_was_stored_twice_without_an_error_is_an_allowed_repeat():
+def test_a_retry_that_was_stored_twice_without_an_error_is_an_allowed_duplicate():
     found = answer("duplicates", drill("a", finding("stored-twice", "warning")))
     assert found.verdict == "Duplicates, as allowed"
 

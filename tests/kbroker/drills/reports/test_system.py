@@ -37,7 +37,7 @@ def test_only_several_services_are_drawn_on_their_own_and_beside_each_bug(servic
     assert len(styled(page, "system")) == count
 
 
-def test_a_bug_marks_the_fault_the_allowed_repeat_the_blame_and_the_harm_in_words():
+def test_a_bug_marks_the_fault_the_allowed_duplicate_the_blame_and_the_harm_in_words():
     figure = beside_bug(failed("orders:commit+sigkill", CHARGED_TWICE))
     assert [each for each in boxes_of(figure).values() if each[1:]] == [
         ["orders", "takes the input", "! hit by the fault"],

@@ -43,9 +43,7 @@ SCENARIOS = [
 @pytest.fixture
 def run(monkeypatch):
     async def run(names, end_of, essential=(), **asked):
-        """Drill a service. `end_of` gets the scenarios of a start, and returns None if all is
-        well.
-        """
+        """Drill a service. `end_of` gets a start's scenarios, and returns None if all is well."""
 
         async def run_round(live, scenario, cut_s=None):
             end = end_of([*live.names, str(scenario)])

@@ -36,7 +36,7 @@ def test_a_service_that_takes_only_one_address_gets_its_rolling_restart():
     assert [each.result for each in report.drills] == ["ok", "ok"], report.drills[-1].reason
 
 
-def test_a_periodic_repeat_is_one_bug_without_a_fault():
+def test_a_periodic_duplicate_is_one_bug_without_a_fault():
     scenarios = [
         f"idle+{each}" for each in ("gzip", "snappy", "lz4", "zstd", "gaps", "odd-headers")
     ]

@@ -58,7 +58,7 @@ def verdicts_of(*found):
     return verdicts
 
 
-async def test_a_timer_that_repeats_records_is_one_failure_and_no_fault_is_blamed(
+async def test_a_timer_that_duplicates_records_is_one_failure_and_no_fault_is_blamed(
     autojump_clock, world
 ):
     once_after(15, world, lambda: repeat(world))
@@ -116,7 +116,7 @@ async def test_no_baseline_rounds_are_run_for_harm_that_a_fault_explains(
     assert world.starts == 0
 
 
-async def test_a_service_may_repeat_records_after_it_has_exited_by_itself(autojump_clock, world):
+async def test_a_service_may_duplicate_records_after_it_has_exited_by_itself(autojump_clock, world):
     def restart():
         world.live.instances.exit_count += 1
         repeat(world)
@@ -127,7 +127,7 @@ async def test_a_service_may_repeat_records_after_it_has_exited_by_itself(autoju
     )
 
 
-async def test_results_of_another_kind_that_a_timer_writes_are_no_repeats(autojump_clock, world):
+async def test_results_of_another_kind_that_a_timer_writes_are_no_duplicates(autojump_clock, world):
     once_after(15, world, lambda: world.live.ledger.add(record(f"total {world.orders[-1]}")))
     assert (
         await try_without_fault(world.live.system, verdicts_of(seen(HARMLESS[0], REPEAT))) is None

@@ -146,7 +146,7 @@ async def test_a_transaction_stays_open_for_its_time_after_a_restart(autojump_cl
     assert trio.current_time() >= 32
 
 
-async def test_a_kill_explains_repeats_beside_aborted_input_but_no_result_for_an_aborted_record(
+async def test_a_kill_explains_duplicates_beside_aborted_input_but_no_result_for_an_aborted_record(
     autojump_clock, monkeypatch
 ):
     tried = scenario("idle+sigkill+aborted-input+backlog:copies=3")

@@ -126,7 +126,7 @@ async def test_a_backlog_without_ids_needs_a_commit_only_if_the_baseline_run_had
 @pytest.mark.parametrize(
     ("has_ids", "results", "seconds"), [(True, 0, 2), (False, 3 * ORDERS, 2), (False, ORDERS, 5)]
 )
-async def test_the_rate_counts_up_to_the_last_result_or_to_the_commit_if_repeats_are_skipped(
+async def test_the_rate_counts_up_to_the_last_result_or_to_the_commit_if_duplicates_are_skipped(
     has_ids, results, seconds
 ):
     live = Scripted().live

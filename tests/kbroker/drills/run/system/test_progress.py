@@ -64,7 +64,7 @@ class Followed:
         return round(state.quiet_s), round(state.stalled_s)
 
 
-async def test_a_new_result_is_progress_and_a_repeated_one_only_activity(autojump_clock):
+async def test_a_new_result_is_progress_and_a_duplicated_one_only_activity(autojump_clock):
     followed = Followed(wanted=2)
     serve(followed.reading, FIRST, 0, 5)
     await followed.idle(5)
@@ -134,7 +134,7 @@ async def test_the_pace_is_measured_from_the_input(autojump_clock):
     assert followed.progress.measure().commit_s == 10
 
 
-async def test_a_service_that_repeats_one_result_for_ever_is_stuck(autojump_clock):
+async def test_a_service_that_duplicates_one_result_for_ever_is_stuck(autojump_clock):
     followed = Followed(stuck_s=3)
     await followed.progress.wait(lambda _: followed.add("1"), 600)
     assert (followed.progress.end, round(trio.current_time())) == ("stuck", 3)
