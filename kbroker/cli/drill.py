@@ -1,7 +1,7 @@
 """`kbroker drill -- COMMAND`: runs a test suite or a service through one fault after another.
 
-The exit status is 65 if a drill or the baseline run has failed, 1 if the budget ended before any
-drill was reached, and 128 + n after signal n.
+The exit status is 65 if a drill or the baseline run has failed, 1 if the time budget ended before
+any drill had injected its fault, and 128 + n after signal n.
 """
 
 from __future__ import annotations
@@ -62,7 +62,7 @@ if TYPE_CHECKING:
     from kbroker.harness.control.hub import Hub
 
 _FILES: Final = {"report": html_text, "json": json_text, "junit": junit_text}
-# What the command that repeats one drill leaves out, and the options that differ from their names.
+# What the command that reruns one drill leaves out, and the options that differ from their names.
 _NOT_REPEATED: Final = (
     *("command", "list", "verbose", "http_host", *_FILES),
     *(each.name for each in DECLARED.values() if not each.is_repeated),
@@ -183,7 +183,7 @@ def exit_status(report: DrillReport) -> int:
 def _report(
     outcome: DrillReport, options: Options, files: dict[str, str], *, is_brief: bool
 ) -> None:
-    """Write the files, and print the summary even if that fails. Raises UserError."""
+    """Write the report files, and print the summary even if that fails. Raises UserError."""
     passwords = Passwords(options)
     try:
         for name, path in files.items():
@@ -238,7 +238,10 @@ def _require_signals() -> None:
 
 
 def _choose_example(arguments: argparse.Namespace) -> None:
-    """Choose the example's options and, unless they are only listed, enter it. Raises UserError."""
+    """Set the options for --example and, unless --list is given, write it and enter its folder.
+
+    Raises UserError.
+    """
     if arguments.options is not None or arguments.command not in ([], ["--"]):
         raise UserError("--example has its own options and command.")
     chosen = example.SYSTEM if arguments.example == "system" else example.SERVICE
@@ -259,13 +262,13 @@ def _choose_example(arguments: argparse.Namespace) -> None:
 
 
 def _repeating(arguments: argparse.Namespace) -> list[str]:
-    """Return the words of the command line that a drill needs to be repeated."""
+    """Return the words of the command line that are needed to rerun a single drill."""
     given = ((name, value) for name, value in vars(arguments).items() if name not in _NOT_REPEATED)
     return option_words({_OPTIONS.get(n, f"--{n.replace('_', '-')}"): value for n, value in given})
 
 
 def _chosen(arguments: argparse.Namespace) -> dict[str, str]:
-    """Return the faults of the chosen drills by their names. Raises UserError."""
+    """Map the name of each chosen drill to a sentence on its fault. Raises UserError."""
     only, skip = drill_names(arguments.only), drill_names(arguments.skip)
     if not arguments.service:
         return {each.name: each.fault for each in chosen_drills(only, skip)}
@@ -279,7 +282,7 @@ def _chosen(arguments: argparse.Namespace) -> dict[str, str]:
 async def _until_signal(
     drilling: Callable[..., Awaitable[DrillReport]], interruption: Interruption
 ) -> DrillReport:
-    """Return the report, which a signal cuts short, once all that was started has ended."""
+    """Run the drills until they end or a signal arrives, and return the report after cleanup."""
 
     async def watch(signals: AsyncIterator[int]) -> None:
         interruption.interrupt(signal.Signals(await anext(signals)).name)
@@ -297,7 +300,7 @@ def _names(text: str) -> list[str]:
 
 
 def _check_writable(option: str, path: str) -> None:
-    """Raise UserError now, and not after all the drills."""
+    """Raise UserError if a report file cannot be written, before any time is spent on drills."""
     directory = os.path.dirname(path) or "."
     is_allowed = os.access(path if os.path.exists(path) else directory, os.W_OK)
     if not path or os.path.isdir(path) or not os.path.isdir(directory) or not is_allowed:

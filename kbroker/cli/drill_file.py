@@ -27,7 +27,7 @@ _OWN_VALUES: Final = {"env": r"\{[\w.]+\}", "link": r"\S+:[0-9]+"}
 
 
 class SingleValue(argparse.Action):
-    """Stores the value of an option, and refuses another, which would silently replace it."""
+    """An argparse action that refuses a second, different value instead of keeping the last."""
 
     def __call__(self, _: Any, namespace: Any, value: Any, option: Any = None) -> None:
         if option is not None and getattr(namespace, self.dest) not in (self.default, value):
@@ -39,11 +39,11 @@ class SingleValue(argparse.Action):
 def with_file(
     given: argparse.Namespace, add_arguments: Callable[[argparse.ArgumentParser], None]
 ) -> argparse.Namespace:
-    """Return the options of the file under those of the command line. Raises UserError.
+    """Merge the options file with the command line, which takes precedence. Raises UserError.
 
-    Options that can be repeated add up, except that --only and the command replace the file's,
-    and --services replaces a key of a service.
-    --only also sets the file's shard aside, or the command that repeats a failure could skip it.
+    Options that can be given several times add up, except that --only and the command replace the
+    file's, and --services replaces a key of a service. --only also cancels the file's shard, or the
+    command that reruns a failure could skip it.
     """
     path, parser = given.options, Parser(prog="kbroker drill")
     add_arguments(parser)
@@ -138,7 +138,11 @@ def _check_table(names: Sequence[str], entries: object, text: str, known: set[st
 
 
 def _check_failures(table: Mapping[str, object], text: str, known: set[str]) -> None:
-    """Raise UserError if a failure's table cannot be appended, or has taken in an option."""
+    """Raise UserError if `[[accept]]` or `[[keep]]` is written inline, or contains an option.
+
+    No entry could be appended to an inline array, and TOML puts an option that is written below a
+    table's header into that table.
+    """
     for name in TABLES:
         try:
             entries = tomllib.loads(f"{text}\n[[{name}]]")[name] if name in table else []
@@ -156,7 +160,7 @@ def _check_failures(table: Mapping[str, object], text: str, known: set[str]) -> 
 
 
 def _check_keys(options: argparse.Namespace) -> None:
-    """Raise UserError for a variable or a setting with two values, of which one would count."""
+    """Raise UserError if --env or --set gives one key two different values."""
     for pairs in (options.env, options.set):
         keys = [each.partition("=")[0] for each in dict.fromkeys(pairs)]
         for key in keys:

@@ -1,4 +1,4 @@
-"""Shows a run of drills while it goes on: a progress bar, or also a line for each drill."""
+"""Shows the progress of `kbroker drill`: a progress bar, and optionally a line for each drill."""
 
 from __future__ import annotations
 
@@ -37,8 +37,9 @@ class Screen:
         self._remark()
 
     def tell(self, sentence: str) -> None:
-        """Show a sentence on the run. Those of the baseline run and those on a suspected bug
-        stay.
+        """Print a progress message or, in brief mode, show it beside the progress bar.
+
+        Messages about the baseline run or a suspected bug are always printed, so that they stay.
         """
         stays = self._baseline is None or sentence.startswith(SUSPECTED)
         if self._is_brief and self._bar.is_shown and not stays:

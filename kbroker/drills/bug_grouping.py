@@ -1,4 +1,4 @@
-"""Groups the errors of a run into distinct bugs, with the worst harm first. It does no I/O."""
+"""Groups the errors of a run into distinct bugs, the most severe first. It does no I/O."""
 
 from __future__ import annotations
 
@@ -45,22 +45,20 @@ class Occurrence:
 
 
 def harm_of(finding: DrillFinding | None) -> Harm:
-    """Return the kind of harm under which reports list a finding's rule."""
+    """Return the category, such as "lost" or "stuck", under which reports list a finding."""
     found = (harm for harm, rules in RULES.items() if finding and finding.rule in rules)
     return next(found, "other")
 
 
 def bugs_in(drills: Iterable[DrillResult]) -> list[DrillBug]:
-    """Return the bugs in drills that ran only once each: a test suite's drills, or the baseline
-    run.
-    """
+    """Return the bugs in drills that ran only once: those of a test suite, or the baseline run."""
     return [bug_from(each) for each in grouped(list(occurrences_in(drills)))]
 
 
 def setup_problem(report: DrillReport) -> DrillBug | None:
-    """Return the errors of commands that could not start in the baseline run, or None without any.
+    """Return the errors in the user's set-up, such as a command that cannot start, or None.
 
-    They have the form of a bug so that reports can print them alike, but they do not count as one.
+    The errors come as a `DrillBug` so that reports can print them alike, but do not count as a bug.
     """
     found = [
         Occurrence(key=None, finding=each, run=drill, drills=[drill.name], scenarios=[])
@@ -72,7 +70,7 @@ def setup_problem(report: DrillReport) -> DrillBug | None:
 
 
 def occurrences_in(drills: Iterable[DrillResult]) -> Iterator[Occurrence]:
-    """Yield each error of the failed drills, except for errors of the set-up."""
+    """Yield each error of the failed drills, except for errors in the user's set-up."""
     for drill in (each for each in drills if each.result == "failed"):
         scenarios = [each.name for each in drill.scenarios if each.result == "failed"]
         findings: Sequence[DrillFinding | None] = errors_in(drill)
@@ -119,7 +117,7 @@ def bug_from(group: Sequence[Occurrence]) -> DrillBug:
 
 
 def _rank(occurrence: Occurrence) -> tuple[bool, int, bool]:
-    """Return a sort key: errors of the baseline run first, and then the worst harm.
+    """Return a sort key: errors of the baseline run first, and then the most severe category.
 
     No other result means much until the baseline run passes.
     """
@@ -133,7 +131,7 @@ def _rank(occurrence: Occurrence) -> tuple[bool, int, bool]:
 
 
 def _is_symptom(one: Occurrence, other: Occurrence) -> bool:
-    """Return True if the error `one` only follows from `other`, an error of the same run."""
+    """Return True if the error `one` is only a consequence of `other`, from the same run."""
     if one.finding is None or other.finding is None or other.finding.rule == COMMAND_FAILED:
         return False
     if one.finding.service not in ("", other.finding.service):

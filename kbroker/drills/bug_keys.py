@@ -1,16 +1,17 @@
 """Decides which findings show the same bug, to group, confirm and accept them. It does no I/O.
 
-Two findings are one bug if they have the same harm and the same diagnosed mistake. A rule of the
-checker is itself a mistake. If no mistake is known, the findings must have the same symptom:
+Two findings are one bug if they have the same rule, such as `lost`, and the same diagnosed mistake.
+A rule of the checker is itself a mistake. If no mistake is known, the symptoms must be the same:
 
-- Some symptoms point to one fault, whichever fault came first: the process has outlived its
+- Some symptoms point to one bug, whichever fault came first: the process has outlived its
   consumer, it keeps exiting with one error, or it sets all records aside.
 - A service that only stands still may be waiting for anything. So its symptom names what the
-  fault has hit: a link, its producer, the cluster, one kind of input, or else its consumer.
+  fault has hit: a `--link` server, its producer, the cluster, a kind of input, or its consumer.
 - A lost or duplicated result says nothing about the code, so its symptom names the kind of fault.
 
-Two bugs with one symptom count as one, until the first is fixed. A symptom has no moment, size or
-load, and nothing that depends on how long the drill has waited, such as the time of the last fetch.
+Two bugs with one symptom count as one, until the first is fixed. A symptom omits when the fault
+was injected, its parameters and any extra load. It also omits all that depends on how long the
+drill has waited, such as the time of the last fetch.
 Users' files name symptoms by their ids, so the ids must never change.
 """
 
@@ -41,7 +42,7 @@ _VALUES: Final = re.compile(r"""'[^']*'|"[^"]*"|[\w.:/@-]*[\d/@][\w.:/@-]*""")
 
 
 def bug_of(observed: Observations, finding: DrillFinding) -> BugKey:
-    """Return a key that is equal for all findings of one bug, in any scenario and at any level."""
+    """Return a key that is equal for all findings of one bug, whatever their scenario or level."""
     # `causes` has what earlier releases diagnosed, which may tell two findings of one bug apart.
     named = finding.diagnoses[0].id if finding.diagnoses else ""
     cause = (named or (finding.causes or [finding.cause])[0]) if finding.rule in OWN_HARMS else ""
@@ -50,23 +51,23 @@ def bug_of(observed: Observations, finding: DrillFinding) -> BugKey:
 
 
 def as_standstill(observed: Observations, finding: DrillFinding) -> BugKey:
-    """Return the key that a finding would have if the service were still in its group.
+    """Return the bug key that a finding would have if the consumer were still in its group.
 
-    A consumer that hangs is out of its group only if the fault has evicted it, or if the drill
-    has waited for longer than its timeout. So one stall can show either way.
+    A consumer that hangs is out of its group only if the fault has evicted it, or if the drill has
+    waited for longer than the consumer's timeout. So one stall can show with either key.
     """
     services = {name: replace(each, has_members=True) for name, each in observed.services.items()}
     return bug_of(replace(observed, services=services), finding)
 
 
 def with_id(observed: Observations, finding: DrillFinding) -> DrillFinding:
-    """Give a finding the id of its diagnosed mistake, or else the id of its symptom."""
+    """Return a copy whose `id` names the diagnosed coding mistake, or else the symptom."""
     diagnosed = finding.diagnoses[0].id if finding.diagnoses else ""
     return replace(finding, id=diagnosed or symptom_of(observed, finding))
 
 
 def symptom_of(observed: Observations, finding: DrillFinding) -> str:
-    """Return the id of a finding's symptom, or an empty string for a rule of the checker."""
+    """Return an id for a finding's symptom, such as "left-group", or "" if the checker found it."""
     if finding.rule not in OWN_HARMS:
         return ""
     if shown := own_symptom(observed, finding):
@@ -83,7 +84,7 @@ def symptom_of(observed: Observations, finding: DrillFinding) -> str:
 
 
 def own_symptom(observed: Observations, finding: DrillFinding) -> str:
-    """Return the id of a symptom that does not depend on the round's fault, if it has one."""
+    """Return an id for how a service is stuck, if that does not depend on the fault, or else ""."""
     if finding.rule != "stuck":
         return ""
     service = observed.of(finding.service)
@@ -108,9 +109,9 @@ def _error_name(printed: str) -> str:
 
 
 def _kind_of(scenario: Scenario) -> str:
-    """Join the names of a scenario's faults, leaving out a load unless it is the only fault.
+    """Join the names of a scenario's faults, omitting extra load unless it is the only fault.
 
-    All faults of calls to one link, or of one kind of Kafka request, get the same name.
+    All faults in calls to one `--link` server, or in one kind of Kafka request, get the same name.
     """
     unloaded = [each for each in scenario.faults if each.target is not Target.LOAD]
     names = (
@@ -121,7 +122,7 @@ def _kind_of(scenario: Scenario) -> str:
 
 
 def _part_hit(scenario: Scenario) -> str:
-    """Name the input, the link, the client or the cluster that a scenario's fault hits."""
+    """Name what a scenario disturbs: the input, a `--link` server, a client or the cluster."""
     if unusual := scenario.of(Target.INPUT):
         return unusual.name
     if scenario.of(Target.CALL) and scenario.moment.is_on_link:

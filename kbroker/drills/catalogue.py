@@ -1,7 +1,7 @@
-"""The drills that have a name: each is a list of scenarios, for services and for test suites.
+"""Defines the named drills, such as `eviction`. Each is a list of scenarios.
 
-A service meets each scenario in a round of its own. In a test suite, the broker causes the same
-faults by itself, at the requests that `suite/plans.py` chooses.
+For a service, each scenario runs in a round of its own. For a test suite, the broker injects the
+same faults by itself, at the requests that `suite/plans.py` chooses.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ class NamedDrill(NamedTuple):
 
 
 def drill_of(scenario: Scenario) -> NamedDrill:
-    """Return the drill of a scenario that is reported alone."""
+    """Wrap a single scenario in a `NamedDrill`, so that it can be reported alone."""
     last = (scenario.parts[0] if scenario.of(Target.LOAD) and scenario.parts else scenario).faults[
         -1
     ]
@@ -256,10 +256,11 @@ NAMED: Final = {each.name: each for each in _NAMED}
 
 
 def own_faults(drill: NamedDrill) -> set[Fault]:
-    """Return the faults for which a named drill stands at any moment, and beside any other.
+    """Return the faults that identify a named drill, in whichever scenario they appear.
 
-    Such a fault is in all its scenarios, and either has its name or is what sets it apart from
-    the other drills. A fault is none, since it means something else at another call.
+    Such a fault is in all the drill's scenarios, and either has the drill's name or sets it apart
+    from the other drills. A fault in a single call never counts, since it means something else at
+    another call.
     """
     others = (each for each in _NAMED if each.scenarios != drill.scenarios)
     shared = {fault for each in others for fault in common_faults(each)}

@@ -23,7 +23,7 @@ def repeat_command(options: Options, name: str) -> str:
 
 
 def history_command(options: Options, names: Sequence[str]) -> str:
-    """Return the command that runs scenarios in this order on one start of the service."""
+    """Return the command that runs these scenarios in order, all against the same brokers."""
     # A second job would take the later scenarios to another start.
     alone = replace(options, repeat=[*options.repeat, *["--jobs", "1"] * (options.jobs > 1)])
     return repeat_command(alone, ",".join(names))

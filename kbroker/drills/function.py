@@ -154,7 +154,10 @@ def drill(
 
 
 def _as_on_command_line(arguments: Mapping[str, Any]) -> tuple[dict[str, Any], dict[str, object]]:
-    """Return the declared options by their names, and those that repeat a drill by their flags."""
+    """Convert the arguments of `drill()` to the form that argparse would give them.
+
+    Returns all options by name, and then, by flag, the options needed to rerun a drill.
+    """
     from .options import DECLARED
     from .options.reading import service_texts
 

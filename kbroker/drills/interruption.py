@@ -30,10 +30,10 @@ class Interruption:
 
     @contextmanager
     def by_signals(self, numbers: Sequence[signal.Signals]) -> Iterator[None]:
-        """Let these signals interrupt the run in the block, where they would end the process.
+        """Make these signals interrupt the run during the block, instead of killing the process.
 
-        This is for the time in which no event loop receives them, as while the reports are made.
-        After one has come, the process ignores them.
+        This covers the time when no event loop receives signals, as while reports are written. Once
+        one signal has arrived, the process goes on ignoring them after the block.
         """
 
         def note(number: int, _: object) -> None:
@@ -55,11 +55,11 @@ class Interruption:
 
     @property
     def reason(self) -> str:
-        """A clause on why something was not done, or an empty string without an interruption."""
+        """The text "the run was interrupted by SIGNAL", or "" if there was no interruption."""
         return "" if self.by is None else f"the run was interrupted by {self.by}"
 
     def baseline_result(self, options: Options) -> DrillResult:
-        """Return the result of a baseline run that has not ended."""
+        """Return the result to report for a baseline run that was interrupted."""
         return DrillResult(
             name=BASELINE.name,
             result="not reached",

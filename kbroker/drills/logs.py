@@ -1,4 +1,4 @@
-"""Keeps the brokers' warnings about the drills' own faults out of the user's log."""
+"""Keeps the brokers' warnings about injected faults out of the user's log."""
 
 from __future__ import annotations
 
@@ -12,10 +12,10 @@ if TYPE_CHECKING:
 
 @contextmanager
 def silencer() -> Iterator[Callable[[], None]]:
-    """Yield a function after whose call only errors are logged, until the block ends.
+    """Yield a function that limits kbroker's logging to errors until the block ends.
 
-    Call it after the baseline run, which shows the warnings about the settings. The errors of a
-    disk that is only said to be full are left out too.
+    Call it after the baseline run, which shows the warnings about the settings. Errors about a
+    simulated full disk are dropped too.
     """
     log, of_disks = logging.getLogger("kbroker"), logging.getLogger("kbroker.logs")
     level = log.level

@@ -1,4 +1,4 @@
-"""Keeps the timeline of a hub, and passes its events and requests on to a drill."""
+"""Records what clients do on the brokers, and passes events and requests on to a drill."""
 
 from __future__ import annotations
 
@@ -20,7 +20,10 @@ if TYPE_CHECKING:
 
 
 class Monitor:
-    """The hub's `RequestInterceptor` in every drill. By itself, it hits no request."""
+    """Sees the brokers' requests and events, and records a timeline of them.
+
+    Every drill installs one as the `RequestInterceptor`. By itself, it injects no fault.
+    """
 
     def __init__(self, hub: Hub) -> None:
         self.timeline = Timeline()
@@ -35,7 +38,7 @@ class Monitor:
         self._listeners.append(listener)
 
     def intercept(self, decide: Callable[[Facts], Awaitable[FaultRule | None]]) -> None:
-        """Let each later request wait for `decide`, which returns the rule that hits it, if any."""
+        """Hold each later request until `decide` returns a fault rule to apply to it, or None."""
         self._decide = decide
 
     def begin_timeline(self) -> None:

@@ -1,4 +1,4 @@
-"""Makes and sorts the findings that test suites and services have in common."""
+"""Creates and sorts the findings that drills of test suites and of services both use."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def setup_error(message: str, fix: str, service: str = "") -> DrillFinding:
 
 
 def worst_first(finding: DrillFinding) -> tuple[int, int, int]:
-    """Return a sort key: errors first, then actual harm before a risk, then the worst harm."""
+    """Return a sort key: errors first, then actual failures before risks, then by category."""
     is_risk = finding.rule not in OWN_RULES
     return LEVELS.index(finding.level), is_risk, get_args(Harm).index(harm_of(finding))
 

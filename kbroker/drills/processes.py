@@ -27,7 +27,7 @@ T = TypeVar("T")
 
 @asynccontextmanager
 async def started(program: str, opening: AbstractAsyncContextManager[T]) -> AsyncIterator[T]:
-    """Enter the group or the job of a command. Raises UserError if it cannot be started."""
+    """Start a command by entering `opening`. Raises UserError if the command cannot be run."""
     async with AsyncExitStack() as stack:
         try:
             running = await stack.enter_async_context(opening)
@@ -37,7 +37,7 @@ async def started(program: str, opening: AbstractAsyncContextManager[T]) -> Asyn
 
 
 class Ran(NamedTuple):
-    """How a shell command has ended."""
+    """The output of a shell command, and why it failed, if it did."""
 
     printed: bytes
     failure: str | None  # a clause, such as "exited with status 1: no such table"
@@ -47,9 +47,9 @@ class Ran(NamedTuple):
 async def shell_command(
     command: str, environment: Mapping[str, str], limit_s: float, given: bytes = b""
 ) -> AsyncIterator[Ran]:
-    """Run a shell command to its end, with `given` as its standard input.
+    """Run a shell command to its end, with `given` as its standard input, and yield the result.
 
-    What it has started in the background lasts for the block.
+    Background processes that the command has started live until the block ends.
     """
     with TemporaryFile() as stdin, TemporaryFile() as stdout, TemporaryFile() as stderr:
         write_at(stdin.fileno(), given, 0)
@@ -83,7 +83,7 @@ async def run_shell(
 
 
 def ending_text(status: int, printed: bytes = b"") -> str:
-    """Say how a process has ended, with the error that it printed."""
+    """Describe a process's exit status or signal, with the error that it printed."""
     if status >= 0:
         how = f"exited with status {status}"
     else:

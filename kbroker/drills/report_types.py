@@ -31,7 +31,7 @@ EssentialState: TypeAlias = Literal[
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StoryLine:
-    """Something that happened to one input of a service."""
+    """One line in a finding's log of what happened to an input record, such as a fetch."""
 
     time: float | None  # in seconds since its round began; None for a remark on what followed
     text: str  # such as "fetched from orders-2, offset 17"
@@ -44,7 +44,7 @@ class StoryLine:
 
 @dataclass(frozen=True, slots=True)
 class Diagnosis:
-    """The names by which `[[accept]]` can cover some results of a finding."""
+    """The likely cause of some of a finding's bad results, as an `[[accept]]` entry can name it."""
 
     id: str = ""  # of the mistake or the library's bug; empty if only the symptom is known
     cause: str = ""  # the item of the finding's `causes` that belongs to these results
@@ -53,11 +53,11 @@ class Diagnosis:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DrillFinding(Finding):
-    """A finding of the checker, or one of the drill itself.
+    """A problem found by the checker of Kafka requests, or by the drill itself.
 
-    The drill's own rules are `command-failed`, `lost`, `wrong`, `repeated`, `reordered`, `stuck`,
-    `uncommitted` and `set-aside`. For them, `results` has the first of the `count` results, and
-    `cause` is the likely mistake, or empty if the trace shows none.
+    The drill's own rules are `command-failed`, `lost`, `wrong`, `repeated` (duplicated),
+    `reordered`, `stuck`, `uncommitted` and `set-aside`. For them, `results` has the first of the
+    `count` affected results, and `cause` is the likely mistake, or empty if the events show none.
 
     `is_of_setup` marks a service that exits before it has done any work, a test suite that fails
     before any client has produced, fetched or committed, a --results that fails in the baseline
@@ -90,7 +90,7 @@ class DrillFinding(Finding):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Accepted:
-    """A failure that a team has accepted."""
+    """An `[[accept]]` entry of the options file: a known failure that must not fail the run."""
 
     reason: str
     harm: str  # a finding's rule
@@ -102,7 +102,7 @@ class Accepted:
     symptom: str = ""
     where: list[str] = field(default_factory=list)  # topics, or "--results"; empty for any
     cells: list[str]  # in which it was found; commas join the scenarios of a history
-    frequency: str = ""  # among the repeats of the first scenario, such as "2 of 3"
+    frequency: str = ""  # among the reruns of the first scenario, such as "2 of 3"
 
     @property
     def scenarios(self) -> list[str]:
@@ -111,7 +111,7 @@ class Accepted:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AcceptedResult(Accepted):
-    """What a run has shown of an accepted failure."""
+    """An `[[accept]]` entry, and whether its failure still happened in this run."""
 
     state: Literal["still fails", "no longer fails", "not checked"]
     seen_in: list[str]  # scenarios
@@ -121,7 +121,7 @@ class AcceptedResult(Accepted):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Moment:
-    """Something that happened during a drill, for its timeline."""
+    """One event on a drill's timeline, such as a fetch, a commit or an injected fault."""
 
     time: float  # in seconds since the drill began
     kind: Literal["fetch", "write", "commit", "transaction", "group", "trouble", "process"]
@@ -132,7 +132,7 @@ class Moment:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ScenarioResult:
-    """One round of a service. A part of the fault that the scenario lacks is an empty string."""
+    """The outcome of one scenario. `fault` and `incident` are empty if it has no such fault."""
 
     name: str  # which --only takes
     moment: str  # such as "db.2"
@@ -145,8 +145,9 @@ class ScenarioResult:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EssentialResult:
-    """What became of a fault that always runs. The drills with its scenarios say what harm it
-    did.
+    """Whether an essential fault, which every run must try, was injected, or why not.
+
+    Its effect on the service is in the drills that have its scenarios.
     """
 
     name: str  # a noun, such as "a deployment", or the entry of a kept failure
@@ -162,14 +163,14 @@ class EssentialResult:
 
     @property
     def is_missing(self) -> bool:
-        """True if this run should have put the service through it, but has not."""
+        """True if this run should have injected the fault, but has not."""
         is_ruled_out = self.is_kept and self.state == "not applicable"
         return is_ruled_out or self.state in ("skipped", "not reached", "untried")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PartResult:
-    """How much a run has tried of the faults for the application, or of those for its client."""
+    """Planned and tried counts, for the faults that the application or its client must handle."""
 
     name: Literal["application", "library"]
     troubles: int
@@ -196,7 +197,10 @@ class PartResult:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PromiseResult:
-    """What became of a promise. A record counts once for each place in which it has results."""
+    """How often a delivery guarantee, such as at-least-once, held, broke or was not checked.
+
+    An input record counts once for each topic or `--results` command in which it has results.
+    """
 
     name: PromiseName
     held: int
@@ -208,7 +212,7 @@ class PromiseResult:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ServiceResult:
-    """A service of a system, as the baseline run has seen it."""
+    """One service of a multi-service system, with the topics and servers that it uses."""
 
     name: str
     reads: list[str]  # topics
@@ -221,7 +225,10 @@ class ServiceResult:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DrillResult:
-    """One run of a test suite, or one or more rounds of a service. The first is named "calm"."""
+    """The result of one drill: one run of a test suite, or one or more rounds of a service.
+
+    The first in a report is the baseline run, whose `name` is "calm".
+    """
 
     name: str
     result: Literal["ok", "failed", "not reached"]
@@ -229,7 +236,7 @@ class DrillResult:
     trouble: str  # a sentence on what the drill does
     questions: list[Question]  # those that this drill can answer
     findings: list[DrillFinding]  # errors first; a drill has failed if it has one
-    troubles: list[str]  # what the application was put through, as clauses
+    troubles: list[str]  # the faults that were injected, as clauses
     unchecked: list[str]
     repeat: str  # the shell command that runs this drill alone
     seconds: float
@@ -240,9 +247,9 @@ class DrillResult:
     # The rest is only for a service.
     has_warning: bool = False  # it is "ok", but has a warning that the baseline run had not
     cells: list[ScenarioResult] = field(default_factory=list)
-    failures: int = 0  # among the `repeats` on a fresh service
+    failures: int = 0  # among the `repeats`, which are reruns on a fresh service
     repeats: int = 0
-    confirmed_in: str | None = None  # the scenario that was repeated, with the fewest faults
+    confirmed_in: str | None = None  # the scenario that was rerun, with the fewest faults
     same_as: str | None = (
         None  # the scenario of another drill, in which the same cause was confirmed
     )
@@ -269,14 +276,12 @@ class DrillResult:
 
     @property
     def is_untried(self) -> bool:
-        """True if the budget had no time for any of its scenarios. Its `result` is "not
-        reached".
-        """
+        """True if time ran out before any of its scenarios ran. `result` is then "not reached"."""
         return {each.result for each in self.scenarios} == {"untried"}
 
     @property
     def outcome(self) -> ScenarioOutcome:
-        """The `result`, with "warning", "accepted" and "untried" told apart."""
+        """Like `result`, but with the further values "warning", "accepted" and "untried"."""
         is_accepted = any(each.accepted_by for each in self.findings)
         if is_accepted and self.result == "ok" and not self.has_warning:
             return "accepted"
@@ -285,7 +290,7 @@ class DrillResult:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DrillBug:
-    """One bug of the application, however many drills it has failed."""
+    """One distinct bug of the application, which may have made several drills fail."""
 
     harm: Harm
     cells: list[str]  # of a service; commas join the scenarios of a history
@@ -304,7 +309,7 @@ class DrillBug:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DrillReport:
-    """The baseline run and the drills after it, in the order of their definitions."""
+    """The results of a whole run: the baseline run, then the drills in the order of definition."""
 
     # Those of the baseline run come first, and then the worst harm.
     bugs: list[DrillBug] = field(default_factory=list)
@@ -336,13 +341,13 @@ class DrillReport:
 
     @property
     def failed_essentials(self) -> list[EssentialResult]:
-        """The essential faults that have failed to happen in all their tries."""
+        """The essential faults that could not be injected in any try. Empty if interrupted."""
         missed = (e for e in self.essential if e.state == "not reached" and not e.is_kept)
         return [] if self.interrupted_by else list(missed)
 
     @property
     def unverified_promises(self) -> list[PromiseName]:
-        """The stated promises that a run which was not interrupted could check for no record."""
+        """The user's delivery guarantees that could not be checked. Empty if interrupted."""
         found = (each.name for each in self.promises if each.is_unverified)
         return [] if self.interrupted_by else list(found)
 
@@ -353,7 +358,7 @@ class DrillReport:
 
     @property
     def has_shown_nothing(self) -> bool:
-        """True if the run has ended with untried scenarios, before any drill was reached."""
+        """True if the run ended with untried scenarios, before any drill had injected its fault."""
         if not self.untried or any(each.result != "not reached" for each in self.drills[1:]):
             return False
         # Without a search, a shard may have no essential fault that the service can meet.

@@ -24,11 +24,11 @@ BROKEN: Final = "broken"
 
 @dataclass(frozen=True, slots=True)
 class Verdict:
-    """The findings of one round. An error is only a suspicion until a repeat confirms it."""
+    """The findings of one round. An error is only a suspicion until a rerun confirms it."""
 
     observed: Observations
     findings: Sequence[DrillFinding] = ()  # errors first, and among them the worst harm
-    failures: int = 0  # how many of the repeats on a fresh service have failed
+    failures: int = 0  # how many of the reruns on a fresh service have failed
     repeats: int = 0
     same_as: str | None = None  # the scenario in which its cause was confirmed
     history: Sequence[Scenario] = ()  # the scenarios to run in a row, if the failure needs several
@@ -64,21 +64,19 @@ class Verdict:
 
     @property
     def output(self) -> str:
-        """The output of the service that the first finding blames, or else of the target."""
+        """The output of the service that the first finding blames, or else of the one targeted."""
         return self.observed.of(next((each.service for each in self.findings), "")).output
 
     @property
     def name(self) -> str:
-        """The name with which --only runs this scenario again, with any earlier scenarios it
-        needs.
-        """
+        """The value of --only that reruns this scenario, with any others that its failure needs."""
         return ",".join(map(str, self.history or [self.observed.scenario]))
 
 
 class FinalVerdicts(Mapping[Scenario, Verdict]):
     """Maps each scenario to the one verdict that the report shows for it.
 
-    A scenario can be run in several rounds, as when two kept failures include it, and all their
+    A scenario can be run in several rounds, as when two `[[keep]]` entries have it, and all their
     verdicts are stored. A lookup returns the first verdict with an error. Without any error it
     prefers a loss, then a round whose faults happened, then a warning, and among equals the
     latest.

@@ -1,4 +1,4 @@
-"""Runs a test suite once without a fault and once for each drill, or searches a service."""
+"""Runs the drills on a test suite or on a service, for the command and for `drill()`."""
 
 from __future__ import annotations
 
@@ -55,8 +55,8 @@ async def run_drills(
 
     The event loop must run on a `MachineClock`.
 
-    After an `interruption`, the report has what was known by then. Results, sentences and errors
-    are without passwords, but the report's commands still have them: see `Passwords`.
+    After an `interruption`, the report has what was known by then. Passwords are hidden in results,
+    progress messages and errors, but not yet in the report's commands: see `Passwords`.
     """
     interruption = interruption or Interruption()
     passwords, tell = Passwords(options), options.on_long_work

@@ -1,4 +1,4 @@
-"""Gives one run of the application its fresh broker or cluster, and a monitor on it."""
+"""Starts a fresh broker or cluster for one run of the application, with a `Monitor` on it."""
 
 from __future__ import annotations
 
@@ -69,7 +69,7 @@ class Sandbox:
 
     @asynccontextmanager
     async def clearing_away(self) -> AsyncIterator[None]:
-        """Let the timeline know that the members which are removed in the block are dead."""
+        """Record evictions during the block as the removal of dead members, and not as faults."""
         await self.catch_up()
         with self.monitor.clearing_away():
             yield
@@ -85,9 +85,10 @@ async def open_sandbox(
     name: str = BASELINE.name,
     make_monitor: Callable[[Hub], Monitor] = Monitor,
 ) -> AsyncIterator[Sandbox]:
-    """Serve clients during the block, with `seed` in place of the user's. Raises UserError.
+    """Run a fresh broker or cluster during the block. Raises UserError.
 
-    The user's settings override `defaults`. `name` is the brokers' value of kbroker.drill.
+    `seed` replaces the user's initial topics and records. The user's settings override `defaults`.
+    `name` is the brokers' value of kbroker.drill.
     """
     keys = {**(defaults or {}), **options.settings, CHECK_KEY: "true", DRILL_KEY: name}
     keys = {key: value for key, value in keys.items() if key not in DIRECTORY_KEYS}
@@ -134,7 +135,7 @@ async def open_sandbox(
 
 
 async def _own_servers(hub: Hub, host: str, services: Collection[str]) -> dict[str, str]:
-    """Return the bootstrap servers of each service. Their listeners are the last of each node."""
+    """Return each service's own bootstrap servers, which are the last listeners of each node."""
     statuses = await hub.statuses()
     ports = [statuses[node]["client_ports"] for node in sorted(statuses, key=lambda e: e.id)]
     return {
@@ -144,7 +145,10 @@ async def _own_servers(hub: Hub, host: str, services: Collection[str]) -> dict[s
 
 
 class _Directory:
-    """Where the nodes have their data. Their hub is that of the sandbox, which outlasts them."""
+    """The temporary data directory of a cluster, with the address of the sandbox's `Hub`.
+
+    The nodes connect to that `Hub`, which outlasts them.
+    """
 
     def __init__(self, hub: HubAddress) -> None:
         self._directory = make_temporary_directory()

@@ -1,4 +1,4 @@
-"""Notes what happened around the faults of a drill. It never holds keys or values of records."""
+"""Records the events around a drill's faults. It never holds keys or values of records."""
 
 from __future__ import annotations
 
@@ -63,7 +63,7 @@ class Timeline:
             self.add(noted, service)
 
     def add(self, noted: Noted, service: str = "") -> None:
-        """Note a moment. In a system, its actor begins with the name of its `service`."""
+        """Record an event, with the name of `service`, if any, put before its actor."""
         self.count += 1
         if len(self._kept) >= MOMENTS_MAX:
             return

@@ -1,7 +1,7 @@
-"""Numbers the jobs that run a service side by side, and lets one of them run alone.
+"""Coordinates the parallel workers of `--jobs`, and lets one of them run alone.
 
-A failure counts only if it has also happened while no other job was running, so that no other job
-can be its cause.
+Each worker, or job, runs its own copy of the service. A failure counts only if it has also happened
+while no other job was running, so that no other job can be its cause.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ FALSE_ALARMS_MAX: Final = 2
 
 
 class Turns:
-    """Coordinates the jobs. A job is a Trio task that runs at most one start at a time."""
+    """Coordinates the parallel jobs: Trio tasks that each run one set of brokers and services."""
 
     def __init__(self, tell: Callable[[str], None] = lambda _: None) -> None:
         self._tell = tell
@@ -34,18 +34,18 @@ class Turns:
 
     @property
     def should_leave(self) -> bool:
-        """True if the calling job should stop its service after this round, so another can run."""
+        """True if this worker should stop its service after the round, so that another can run."""
         is_awaited = self._alone.locked() and not self._is_alone
         return is_awaited or (self.is_serial and len(self._numbers) > 1)
 
     async def wait_free(self) -> None:
-        """Wait until the calling job may start a service. Do not yield if it may do so at once."""
+        """Wait until this worker may start a service. If it may at once, there is no checkpoint."""
         while not self._is_alone and (self._alone.locked() or (self.is_serial and self._numbers)):
             await self._changed.wait()
 
     @asynccontextmanager
     async def turn(self) -> AsyncIterator[int]:
-        """Reserve the lowest free job number, counting from 1, during the block."""
+        """Wait until a service may start, and hold the lowest free worker number, from 1."""
         await self.wait_free()
         self.overlaps += bool(self._numbers)
         number = next(each for each in count(1) if each not in self._numbers)
@@ -58,7 +58,7 @@ class Turns:
 
     @asynccontextmanager
     async def alone(self) -> AsyncIterator[None]:
-        """Wait until all jobs have stopped their services, and keep them out during the block."""
+        """Wait until all parallel workers stop their services, and hold them off for the block."""
         if self._is_alone:
             yield
             return
@@ -73,7 +73,7 @@ class Turns:
 
     @contextmanager
     def giving_way(self, after_s: float = 0.0) -> Iterator[trio.CancelScope]:
-        """Cancel the block `after_s` seconds after another job asks to run alone."""
+        """Cancel the block `after_s` seconds after another parallel worker asks to run alone."""
         job = trio.lowlevel.current_task()
         try:
             with trio.CancelScope() as scope:
@@ -87,7 +87,7 @@ class Turns:
             self._go_on_serially("the service did not start beside others")
 
     def note_false_alarm(self) -> None:
-        """Count a failure that no rerun has shown. After a few, jobs run one at a time."""
+        """Count a failure that no rerun reproduced. After a few, workers run one at a time."""
         self._false_alarms += 1
         if self._false_alarms >= FALSE_ALARMS_MAX:
             self._go_on_serially("failures were seen only beside others")

@@ -1,4 +1,4 @@
-"""Holds the sentences and limits that the judge and all report formats share."""
+"""Holds the sentences and length limits shared by `judge/` and all report formats."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ _HARMS: Final = {
 
 @dataclass(frozen=True, slots=True)
 class Remark:
-    """The first of the warnings or notes about one mistake, and the drills that had them."""
+    """A warning or note that is reported once, with the names of all drills that had it."""
 
     finding: DrillFinding
     drills: list[str]  # their names as they are printed
@@ -88,7 +88,11 @@ def rule_and_message(finding: DrillFinding) -> str:
 
 
 def reason_of(result: DrillResult) -> str:
-    """Return a drill's reason, or else its first error, its changed results, or its warnings."""
+    """Return the text to print beside a drill's outcome.
+
+    This is the drill's `reason`, or else its first error, its first finding about the service's
+    output, or the number of its warnings.
+    """
     if result.outcome == "accepted":
         first = next(each for each in result.findings if each.accepted_by)
         return of_service(first.service, rule_and_message(first))
@@ -105,13 +109,13 @@ def reason_of(result: DrillResult) -> str:
 
 
 def of_service(service: str, text: str) -> str:
-    """Begin a text with the name of a system's service, as the lines of a story do."""
+    """Prefix a text with "SERVICE: ", unless `service` is empty or the prefix is there already."""
     prefix = f"{one_line(service)}: " if service else ""
     return prefix + text.removeprefix(prefix)
 
 
 def without_remarks_of(baseline: DrillResult, result: DrillResult) -> DrillResult:
-    """Return a result that is "ok" without the warnings and notes that the baseline run had too."""
+    """Drop from an "ok" result the warnings and notes that the baseline run had too."""
     if result.result != "ok":
         return result
     known = {mistake_of(each) for each in baseline.findings}
@@ -144,7 +148,7 @@ def result_lines(finding: DrillFinding, shown_max: int) -> list[str]:
 
 
 def needs_output(drill: DrillResult) -> bool:
-    """Return True if the reason of a failure is likely to be in what the application printed."""
+    """Return True if the application's printed output is likely to explain a drill's failure."""
     rules = {each.rule for each in errors_in(drill)}
     return not rules or not rules.isdisjoint((COMMAND_FAILED, "stuck"))
 
@@ -166,7 +170,7 @@ def mistake_of(finding: DrillFinding) -> tuple[str, ...]:
 
 
 def remarks_in(drills: Sequence[DrillResult]) -> list[Remark]:
-    """Return the warnings and then the notes, each mistake once."""
+    """Return the drills' warnings and then their notes, merging those about the same mistake."""
     remarks: dict[tuple[str, ...], Remark] = {}
     for drill in drills:
         for finding in drill.findings:
@@ -191,7 +195,7 @@ def is_success(report: DrillReport) -> bool:
 
 
 def conclusion(report: DrillReport) -> str:
-    """Sum up a run: whether it was cut short, its results, and how to repeat its search."""
+    """Sum up a run: whether it was cut short, its results, and how to rerun it."""
     missed = names_text([each.name for each in report.failed_essentials])
     sentences = [
         f"The run fails, because {missed} did not happen." if missed else "",
@@ -207,7 +211,7 @@ def conclusion(report: DrillReport) -> str:
 
 
 def unverified_text(promise: str) -> str:
-    """Say that a run fails since it could not check a stated promise, and what to change."""
+    """Say that the run fails since a delivery guarantee could not be checked, and what to do."""
     return f"The run fails, because {promise} {UNVERIFIED}"
 
 
@@ -249,12 +253,12 @@ def _tally(report: DrillReport) -> str:
 
 
 def harm_clause(finding: DrillFinding) -> str:
-    """Return a few words for a finding's harm, such as "records are lost", or else its rule."""
+    """Describe a finding in a few words, such as "records are lost", or else return its rule."""
     return _HARMS.get(finding.rule, finding.rule)
 
 
 def confirmation_of(drill: DrillResult) -> str:
-    """Say how often a failure came again, or return an empty string if it was not repeated."""
+    """Say in how many reruns a failure was reproduced, or return "" if in none."""
     if not drill.failures:
         return ""
     repeats = count_text(drill.repeats, "rerun")
@@ -281,7 +285,7 @@ def bug_title(report: DrillReport, number: int) -> str:
 
 
 def subject_of(report: DrillReport) -> str:
-    """Return the noun for what was drilled. A system has no command of its own."""
+    """Return "test suite", "service" or, for several services, "system"."""
     if not report.is_service:
         return "test suite"
     return "system" if report.services or not report.command else "service"
@@ -292,7 +296,7 @@ def service_to_blame(bug: DrillBug) -> str:
 
 
 def places_of(bug: DrillBug) -> list[str]:
-    """Return the scenarios of a service's bug, or the drills of a test suite's."""
+    """Return the scenarios in which a bug was seen or, for a test suite, the drills."""
     return bug.scenarios or [printed(each) for each in bug.drills]
 
 

@@ -1,4 +1,4 @@
-"""Lists the ids of mistakes, symptoms and libraries' bugs that `[[accept]]` takes."""
+"""Lists the ids by which `[[accept]]` can name a coding mistake, a symptom or a library's bug."""
 
 from __future__ import annotations
 

@@ -1,10 +1,10 @@
-"""Decides which findings are failures that the team has accepted. It does no I/O.
+"""Decides which findings are known failures that `[[accept]]` entries cover. It does no I/O.
 
-An entry of `[[accept]]` covers a finding if the harm, the service and the topics fit, and it names
+An entry covers a finding if its `harm` (the finding's rule), service and topics fit, and it names
 the finding's bug: by an id or, in older files, by a cause or a symptom. Such an entry holds in any
-scenario. An entry that names no bug holds only in its own scenarios, also with further faults or
-larger sizes. If an entry or its scenario leaves out the service or the aim, any service or aim
-fits. The key `also` has further ids, and rules of the checker, that the same bug has shown.
+scenario. An entry that names no bug holds only in its own scenarios, also with further or stronger
+faults. If an entry or its scenario names no service, or no group, producer or topic after `@`, then
+any fits. The key `also` has further ids, and rules of the checker, that the same bug has shown.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ EXPLAINED_MAX: Final = 30  # how many of a finding's results are diagnosed one b
 def entries_covering(
     entries: Sequence[Accepted], observed: Observations, finding: DrillFinding
 ) -> list[int]:
-    """Return the numbers of the entries that together accept a finding.
+    """Return the numbers, from 1, of the `[[accept]]` entries that together cover a finding.
 
     The list is empty if any of the finding's results has a cause that no entry covers.
     """
@@ -55,10 +55,10 @@ def divided_by_cause(
     explain: Callable[[Sequence[T]], DrillFinding],
     is_accepted: Callable[[DrillFinding], object],
 ) -> list[DrillFinding]:
-    """Explain harmed results in one finding, or in two if only some of them are accepted.
+    """Return one finding for these bad results, or two if `[[accept]]` covers only some of them.
 
     Each result is also diagnosed alone, so that accepting one mistake cannot hide another that has
-    harmed a different result in the same round.
+    affected a different result in the same round.
     """
     whole = explain(results)
     if len(results) == 1:
@@ -85,7 +85,7 @@ def entries_for(
     finding: DrillFinding,
     history: Sequence[Scenario] = (),
 ) -> list[Accepted]:
-    """Return the new entries that would accept a finding, or none if its harm cannot be accepted.
+    """Return new `[[accept]]` entries that would cover a finding, or none if its rule allows none.
 
     `history` has the scenarios that must run in order for the failure to show. Beside its id, each
     entry has the cause or symptom by which an older entry would name the same bug.
@@ -114,8 +114,9 @@ def entries_for(
 
 
 def is_named(entry: Accepted) -> bool:
-    """Return True if an entry names a bug, and so holds in any scenario. A checker's rule names
-    one.
+    """Return True if an `[[accept]]` entry names a specific bug, and so holds in any scenario.
+
+    A rule of the checker counts as naming a bug.
     """
     return bool(entry.id or entry.cause or entry.symptom) or entry.harm not in OWN_HARMS
 
@@ -123,7 +124,7 @@ def is_named(entry: Accepted) -> bool:
 def is_round_of(name: str, observed: Observations) -> bool:
     """Return True if a round has run the named scenario.
 
-    If the name is a history, such as "db.1+down,db.2+reset", the round must have run its last
+    If the name is a sequence, such as "db.1+down,db.2+reset", the round must have run its last
     scenario, and earlier rounds the others.
     """
     *before, last = name.split(",")
@@ -131,10 +132,10 @@ def is_round_of(name: str, observed: Observations) -> bool:
 
 
 def spoils(entries: Sequence[Accepted], earlier: Sequence[Scenario], scenario: Scenario) -> bool:
-    """Return True if the service needs a fresh start before it runs `scenario`.
+    """Return True if the service must be started afresh before it runs `scenario`.
 
-    An entry can list scenarios that fail only in sequence. Once the first of them are among the
-    `earlier` scenarios, the service is known to be damaged, and only the last of them may follow.
+    An `[[accept]]` entry can list scenarios that fail only in sequence. Once all but the last are
+    among the `earlier` scenarios, the service is known to be damaged, and only the last may follow.
     """
     histories = [name.split(",") for each in entries for name in each.scenarios if "," in name]
     lasts = {last for *before, last in histories if _has_run(before, earlier)}
@@ -142,13 +143,13 @@ def spoils(entries: Sequence[Accepted], earlier: Sequence[Scenario], scenario: S
 
 
 def stands_for(name: str, scenario: Scenario) -> bool:
-    """Return True if a name matches a scenario. A name without a service or an aim matches any."""
+    """Return True if a name matches a scenario. A name without a service or `@target` fits any."""
     named = _parsed(name)
     return named is not None and named.stands_for(scenario)
 
 
 def has_scenario_of(entry: Accepted, other: Accepted) -> bool:
-    """Return True if any scenario or history of `entry` matches one of `other`."""
+    """Return True if two `[[accept]]` entries list a matching scenario or sequence of scenarios."""
 
     def is_meant(names: Sequence[str], others: Sequence[str]) -> bool:
         pairs = zip(names, map(_parsed, others), strict=True)
@@ -161,9 +162,7 @@ def has_scenario_of(entry: Accepted, other: Accepted) -> bool:
 
 @lru_cache(maxsize=1024)  # each name is compared with the scenario of every round
 def _parsed(name: str) -> Scenario | None:
-    """Parse a scenario's name that has already been validated, taking any unknown word for a
-    link.
-    """
+    """Parse an already validated scenario name, taking any unknown word for a `--link` name."""
     return parse_scenario(name, set(re.findall(r"\w+", name)) - RESERVED_NAMES)
 
 
@@ -179,7 +178,7 @@ def _diagnoses_of(finding: DrillFinding) -> list[Diagnosis]:
 def _covering(
     entries: Sequence[Accepted], observed: Observations, finding: DrillFinding, diagnosis: Diagnosis
 ) -> list[int]:
-    """Return the numbers of the entries that accept one diagnosis of a finding.
+    """Return the numbers of the `[[accept]]` entries that cover one diagnosed cause of a finding.
 
     The list is empty unless they together cover all topics in which the finding has results.
     """
@@ -201,7 +200,7 @@ def _covering(
 def _is_of_bug(
     entry: Accepted, observed: Observations, finding: DrillFinding, diagnosis: Diagnosis
 ) -> bool:
-    """Return True if an entry names this diagnosis or its symptom, or else the round's scenario."""
+    """Return True if an `[[accept]]` entry matches a finding by cause, symptom or else scenario."""
     if entry.harm != finding.rule:
         return finding.rule in entry.also  # a rule of the checker
     if entry.id:
@@ -221,7 +220,7 @@ def _is_of_bug(
 def _symptoms(observed: Observations, finding: DrillFinding) -> Iterator[str]:
     """Yield the id of a finding's symptom, and the ids that it would have with fewer faults.
 
-    If one fault alone does a harm, the same harm with a further fault is no new bug.
+    If one fault alone causes a failure, the same failure with a further fault is no new bug.
     """
     yield symptom_of(observed, finding)
     faults = observed.scenario.faults
@@ -232,7 +231,7 @@ def _symptoms(observed: Observations, finding: DrillFinding) -> Iterator[str]:
 
 
 def _has_fault(entry: Accepted, observed: Observations) -> bool:
-    """Return True if a round has had the faults of one of an entry's scenarios or histories."""
+    """Return True if a round had the faults of a scenario that an `[[accept]]` entry lists."""
     # A history counts even if its last fault did not happen, since the service may be broken.
     if any("," in each and is_round_of(each, observed) for each in entry.scenarios):
         return True
@@ -243,7 +242,7 @@ def _has_fault(entry: Accepted, observed: Observations) -> bool:
 
 
 def places_of(finding: DrillFinding) -> list[str]:
-    """Return the topics or commands of a finding's results, as an entry's `where` lists them."""
+    """Return the topics or commands that a finding concerns, for `where` in `[[accept]]`."""
     if finding.rule in OWN_HARMS:
         return finding.sources
     return [] if finding.topic is None else [finding.topic]

@@ -1,4 +1,4 @@
-"""Says why an entry that was likely meant for a failure does not accept it. It does no I/O."""
+"""Says why an `[[accept]]` entry that nearly matches a failure does not cover it. No I/O."""
 
 from __future__ import annotations
 
@@ -17,14 +17,14 @@ if TYPE_CHECKING:
 
 
 def near_misses(entries: Sequence[Accepted], needed: Accepted) -> Iterator[str]:
-    """Yield a sentence on each existing entry that is close to the one that a failure needs."""
+    """Yield an explanation for each `[[accept]]` entry that almost matches the `needed` one."""
     for number, each in enumerate(entries, 1):
         if clause := _difference(each, needed):
             yield f"[[accept]] number {number} does not cover this: {clause}."
 
 
 def _difference(entry: Accepted, needed: Accepted) -> str:
-    """Say how an entry differs from the needed one. Return "" if it is about another failure."""
+    """Say how an `[[accept]]` entry differs from `needed`, or "" if it is about another failure."""
     is_in_scenario = has_scenario_of(entry, needed)
     is_same = (entry.cause, entry.symptom) == (needed.cause, needed.symptom)
     if entry.id:

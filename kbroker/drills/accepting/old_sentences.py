@@ -150,7 +150,7 @@ _FAULTS: Final = {
 
 
 def former_text(bug_id: str) -> str:
-    """Return the sentence that older entries have in place of an id, or else the id itself."""
+    """Return the sentence that older `[[accept]]` entries use for an id, or else the id itself."""
     stem, _, part = bug_id.partition(":")
     if (sentence := SENTENCES.get(bug_id) or SENTENCES.get(f"{stem}:*")) is None:
         return bug_id

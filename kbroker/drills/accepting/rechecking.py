@@ -1,9 +1,9 @@
-"""Decides whether an accepted failure has been fixed. It does no I/O.
+"""Decides whether a failure listed in `[[accept]]` has been fixed. It does no I/O.
 
-One round without the harm proves little, because a race passes now and then. So the first scenario
-of an entry must pass several times, and the more often the rarer the failure was when it was
-accepted. If the scenario's name matches several services or aims, each one that was run must pass
-that often.
+One passing round proves little, because a race passes now and then. So the first scenario of an
+entry must pass several times, and the rarer the failure was when it was accepted, the more often.
+If the scenario's name matches several services or targets, each one that was run must pass that
+often.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 
 LUCK_MAX: Final = 0.05  # the highest allowed chance of reporting an unfixed bug as fixed
 PASSES_MAX: Final = 5  # a failure that would need more passes is never reported as fixed
-_ASSUMED: Final = (2, 3)  # the failures and repeats, if an entry has no `frequency`
+_ASSUMED: Final = (2, 3)  # the failures and reruns, if an entry has no `frequency`
 # A round with one of these findings has incomplete results, so it cannot prove another harm fixed.
 _MASKING: Final = (COMMAND_FAILED, "stuck", "uncommitted", "wrong")
 
@@ -64,8 +64,8 @@ def scenarios_to_recheck(
 ) -> Iterator[tuple[Scenario, ...]]:
     """Yield further rounds for an accepted failure that has passed, but too seldom to be sure.
 
-    Each item is one scenario, or the scenarios of a history in their order. The caller adds the
-    verdict on each round to `verdicts` before it takes the next item.
+    Each item is one scenario, or several to run in order. The caller adds the verdict on each round
+    to `verdicts` before it takes the next item.
     """
     entry = options.accepted[number - 1]
     # The search has run one round already, so this leaves one spare for a fault that misses.
@@ -80,8 +80,9 @@ def scenarios_to_recheck(
 def _least_passed(
     entry: Accepted, options: Options, verdicts: FinalVerdicts
 ) -> tuple[Scenario, ...]:
-    """Return an entry's first scenario or history, aimed at the service that has passed it
-    least.
+    """Return the scenarios to rerun for an `[[accept]]` entry, on the service with fewest passes.
+
+    They are the first item of the entry's `scenarios`, which may be a sequence.
     """
     services = [each.name for each in options.named_services]
     *earlier, _ = kept_scenarios(entry.scenarios[0], options.link_names, services)
@@ -92,10 +93,10 @@ def _least_passed(
 
 
 def passes_by_scenario(entry: Accepted, name: str, verdicts: FinalVerdicts) -> dict[Scenario, int]:
-    """Count how often one scenario of an accepted failure has passed, for each service and aim.
+    """Count the passing rounds of an accepted failure's scenario, for each service and target.
 
-    `name` is an item of the entry's `scenarios`. For a history, the rounds of its last scenario
-    count.
+    `name` is an item of the entry's `scenarios`. If it is a sequence of scenarios, the rounds of
+    the last one count.
     """
     last = name.rpartition(",")[2]
     passes: dict[Scenario, int] = {}
@@ -106,7 +107,7 @@ def passes_by_scenario(entry: Accepted, name: str, verdicts: FinalVerdicts) -> d
 
 
 def is_evidence(entry: Accepted, passes: int) -> bool:
-    """Return True if an accepted bug that is still there would hardly pass this many rounds."""
+    """Return True if this many passing rounds make it unlikely that an accepted bug remains."""
     failures, repeats = counts_in(entry.frequency) or _ASSUMED
     luck = 1.0
     for count in range(passes):  # by Laplace's rule of succession
@@ -121,7 +122,7 @@ def needs_more_rounds(result: AcceptedResult) -> bool:
 
 
 def _has_passed(entry: Accepted, name: str, verdict: Verdict) -> bool:
-    """Return True if a round has run the named scenario properly, without the accepted harm."""
+    """Return True if a round ran the named scenario properly, without the accepted failure."""
     observed = verdict.observed
     is_proved = observed.unreached is None and not observed.is_void and not verdict.errors
     is_clean = _harms(verdict).isdisjoint((entry.harm, *_MASKING))

@@ -1,4 +1,4 @@
-"""Proposes the entries that would accept the failures of a run, and says why some cannot."""
+"""Proposes `[[accept]]` entries for a run's failures, and says why some cannot be accepted."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ _OF_BASELINE: Final = (
 
 
 class Error(NamedTuple):
-    """An error for which an entry may be proposed."""
+    """An error of a round, for which an `[[accept]]` entry may be proposed."""
 
     verdict: Verdict  # the final verdict on its scenario
     observed: Observations  # the round that had the error
@@ -50,9 +50,7 @@ def with_advice(baseline: DrillResult) -> DrillResult:
 
 
 def confirmed_error(verdict: Verdict, finding: DrillFinding) -> Error:
-    """Wrap a finding as an Error whose frequency says how many reruns of its scenario had its
-    harm.
-    """
+    """Wrap a finding in an `Error` whose `frequency` says how many reruns broke the same rule."""
     if not verdict.failures or all(each.rule != finding.rule for each in verdict.errors):
         return Error(verdict, verdict.observed, finding)
     repeats = verdict.other_rounds[: verdict.failures - 1]
@@ -62,9 +60,7 @@ def confirmed_error(verdict: Verdict, finding: DrillFinding) -> Error:
 
 
 def unconfirmed_errors(verdict: Verdict) -> Iterator[Error]:
-    """Yield the errors of a scenario's rounds that this run has not confirmed, but the next one
-    may.
-    """
+    """Yield the errors of a scenario that no rerun has confirmed, although a later run may."""
     for each in verdict.suspected:
         yield Error(verdict, verdict.observed, each)
     for other in verdict.other_rounds:
@@ -73,7 +69,7 @@ def unconfirmed_errors(verdict: Verdict) -> Iterator[Error]:
 
 
 def entries_to_accept(known: Sequence[Accepted], errors: Sequence[Error]) -> list[Accepted]:
-    """Return the entries that must be added to the `known` ones to accept all these errors."""
+    """Return the `[[accept]]` entries to add to the `known` ones to cover all these errors."""
     entries: list[Accepted] = []
     in_order = sorted(errors, key=lambda e: (not e.frequency, len(e.observed.scenario.faults)))
     for verdict, observed, finding, frequency in in_order:
@@ -93,10 +89,10 @@ def remarks_on(
     entries: Sequence[Accepted],
     doubts: Sequence[Accepted],
 ) -> Iterator[str]:
-    """Yield the sentences that a report prints beside the `entries` that it proposes for a bug.
+    """Yield the notes that a report prints beside the `[[accept]]` entries proposed for a bug.
 
     They say which errors cannot be accepted, why an existing entry does not fit, and which further
-    harms the entries in `doubts` are for, which this run has seen but not confirmed.
+    failures this run has seen but not confirmed. `doubts` has the entries for those failures.
     """
     for each in [each for each in errors if each.finding.rule not in HARMS][:1]:
         yield _WITHOUT_RESULTS.format(each.observed.scenario)
@@ -111,7 +107,7 @@ def remarks_on(
 
 
 def merged(entries: Iterable[Accepted]) -> list[Accepted]:
-    """Merge the proposed entries into one for each bug, with the topics of them all.
+    """Merge `[[accept]]` entries with the same `harm`, service and id, combining their topics.
 
     An entry that names its bug holds in any scenario, so it lists only the first.
     """
@@ -124,9 +120,10 @@ def merged(entries: Iterable[Accepted]) -> list[Accepted]:
 
 
 def joined(entries: Iterable[Accepted]) -> list[Accepted]:
-    """Join the entries for one bug into one for each harm. The first gives the id and the scenario.
+    """Combine one bug's `[[accept]]` entries into one for each `harm`, with further ids in `also`.
 
-    The records that one mistake harms can have different ids, and the checker may see it too.
+    The first entry gives the id and the scenario. One coding mistake can get different ids for
+    different records, and the checker may report it too.
     """
     found: list[Accepted] = []
     for each in sorted(merged(entries), key=lambda each: each.harm not in wording.OWN_HARMS):

@@ -107,7 +107,7 @@ def read_kept(tables: object, links: Collection[str], services: Collection[str] 
 
 
 def accept_text(entries: Iterable[Accepted]) -> str:
-    """Return the tables for these entries, to be appended to an options file."""
+    """Return the `[[accept]]` TOML for these entries, to be appended to an options file."""
     shown = (replace(each, cause="", symptom="") if each.id else each for each in entries)
     tables = (
         {key: getattr(each, key) for key in _ACCEPT_KEYS} | {"harm": printed(each.harm)}
@@ -117,12 +117,12 @@ def accept_text(entries: Iterable[Accepted]) -> str:
 
 
 def tables_in(text: str) -> list[str]:
-    """Split a text of `accept_text` into its tables."""
+    """Split the TOML from `accept_text` into its single `[[accept]]` tables."""
     return [each for each in re.split(r"(?=\n\[\[)", text) if each]
 
 
 def keep_text(name: str) -> str:
-    """Return the table that keeps a scenario or a history, to be appended to an options file."""
+    """Return the `[[keep]]` TOML that makes every run try a scenario, or a sequence of them."""
     return _table_text("keep", {"scenarios": [name]})
 
 
@@ -180,9 +180,7 @@ def _scenarios(
 
 
 def _scenario(name: str, links: Collection[str], services: Collection[str]) -> str:
-    """Return a scenario's name as reports spell it. Raises InvalidArgument if it names no
-    scenario.
-    """
+    """Return a scenario's name as reports spell it. Raises InvalidArgument if it is not valid."""
     if reason := why_unknown_service(name, services):
         raise InvalidArgument(reason)
     if drill := drill_named(name):

@@ -1,7 +1,7 @@
-"""What a user asks of the drills, on the command line or in Python.
+"""Declares, reads and checks the options of `kbroker drill` and of the function `drill()`.
 
 Each option is declared once, at its field of `Options`. The parser, the options file, the checks
-and the command that repeats a drill follow from that. A new one also needs its parameter in
+and the command that reruns a drill follow from that. A new option also needs its parameter in
 `drill()`.
 """
 
@@ -45,7 +45,7 @@ _OF_THE_WHOLE_RUN: Final = {"is_for_service": False, "is_repeated": False}
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Options:
-    """Raises InvalidArgument if the options contradict each other."""
+    """All options of a run of drills. Raises InvalidArgument if they contradict each other."""
 
     command: list[str]  # empty if there are `named_services`
     only: Sequence[str] = option(
@@ -70,7 +70,7 @@ class Options:
         is_for_service=False,
     )
     chooses_jobs: bool = False  # the baseline run of a service may raise `jobs`
-    # The words of the command line, up to `--`, that a drill needs to be repeated.
+    # The words of the command line, up to `--`, that are needed to rerun a drill.
     repeat: Sequence[str] = ("kbroker", "drill")
     is_command_in_file: bool = False  # of --options, which `repeat` names
 
@@ -215,7 +215,7 @@ class Options:
 
     @property
     def services(self) -> list[ServiceOptions]:
-        """The services, with the values that they share. Without [services] there is one."""
+        """Each service's options, with shared values filled in. Without [services] there is one."""
         if self.named_services:
             return [
                 replace(
@@ -244,17 +244,16 @@ class Options:
 
     @property
     def is_sequence(self) -> bool:
-        """True if --only names only scenarios. They keep their order, so that a history is
-        repeated.
-        """
+        """True if --only lists scenarios and no named drill. They then run in the order given."""
         return bool(self.only) and not any(map(drill_named, self.only))
 
     @property
     def search_s(self) -> float:
-        """The time for the scenarios that are not essential.
+        """The time limit, in seconds, for the scenarios that are not essential.
 
-        A sequence runs whole. So do drills that are chosen by name, unless it is given. A budget of
-        0 does not stop them, since the command that repeats a failure may read that from a file.
+        Scenarios listed with --only have no limit. Neither have drills chosen by name, unless
+        --budget is given. A budget of 0 does not stop those drills, since the command that reruns a
+        failure may read that value from the options file.
         """
         if self.is_sequence:
             return float("inf")
@@ -264,19 +263,23 @@ class Options:
 
     @property
     def has_placeholders(self) -> bool:
-        """False for a command line that predates them, in which {port} may be the user's own."""
+        """True if placeholders such as {port} are replaced in the user's commands.
+
+        False if only options older than placeholders are used, since {port} may then be the user's
+        own text.
+        """
         is_new = self.named_services or self.directory or self.invariant
         return bool(self.links or self.env or self.feed or self.templates or is_new)
 
     @property
     def fixed_ports(self) -> list[str]:
-        """The owners of ports that two runs cannot have at once."""
+        """The servers with a fixed port, such as "the broker", which rules out parallel runs."""
         is_fixed = self.port or _FIXED_PORT.search(self.settings.get("listeners", ""))
         return [*(["the broker"] if is_fixed else []), *self.fixed_http_ports]
 
     @property
     def allows_cluster(self) -> bool:
-        """True if there are enough nodes to lose one, or nothing stands against starting them."""
+        """True if --nodes is enough to lose a node or, without it, the settings allow a cluster."""
         if self.nodes is not None:
             return self.nodes >= CLUSTER_NODES_MIN
         keys = (each for each in self.settings if each not in DIRECTORY_KEYS)

@@ -1,4 +1,4 @@
-"""Checks that the options of a system's services fit each other and the shared ones. No I/O."""
+"""Checks that the options of several services fit each other and the shared options. No I/O."""
 
 from __future__ import annotations
 

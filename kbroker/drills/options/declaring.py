@@ -1,4 +1,4 @@
-"""How an option is declared: its flag, its help, and the form and the limits of its value."""
+"""Defines how an option is declared: its flag, its help, and the type and limits of its value."""
 
 from __future__ import annotations
 
@@ -39,8 +39,9 @@ class Choice(NamedTuple):
             raise unknown(self.noun, value, self.values)
 
 
-# The last four can be repeated. Names may also have commas between them. Pairs are NAME=VALUE on
-# the command line, a table in an options file, and a mapping in `drill()`. Tables are nested.
+# The last four can be given several times. Names may also have commas between them. Pairs are
+# NAME=VALUE on the command line, a table in an options file, and a mapping in `drill()`. Tables
+# are nested.
 Form: TypeAlias = (
     Count | Seconds | Choice | Literal["flag", "text", "names", "paths", "pairs", "tables"]
 )
@@ -63,7 +64,7 @@ class Option:
     keyword: str = ""  # of `drill()`, if that is not `name`
     read: Callable[[Any], Any] | None = None  # converts what argparse gives; raises UserError
     is_for_service: bool = True  # a test suite refuses it
-    is_repeated: bool = True  # the command that repeats a drill has it
+    is_repeated: bool = True  # the command that reruns a drill has it
 
     @property
     def name(self) -> str:

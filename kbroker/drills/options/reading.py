@@ -1,7 +1,7 @@
-"""Reads `Options` from what the command line has, or what a file or `drill()` was turned into.
+"""Builds `Options` from argparse values, into which a file or `drill()` is converted first.
 
-The table of a service becomes values of --services, so that a command can repeat any drill. Its
-keys are the options that `ServiceOptions` has a field for, and `command`.
+A `[services.NAME]` table becomes values of --services, so that a command line can rerun any drill.
+The table's keys are the options that `ServiceOptions` has a field for, and `command`.
 """
 
 from __future__ import annotations
@@ -61,16 +61,14 @@ def read_options(given: Mapping[str, Any], **others: Any) -> Options:
 
 
 def names_in(given: Mapping[str, Any]) -> tuple[list[str], list[str]]:
-    """Return the names of the links and of the services, which scenarios may have. Raises
-    UserError.
-    """
+    """Return the `--link` names and the service names, for use in scenarios. Raises UserError."""
     tables = _by_service(given["services"])
     links = [*given["link"], *(e for table in tables.values() for e in table.get("link", ()))]
     return list(dict.fromkeys(each.partition("=")[0] for each in links)), list(tables)
 
 
 def service_texts(tables: object) -> list[str]:
-    """Return the values of --services for a table of each service. Raises InvalidArgument."""
+    """Convert `[services.NAME]` tables to values of --services. Raises InvalidArgument."""
     if not isinstance(tables, Mapping) or not tables:
         raise InvalidArgument("services must have a table for each service, as [services.orders].")
     texts = []
@@ -107,7 +105,7 @@ def _texts(key: str, value: object) -> list[str]:
 
 
 def _by_service(texts: Iterable[str]) -> dict[str, dict[str, list[str]]]:
-    """Return the values of each service's keys, as the options of those names would have them."""
+    """Group the NAME.KEY=VALUE texts of --services by service, and then by key."""
     tables: dict[str, dict[str, list[str]]] = {}
     for text in texts:
         path, equals, value = text.partition("=")

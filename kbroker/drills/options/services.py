@@ -1,4 +1,4 @@
-"""The options of one service of a system."""
+"""Defines the options that each service of a multi-service system can have for itself."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ LinkTarget: TypeAlias = tuple[str, int] | str
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ServiceOptions:
-    """Its fields mean what those of `Options` do."""
+    """The options of one service. Each field means the same as that of `Options` with its name."""
 
     name: str = UNNAMED
     command: Sequence[str] = ()
@@ -36,5 +36,5 @@ class ServiceOptions:
 
     @property
     def callees(self) -> dict[str, str]:
-        """The other services to which it has links, by the links' names."""
+        """The other services that this one calls through a `--link` relay, by the relay's name."""
         return {name: to for name, to in self.links.items() if isinstance(to, str)}

@@ -10,7 +10,7 @@ from kbroker.system import commands
 
 
 def flat(table: Mapping[str, object]) -> Iterator[tuple[str, object]]:
-    """Yield the keys with their dots again, which TOML takes for tables: num.partitions = 3."""
+    """Flatten nested tables to dotted keys, since TOML reads `num.partitions = 3` as a table."""
     for key, value in table.items():
         if isinstance(value, Mapping):
             yield from ((f"{key}.{inner}", each) for inner, each in flat(value))
@@ -19,7 +19,7 @@ def flat(table: Mapping[str, object]) -> Iterator[tuple[str, object]]:
 
 
 def text_of(key: str, value: object) -> str:
-    """Return a single value as it would be typed. Raises InvalidArgument."""
+    """Return a single value as it would be typed on a command line. Raises InvalidArgument."""
     if isinstance(value, bool):
         return str(value).lower()
     if isinstance(value, os.PathLike):

@@ -1,4 +1,4 @@
-"""Reads the options that have a form of their own, such as links and variables."""
+"""Parses the option values with a syntax of their own: --shard, --link, --env and --template."""
 
 from __future__ import annotations
 
@@ -62,7 +62,7 @@ def parse_links(texts: Iterable[str]) -> dict[str, tuple[str, int]]:
 
 
 def parse_service_links(texts: Iterable[str]) -> dict[str, LinkTarget]:
-    """Parse the links of a system's service, which may name another. Raises InvalidArgument."""
+    """Parse a service's `link` values: HOST:PORT or a service's name. Raises InvalidArgument."""
     links: dict[str, LinkTarget] = {}
     for text in texts:
         name, target = _split_link(text)
@@ -83,7 +83,7 @@ def _split_link(text: str) -> tuple[str, str]:
 
 
 def parse_variables(texts: Iterable[str]) -> dict[str, str]:
-    """Parse the values of --env. Raises InvalidArgument, which repeats none: they may be secret."""
+    """Parse the values of --env. Raises InvalidArgument, which quotes no possible secret."""
     pairs = [each.partition("=") for each in texts]
     if not all(name and equals and "\0" not in name + text for name, equals, text in pairs):
         raise InvalidArgument("--env: expected NAME=VALUE.")
@@ -93,7 +93,7 @@ def parse_variables(texts: Iterable[str]) -> dict[str, str]:
 def read_templates(paths: Iterable[str], directory: str | None = None) -> dict[str, FileTemplate]:
     """Return the files of --template by the paths that they are written to. Raises UserError.
 
-    `paths` are relative to `directory`, and those that are returned to the current folder.
+    `paths` are relative to `directory`. The returned paths are relative to the current folder.
     """
     found = {}
     for path in (os.path.join(directory or "", each) for each in paths):

@@ -1,1 +1,1 @@
-"""Turns the verdicts of a search into the data that reports show, without judging or I/O."""
+"""Turns the verdicts on a service's rounds into the data that reports show. It does no I/O."""

@@ -40,8 +40,9 @@ def with_bugs(report: DrillReport, options: Options, verdicts: FinalVerdicts) ->
     occurrences = occurrences_of(report, options, rounds)
 
     def simplest_first(group: list[Occurrence]) -> list[Occurrence]:
-        """Make the round that a bug's entry names its example, so that both tell of one
-        scenario.
+        """Sort a bug's occurrences so that the confirmed one with the fewest faults is first.
+
+        The bug's example and its proposed `[[accept]]` entry then show the same scenario.
         """
 
         def rank(each: Occurrence) -> tuple[bool, bool, int]:
@@ -77,7 +78,7 @@ def with_bugs(report: DrillReport, options: Options, verdicts: FinalVerdicts) ->
         first = next((each.verdict.name for each in its_errors), None)
         remarks = [*bug.example.on_accepting, *remarks_on(options, its_errors, its_entries, doubts)]
         example = replace(bug.example, on_accepting=list(dict.fromkeys(remarks)))
-        # A repeat that has failed only with another harm does not count for this bug.
+        # A rerun that has failed only with another harm does not count for this bug.
         if its_errors and (counts := counts_in(its_errors[0].frequency)):
             example = replace(example, failures=counts[0])
         bugs.append(

@@ -1,6 +1,4 @@
-"""Describes what a run has covered: essential faults, scenarios, groups, producers and
-services.
-"""
+"""Works out which essential faults, scenarios, groups, producers and services a run covered."""
 
 from __future__ import annotations
 
@@ -57,7 +55,7 @@ def never_hit(profile: Profile, happened: Collection[Scenario]) -> list[str]:
 
 
 def _concerns(scenario: Scenario, party: Party) -> bool:
-    """Return True if a scenario hits a call of the only group or producer, or the whole service."""
+    """Return True if a scenario targets the only group or producer, or the whole service."""
     return scenario.moment.party is party or scenario.of(Target.SYSTEM) is not None
 
 
@@ -68,7 +66,7 @@ def essential_results(
     missed_histories: Mapping[tuple[Scenario, ...], str] | None = None,
     reached: Collection[Scenario] = (),
 ) -> list[EssentialResult]:
-    """Return for each essential fault and kept failure whether it happened, or why not.
+    """Return for each essential fault and `[[keep]]` entry whether it happened, or why not.
 
     `reached` are the scenarios that happened in at least one round, even if their final verdict is
     on another round.
@@ -131,7 +129,7 @@ def _state(
     verdicts: Mapping[Scenario, Verdict],
     missed: Collection[Scenario],
 ) -> tuple[EssentialState, str]:
-    """Return the state of an essential fault and the reason, from its scenarios in this shard."""
+    """Return whether an essential fault happened in this `--shard`, and if not, the reason."""
     if fixed in schedule.elsewhere:
         return "other shard", "another shard runs it"
     if not fixed.scenarios:
@@ -149,7 +147,7 @@ def _state(
 
 
 def service_results(options: Options, whole: Profile) -> list[ServiceResult]:
-    """Describe the services of a system for its report."""
+    """Return the topics and servers that each service of a multi-service system uses."""
     found = []
     for each in options.services if options.named_services else ():
         profile = whole.services.get(each.name, Profile())
@@ -167,7 +165,7 @@ def service_results(options: Options, whole: Profile) -> list[ServiceResult]:
 
 
 def promised_by(options: Options) -> list[PromiseName]:
-    """Return the promises that the options state for any of the results."""
+    """Return the delivery guarantees, such as "ordered", that the options demand of any output."""
     holders: tuple[Options | ServiceOptions, ...] = (options, *options.services)
     stated: dict[PromiseName, object] = {
         "at-least-once": True,
@@ -178,7 +176,7 @@ def promised_by(options: Options) -> list[PromiseName]:
 
 
 def promise_results(verdicts: FinalVerdicts) -> list[PromiseResult]:
-    """Add up the accounts of all rounds, for each promise that applies to any result."""
+    """Add up over all rounds how often each delivery guarantee held, broke or was not checked."""
     total: Counter[tuple[PromiseName, str, str]] = Counter()
     for each in (verdict for scenario in verdicts for verdict in verdicts.on_rounds(scenario)):
         total.update(each.account)
@@ -201,7 +199,10 @@ def promise_results(verdicts: FinalVerdicts) -> list[PromiseResult]:
 
 
 def _is_unverified(promise: PromiseName, account: Account) -> bool:
-    """Return True if other outcomes have kept a promise from being checked, in any whole place."""
+    """Return True if a guarantee could not be checked for some topic or `--results` command.
+
+    That happens when --invariant excuses all its results for differing from the baseline run.
+    """
     checked = {at for name, state, at in account if name == promise and state in (HELD, BROKEN)}
     hidden = {(name, at) for name, state, at in account if state == Exemption.INVARIANT}
     if promise == "ordered":  # a place may have no order to check, even in the baseline run

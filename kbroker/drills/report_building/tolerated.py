@@ -1,4 +1,4 @@
-"""Names the harms that are only warnings since correct services do them too. It does no I/O."""
+"""Names the failures that are only warnings, since correct services have them too. No I/O."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 
 def tolerated_harms(drills: Sequence[DrillResult], verdicts: Mapping[str, Verdict]) -> list[str]:
-    """Return a noun for each such harm in the drills that have passed with a warning.
+    """Name the tolerated failures, such as "duplicates at a clean restart", in drills that warned.
 
     `verdicts` has the verdict on each scenario, by the scenario's name.
     """

@@ -1,4 +1,4 @@
-"""Says what a run of a service has covered, and how its accepted failures stand."""
+"""Words what a run has covered, and whether the failures in `[[accept]]` still happen."""
 
 from __future__ import annotations
 
@@ -33,19 +33,19 @@ def scenarios_tried(report: DrillReport) -> int:
 
 
 def is_unplanned(drill: DrillResult) -> bool:
-    """Return True for a service's drill that the baseline run has shown to be impossible."""
+    """Return True if a drill has no scenarios, as the baseline run showed that it cannot apply."""
     return drill.result == "not reached" and not drill.scenarios and drill.name != BASELINE
 
 
 def services_without_own(report: DrillReport) -> list[str]:
-    """Return the services of a system that have met no fault of their own."""
+    """Return the services of a multi-service system that no fault has targeted individually."""
     scenarios = (scenario for each in report.drills for scenario in each.scenarios)
     hit = {each.service for each in scenarios if each.result in (*_PASSED, "failed")}
     return [each.name for each in report.services if each.name not in hit and report.services[1:]]
 
 
 def coverage(report: DrillReport) -> str:
-    """Say what a run without a failure has shown, or else return an empty string."""
+    """Say which essential faults and other scenarios were covered. Return "" if a drill failed."""
     if any(each.result == "failed" for each in report.drills) or not report.essential:
         return ""
     due = [each for each in report.essential if each.state != "not applicable"]
@@ -76,7 +76,7 @@ def coverage(report: DrillReport) -> str:
 
 
 def promises_text(report: DrillReport) -> str:
-    """Count how often each promise held, or return an empty string without any."""
+    """Say how often each delivery guarantee held, or return "" if there are no counts."""
     parts = []
     for each in report.promises:
         counts = {"broken": each.broken, "not checked": sum(each.not_checked.values())}
@@ -88,7 +88,7 @@ def promises_text(report: DrillReport) -> str:
 
 
 def unchecked_promises(report: DrillReport) -> list[str]:
-    """Return a sentence on each reason why a promise was not checked for some records."""
+    """Return a sentence for each reason why a delivery guarantee was not always checked."""
     return [
         f"{each.name} was not checked {count_text(count, 'time')}, since {reason}."
         for each in report.promises
@@ -97,7 +97,7 @@ def unchecked_promises(report: DrillReport) -> list[str]:
 
 
 def _services_text(report: DrillReport) -> str:
-    """Say which services have met a fault of their own, after a space."""
+    """Return a sentence, with a leading space, on which services faults targeted individually."""
     if not report.services[1:]:
         return ""
     missed = services_without_own(report)
@@ -110,7 +110,7 @@ def _services_text(report: DrillReport) -> str:
 
 
 def essential_text(fault: EssentialResult) -> str:
-    """Return the scenarios of an essential fault, or why it has not happened."""
+    """Return the names of an essential fault's scenarios, or why the fault was not injected."""
     text = one_line(fault.reason or ", ".join(fault.scenarios))
     if fault.to_skip and not fault.is_kept:
         return f"{text.removesuffix('.')}. To pass without it, add --skip {fault.to_skip}"
@@ -118,7 +118,7 @@ def essential_text(fault: EssentialResult) -> str:
 
 
 def accepted_title(entry: AcceptedResult) -> str:
-    """Return the harm of an accepted failure, and its id, cause, symptom or else scenarios."""
+    """Return an `[[accept]]` entry's title: its rule, and its id, cause, symptom or scenarios."""
     where = f" in {names_text(entry.where)}" if entry.where else ""
     name = entry.id or entry.cause or entry.symptom
     cause = f": {name}" if name else f", after {names_text(entry.scenarios)}"
@@ -126,7 +126,7 @@ def accepted_title(entry: AcceptedResult) -> str:
 
 
 def accepted_state_text(entry: AcceptedResult) -> str:
-    """Return a sentence on what this run has shown of an accepted failure."""
+    """Say whether an `[[accept]]` entry still fails, no longer fails, or was not checked."""
     if entry.state == "still fails":
         return one_line(f"It still fails in {names_text(entry.seen_in)}.")
     rounds = count_text(entry.passes, "round")

@@ -1,4 +1,4 @@
-"""The report as the text of a file: JSON or JUnit XML. `page.py` has the HTML."""
+"""Formats the report as JSON or JUnit XML. `page.py` has the HTML."""
 
 from __future__ import annotations
 
@@ -41,9 +41,10 @@ def json_text(report: DrillReport) -> str:
 
 
 def junit_text(report: DrillReport) -> str:
-    """Return a test case for each drill and each accepted failure. Those that tell of a bug lead.
+    """Return JUnit XML with a test case for each drill and each `[[accept]]` entry.
 
-    A drill that was not reached, is untried or has an accepted failure is skipped.
+    The drills that serve as a bug's example come first. A drill that was not reached, is untried or
+    has an accepted failure is marked as skipped.
     """
     seconds = f"{sum(each.seconds for each in report.drills):.3f}"
     told = [each.example.name for each in report.bugs]

@@ -1,9 +1,9 @@
-"""Draws a service's scenarios as tables, in which a row and a column together give a scenario's
-name.
+"""Draws the outcomes of scenarios as HTML tables. A row and a column give a scenario's name.
 
-One table of all moments and all faults would be mostly empty and too wide for a phone. So each
-kind of fault has its own, and pairs have another. Scenarios with drawn sizes or loads are a list.
-Each service of a system has its own tables, which are folded unless they show harm.
+One table of all injection points and all faults would be mostly empty and too wide for a phone. So
+each kind of fault has its own, and pairs of faults have another. Scenarios with random parameters
+or extra load are a list. Each service of a system has its own tables, which are collapsed unless
+they show a failure or a warning.
 """
 
 from __future__ import annotations
@@ -77,9 +77,9 @@ class _Square(NamedTuple):
 
 
 def grid(report: DrillReport, targets: Mapping[str, str]) -> Element | None:
-    """Return the legend and the tables, or None if the report has no scenarios.
+    """Return the legend and the tables of scenario outcomes, or None if there are no scenarios.
 
-    `targets` has the link to the bug of each failed drill and scenario.
+    `targets` maps each failed drill and scenario to the HTML anchor of its bug.
     """
     squares = _squares(report, targets)
     if not squares:
@@ -112,7 +112,7 @@ def _service(name: str, squares: Sequence[_Square]) -> Element:
 
 
 def _tables(squares: Sequence[_Square]) -> list[Element]:
-    """Return the tables of one service, and the list of its drawn scenarios."""
+    """Return one service's tables, and the list of its scenarios with random parameters."""
     tables: dict[str, list[_Square]] = {each: [] for each in (CALLS, INCIDENTS, INPUTS, PAIRS)}
     for each in (each for each in squares if each.caption != DRAWN):
         tables[each.caption].append(each)
@@ -155,7 +155,10 @@ def _legend(squares: Sequence[_Square]) -> Element:
 
 
 def _drawn(squares: Sequence[_Square]) -> list[Element]:
-    """List the tried ones, the worst first. Each search draws others, so the rest are counted."""
+    """List the tried scenarios that have random parameters, the worst outcome first.
+
+    The untried ones are only counted, since each run picks different parameters.
+    """
     if not squares:
         return []
     tried = [each for each in squares if each.outcome != "untried"]
@@ -166,7 +169,7 @@ def _drawn(squares: Sequence[_Square]) -> list[Element]:
 
 
 def _parts(squares: Sequence[_Square]) -> list[list[_Square]]:
-    """Divide the squares of a table by their columns. Neighbours mostly have the same rows."""
+    """Split a table into several of at most COLUMNS_MAX columns, in the order of the faults."""
     columns = sorted({each.column for each in squares}, key=_fault_rank)
     groups = (columns[at : at + COLUMNS_MAX] for at in range(0, len(columns), COLUMNS_MAX))
     return [[each for each in squares if each.column in group] for group in groups]
@@ -207,7 +210,7 @@ def _style(outcome: ScenarioOutcome) -> str:
 
 
 def _row_rank(row: str) -> tuple[object, ...]:
-    """Order rows by phase, with links before Kafka's requests, and calls by their numbers."""
+    """Return a sort key: the service's phase, `--link` calls before Kafka requests, call number."""
     moment, *faults = row.split("+")
     found = _MOMENT.fullmatch(moment.partition("@")[0])
     assert found is not None, "the pattern matches any text"

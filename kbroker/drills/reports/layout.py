@@ -44,7 +44,10 @@ class _Place:
 
 
 def layout_of(sizes: Sequence[Point], edges: Sequence[Edge], starts: Sequence[int] = ()) -> Layout:
-    """Lay out at least one box. No edge may be a loop. A cycle is entered from the `starts`."""
+    """Position one or more boxes of the given sizes, and route the arrows between them.
+
+    No edge may lead from a box to itself. A cycle is entered from the boxes in `starts`.
+    """
     downward = _without_cycles(len(sizes), edges, starts)
     numbers = _row_numbers([width for width, _ in sizes], downward)
     boxes = [_Place(row, *size) for row, size in zip(numbers, sizes, strict=True)]
@@ -71,7 +74,7 @@ def layout_of(sizes: Sequence[Point], edges: Sequence[Edge], starts: Sequence[in
 
 
 def _reached(starts: Iterable[int], edges: Sequence[Edge]) -> list[int]:
-    """Return the boxes to which the edges lead, the nearest first."""
+    """Return the boxes that can be reached from `starts`, in breadth-first order."""
     found = list(dict.fromkeys(starts))
     for box in found:
         found += dict.fromkeys(end for start, end in edges if start == box and end not in found)
@@ -123,7 +126,10 @@ def _row_numbers(widths: Sequence[float], edges: Sequence[Edge]) -> list[int]:
 def _chains(
     boxes: Sequence[_Place], edges: Sequence[Edge], downward: Sequence[Edge]
 ) -> list[list[_Place]]:
-    """Return the places of each edge from the top. Those of a fan-out or a join share gaps."""
+    """Return for each edge the boxes and gaps that it passes, from the top down.
+
+    Edges that leave the same box, or arrive at the same box, share their gaps.
+    """
     leaving, arriving = Counter(each[0] for each in edges), Counter(each[1] for each in edges)
     gaps: dict[Hashable, _Place] = {}
     chains = []
@@ -139,7 +145,7 @@ def _chains(
 
 
 def _arrange(rows: Sequence[list[_Place]], width: float) -> None:
-    """Move each place towards its neighbours in the rows above and below, in turn."""
+    """Move each box or gap towards its neighbours in the rows above and below, in turn."""
     for row in rows:
         _spread(row, dict.fromkeys(row, width / 2), width)
     for sweep in range(2 * SWEEPS + 1):
@@ -154,7 +160,7 @@ def _arrange(rows: Sequence[list[_Place]], width: float) -> None:
 
 
 def _spread(row: Sequence[_Place], wanted: dict[_Place, float], width: float) -> None:
-    """Put the places as near to where they are wanted as their order and widths allow."""
+    """Put a row's boxes and gaps as near to their `wanted` x as their order and widths allow."""
     runs: list[list[float]] = []  # of places that touch: the shift that each of them wants
     taken = 0.0
     for each in row:
@@ -180,7 +186,7 @@ def _heights(rows: Sequence[Sequence[_Place]]) -> tuple[list[float], list[float]
 
 
 def _ports(chains: Sequence[Sequence[_Place]], are_down: Sequence[bool]) -> list[Point]:
-    """Return the x at which each chain meets its upper box and its lower one."""
+    """Return the x at which each arrow meets its upper box and its lower box."""
     sides: dict[tuple[_Place, bool], set[tuple[float, bool]]] = defaultdict(set)
     ends = [
         [((chain[0], True), (chain[1].x, is_down)), ((chain[-1], False), (chain[-2].x, is_down))]

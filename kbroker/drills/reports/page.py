@@ -1,4 +1,4 @@
-"""The report as one HTML page: the bugs, the six questions, the system, scenarios and drills."""
+"""Formats the report as one HTML page: the bugs, a summary, the services, scenarios and drills."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ _FOLDS: Final = (_SAME_CAUSE, "not reached", "untried", "ok")  # rows that the g
 
 
 def html_text(report: DrillReport) -> str:
-    """Return a page that needs no other file, no script and no network."""
+    """Return the report as an HTML page that needs no other file, no script and no network."""
     conclusion = wording.conclusion(report)
     head = element(
         "head",
@@ -261,7 +261,7 @@ def _story_line(line: StoryLine) -> Element:
 
 
 def _overview(report: DrillReport, targets: Mapping[str, str]) -> Iterator[Element]:
-    """Yield the grid, if there are scenarios, and the list of drills."""
+    """Yield the tables of scenario outcomes, if there are scenarios, and the list of drills."""
     scenarios = grid(report, targets)
     if scenarios is None:
         yield element("h2", "All drills")
@@ -284,7 +284,7 @@ def _overview(report: DrillReport, targets: Mapping[str, str]) -> Iterator[Eleme
 
 
 def _fold_of(drill: DrillResult, told: Collection[str]) -> str:
-    """Return the name of the fold for a drill's row, or an empty string if it stays in view."""
+    """Return the name of the collapsed section for a drill's row, or "" if it stays visible."""
     if drill.result == "failed":
         return "" if drill.name in told else _SAME_CAUSE
     if drill.outcome in ("warning", "accepted") or drill.name == BASELINE:
@@ -317,7 +317,7 @@ def _remarks(report: DrillReport) -> Iterator[Element]:
 
 
 def _untested(report: DrillReport) -> Iterator[Element]:
-    """Yield the whole list of what was not tested, and the details that it only sums up."""
+    """Yield the HTML sections on what was not tested, with counts and the fields not compared."""
     if items := [*untested(report, LIST_MAX)]:
         yield element("h2", TITLE)
         yield element("section", _list(items[:LIST_MAX]), _rest(items), class_="card")
@@ -344,7 +344,7 @@ def _limits(report: DrillReport) -> str:
 
 
 def _facts(*facts: tuple[str, Element | str | None]) -> Element:
-    """Return a list of definitions without the empty ones."""
+    """Return an HTML definition list of the (name, value) pairs whose value is not empty."""
     made = element("dl")
     for name, value in facts:
         if value not in (None, ""):

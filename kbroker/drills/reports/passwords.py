@@ -1,8 +1,8 @@
-"""Hides passwords in all that a run of drills says.
+"""Hides passwords in all output of a run of drills.
 
-A password is known by its place in an option or in the environment: in a URL, or after a name such
-as `password`. It is then hidden in any text. One that is short or common is hidden only in such a
-place, since other text may have it by chance.
+A password is recognized by its position in an option or in the environment: in a URL, or after a
+name such as `password`. It is then hidden in any text. A short or common password is hidden only in
+such a position, since other text may contain it by chance.
 """
 
 from __future__ import annotations
@@ -74,7 +74,7 @@ _PLACES: Final = (
 
 
 class Passwords:
-    """The passwords in the options of a run, and in the environment that its programs inherit."""
+    """Finds the passwords in a run's options and inherited environment, and hides them in text."""
 
     def __init__(self, options: Options, environment: Mapping[str, str] = os.environ) -> None:
         self._options = options
@@ -121,16 +121,17 @@ class Passwords:
         return _with_texts(value, self.hide) if self._known else value
 
     def with_working_commands(self, report: DrillReport) -> DrillReport:
-        """Return a copy for the user's own terminal, whose commands can be run as they are.
+        """Return a copy of the report for the user's terminal, with rerun commands that work.
 
-        They name the variable that has a password. Any other stays as the user has typed it.
+        A password from the environment becomes "$VARIABLE". Any other stays as the user typed it.
         """
         return self._with_commands(report, lambda words: " ".join(map(self._shell_word, words)))
 
     def with_hidden_commands(self, report: DrillReport) -> DrillReport:
-        """Return a copy to pass around, in whose commands the other passwords are hidden too.
+        """Return a copy of the report that can be shared, with no password in its commands.
 
-        Any argument of a command from the options file may be one, so they are all left out.
+        If the command comes from the options file, all its arguments are left out, since any of
+        them may be a password.
         """
 
         def text_of(words: Sequence[str]) -> str:
@@ -183,7 +184,7 @@ class Passwords:
         return None if hidden == words else found[1] + commands.join(hidden)
 
     def _parts(self, word: str) -> list[str]:
-        """Split a word at the values of variables with a password, which get the odd places."""
+        """Split a word at the values of password variables, which end up at the odd indexes."""
         if not self._variables or not HAS_FORKS_AND_SIGNALS:  # Windows has several shells
             return [word]
         values = sorted(self._variables, key=len, reverse=True)
@@ -198,7 +199,7 @@ class Passwords:
         return "".join(parts)
 
     def _is_all_named(self, word: str) -> bool:
-        """Return True if variables stand for all the passwords in a word."""
+        """Return True if every password in a word can be replaced by an environment variable."""
         rest = "${VARIABLE}".join(self._parts(word)[::2])
         return self._hidden([rest]) == [rest]
 
@@ -220,7 +221,10 @@ def _forms(password: str) -> set[str]:
 
 
 def _pattern_of(password: str) -> str:
-    """Match a password, or its start where a line was cut. A word or a number must stand alone."""
+    """Return a regex for a password, or for its beginning at the end of a truncated line.
+
+    A password of only letters, or only digits, does not match within a longer word or number.
+    """
     whole = re.escape(password)
     if password.isalpha():
         whole = rf"(?<![A-Za-z]){whole}(?![A-Za-z])"
@@ -247,7 +251,7 @@ def _words_with(words: Sequence[str], is_hidden: Callable[[str], bool]) -> list[
 
 
 def _in_places(text: str, is_hidden: Callable[[str], bool]) -> str:
-    """Hide what stands in the place of a password, if `is_hidden` says so."""
+    """Hide each value in a password's position, as in a URL, if `is_hidden` is true for it."""
 
     def hide(found: re.Match[str]) -> str:
         assert found.lastindex is not None, "each pattern has a group"
@@ -263,7 +267,7 @@ def _in_places(text: str, is_hidden: Callable[[str], bool]) -> str:
 
 
 def _with_texts(value: T, change: Callable[[str], str]) -> T:
-    """Return a copy of a report or a part of it, with each free text changed."""
+    """Return a copy of a report or a part of it, with `change` applied to each free-form string."""
     if isinstance(value, str):
         return cast("T", change(value))
     if isinstance(value, list):

@@ -1,4 +1,7 @@
-"""Says in one line what became of each promise. A line is in capitals only if it fails the run."""
+"""Says in one line each whether the delivery guarantees, such as at-least-once, have held.
+
+A line's state is in capitals only if it fails the run.
+"""
 
 from __future__ import annotations
 
@@ -45,12 +48,12 @@ class PromiseLine(NamedTuple):
 
 
 def promise_lines(report: DrillReport) -> list[PromiseLine]:
-    """Return a line for each promise, and one for any failure that breaks none of them."""
+    """Return a line for each delivery guarantee, and one for failures that break none of them."""
     return _of_service(report) if report.is_service else _of_suite(report)
 
 
 def promises_in(report: DrillReport) -> list[PromiseName]:
-    """Return the promises that a service has made, even if the run has checked none."""
+    """Return the delivery guarantees expected of a service, even if the run has checked none."""
     made = {"at-least-once", *report.promised, *(each.name for each in report.promises)}
     return [each for each in get_args(PromiseName) if each in made]
 
@@ -76,7 +79,7 @@ def _of_service(report: DrillReport) -> list[PromiseLine]:
 
 
 def _by_promise(report: DrillReport, harms: Sequence[Harm]) -> dict[str, list[Harm]]:
-    """Sort harms under the promises that they break, or else under OTHER_CHECKS."""
+    """Group kinds of failure by the delivery guarantee that they break, or under OTHER_CHECKS."""
     made = promises_in(report)
     # A wrong total can come from a loss, a duplicate or a swap. The judge's counts tell which.
     counted = [each.name for each in report.promises if each.broken]
@@ -154,7 +157,7 @@ def _harms_text(harms: Collection[Harm]) -> str:
 
 
 def _line(name: str, state: State, rest: str = "", detail: str = "") -> PromiseLine:
-    """Make a line. It lacks the `detail` if that would take a second line."""
+    """Build the line for one guarantee. Omit `detail` if it would make the line too long."""
     text = f"{state}{rest}: {detail}"
     is_whole = detail and len(text) <= TEXT_CHARACTERS_MAX
     return PromiseLine(name, state, text if is_whole else f"{state}{rest}")

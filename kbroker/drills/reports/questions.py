@@ -1,4 +1,4 @@
-"""Answers the six questions about an application from the drills that could answer them."""
+"""Answers the report's six questions, such as "Does it lose records?", from the drills' results."""
 
 from __future__ import annotations
 
@@ -131,7 +131,7 @@ def _rate_text(rate: float) -> str:
 
 
 def _harms(drill: DrillResult, finding: DrillFinding) -> tuple[Question, ...]:
-    """Return the questions for which a finding is a failure."""
+    """Return the report's questions, such as "loss", that a finding marks as failed."""
     if finding.level != "error":
         return ()
     harms = HARMS.get(finding.rule, ())[:1]
@@ -145,7 +145,7 @@ def shows_harm(drill: DrillResult, question: Question) -> bool:
 
 
 def _has_loss(drill: DrillResult) -> bool:
-    """Return True if a drill warns of a loss, which is unconfirmed or which its fault excuses."""
+    """Return True if a drill only warns of lost records, as unconfirmed or excused by the fault."""
     return any((each.rule, each.level) == ("lost", "warning") for each in drill.findings)
 
 
@@ -155,7 +155,7 @@ def _shows_accepted_harm(drill: DrillResult, question: Question) -> bool:
 
 
 def _risks(drill: DrillResult, question: Question) -> list[DrillFinding]:
-    """Return the findings that bear on a question without being a failure for it."""
+    """Return the findings that concern a question such as "loss", but do not mark it as failed."""
     return [
         each
         for each in drill.findings
@@ -167,13 +167,13 @@ def _risks(drill: DrillResult, question: Question) -> list[DrillFinding]:
 
 
 def _is_unexplained(drill: DrillResult) -> bool:
-    """Return True if a drill's failure could concern any of its questions."""
+    """Return True if a failed drill has no error, or one whose rule is not in HARMS."""
     errors = errors_in(drill)
     return not errors or any(each.rule not in HARMS for each in errors)
 
 
 def _rates(drills: Sequence[DrillResult]) -> dict[str, float]:
-    """Return the rate of each run that has one and did its work right."""
+    """Return the records per second of each passed drill that measured them, by drill name."""
     return {
         each.name: each.records_per_second
         for each in drills

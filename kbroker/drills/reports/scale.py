@@ -1,7 +1,7 @@
-"""Chooses the moments that tell a drill's story, and places all moments on an axis.
+"""Picks the key events of a drill's timeline, and positions all events on the time axis.
 
-A drill is mostly waiting, and what matters happens within milliseconds. So the axis keeps the
-order of the moments, but shortens long pauses and moves the chosen moments apart.
+A drill is mostly waiting, and what matters happens within milliseconds. So the axis keeps the order
+of the events, but shortens long pauses and moves the key events apart.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ KEY_DISTANCE_IN_LANE: Final = 0.12
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Scale:
-    """The moments in the order of time. The other lists refer to them by index."""
+    """A timeline's events in order, with their positions. `keys` and `pauses` are their indexes."""
 
     moments: list[Moment]
     places: list[float]  # from 0 to 1
@@ -41,9 +41,10 @@ class Scale:
 def scale_of(
     timeline: Sequence[Moment], service_of: Callable[[Moment], str | None] = lambda _: ""
 ) -> Scale:
-    """Lay out a timeline that has at least one moment.
+    """Position the events of a timeline, which must not be empty, and pick the key events.
 
-    Each service has its own work among the key moments, except where `service_of` returns None.
+    Fetches, writes and commits are picked for each service separately, but not among the events for
+    which `service_of` returns None.
     """
     moments = sorted(timeline, key=lambda each: each.time)
     turn = _turn(moments)
@@ -81,7 +82,10 @@ def _turn(moments: Sequence[Moment]) -> int | None:
 def _keys(
     moments: Sequence[Moment], turn: int, service_of: Callable[[Moment], str | None]
 ) -> list[int]:
-    """Return the first faults, the last work before the turn, and the first work after it."""
+    """Return the indexes of the events to highlight around the first failure, at index `turn`.
+
+    They are the first faults, each service's last work before `turn`, and its first work after it.
+    """
     faults = [at for at, each in enumerate(moments) if is_blow(each) or each.failure is not None]
     lanes = [(service_of(each), each.kind) for each in moments]
     told = [at for at, (service, _) in enumerate(lanes) if service is not None]
@@ -98,7 +102,11 @@ def _keys(
 
 
 def _pauses(gaps: Sequence[float]) -> list[int]:
-    """Return the longest gaps, if each is far longer than any other, or than all together."""
+    """Return the indexes of the pauses to shorten on the axis.
+
+    These are the longest gaps, if each is far longer than any other gap, or than all others
+    together.
+    """
     longest = sorted(range(len(gaps)), key=lambda at: -gaps[at])[: PAUSES_MAX + 1]
     for count in range(len(longest) - 1, 0, -1):
         rest_s = sum(gaps) - sum(gaps[at] for at in longest[:count])

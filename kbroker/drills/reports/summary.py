@@ -1,6 +1,6 @@
-"""The end of a report: the verdict, a line for each promise, what was not tested, and what to do.
+"""Writes the summary that ends a report: the verdict, guarantees, gaps and what to do next.
 
-It is written for a reader who has not seen the manual.
+The summary is meant for a reader who has not seen the manual.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ ITEM_LINES_MAX: Final = 4
 
 
 def summary_lines(report: DrillReport) -> list[str]:
-    """Return at most LINES_MAX lines of at most WIDTH characters."""
+    """Return the summary that ends a report, in at most LINES_MAX lines of WIDTH characters."""
     head = [*_wrapped(_verdict(report)), *_wrapped(_essentials_text(report))]
     head += [f"  {each.name:<{NAME_WIDTH}} {each.text}" for each in promise_lines(report)]
     order = "" if report.order is None else f" To rerun these scenarios: --order {report.order}"
@@ -41,7 +41,7 @@ def summary_lines(report: DrillReport) -> list[str]:
 
 
 def _verdict(report: DrillReport) -> str:
-    """Return a sentence whose first words stand for the exit status."""
+    """Return the sentence that begins with PASSED, FAILED, INCONCLUSIVE or INTERRUPTED."""
     count, found = scenarios_tried(report), _found_text(report)
     tried = f"tried {count_text(count, 'scenario')} and found {found}"
     if report.interrupted_by:
@@ -108,7 +108,7 @@ def _next_step(report: DrillReport) -> str:
 
 
 def _listed(items: Mapping[str, str], lines_max: int) -> list[str]:
-    """Return the title and as many of the first items as fit, and say what the others are."""
+    """Return the "Not tested" list, with as many items as fit and a line that names the rest."""
     item_lines_max = min(ITEM_LINES_MAX, lines_max - 2)  # so that the first item always fits
     blocks = [_wrapped(each, "  - ", item_lines_max) for each in [*items][:lines_max]]
     for shown in range(len(blocks), 0, -1):

@@ -1,4 +1,4 @@
-"""Draws the services and topics of a system as inline SVG, and says the same in words."""
+"""Draws a diagram of several services and their topics as inline SVG, with a text version."""
 
 from __future__ import annotations
 
@@ -81,9 +81,10 @@ class _Box:
 
 
 def drawing(services: Sequence[ServiceResult], bug: DrillBug | None = None) -> Element | None:
-    """Return the figure, with the marks of a bug, or None unless there are several services.
+    """Return the diagram of services and topics, or None unless there are several services.
 
-    It has the class "narrow" if text fits beside it.
+    With `bug`, it highlights where the fault was injected and where records were affected. It has
+    the class "narrow" if text fits beside it.
     """
     if not services[1:]:
         return None
@@ -120,13 +121,13 @@ def drawing(services: Sequence[ServiceResult], bug: DrillBug | None = None) -> E
 
 
 def services_hit(bug: DrillBug) -> list[str]:
-    """Return the services that the faults of a bug's story have hit, each on its own."""
+    """Return the services that the faults of a bug's first scenario targeted individually."""
     scenarios = (scenario.strip() for each in bug.scenarios[:1] for scenario in each.split(","))
     return [*dict.fromkeys(filter(None, (split_service(each)[0] for each in scenarios)))]
 
 
 def _marks(bug: DrillBug) -> Iterator[_Mark]:
-    """Yield the marks in the order of the story: the fault, its way, and the harm."""
+    """Yield a bug's labels for the diagram: the fault, duplicates on the way, blame, bad output."""
     for name in services_hit(bug):
         line = _Line("! hit by the fault", "hit")
         yield _Mark(_Node("service", name), line, f"The fault hit {name}.")
@@ -167,7 +168,7 @@ def _arrows(services: Sequence[ServiceResult]) -> list[tuple[_Node, _Node]]:
 def _boxes(
     services: Sequence[ServiceResult], arrows: Sequence[tuple[_Node, _Node]], marks: Sequence[_Mark]
 ) -> list[_Box]:
-    """Return all boxes. A marked topic has its own, even if the baseline run has not seen it."""
+    """Return the diagram's boxes. A topic in `marks` gets its own, even if no arrow meets it."""
     boxes: dict[object, _Box] = {}
     for each in services:
         notes = ["takes the input"] * each.takes_input
@@ -190,7 +191,7 @@ def _boxes(
 def _chosen(
     boxes: Sequence[_Box], arrows: Sequence[tuple[_Node, _Node]], marked: set[_Node]
 ) -> list[_Box]:
-    """Return the boxes that the limits allow. Marked ones and their neighbours have priority."""
+    """Return the boxes that fit the size limits, preferring `marked` ones and their neighbours."""
 
     def around(nodes: set[_Node]) -> set[_Node]:
         return nodes | {each for pair in arrows if not nodes.isdisjoint(pair) for each in pair}
@@ -228,7 +229,7 @@ def _service_text(service: ServiceResult) -> str:
 
 
 def _wrapped(name: str) -> list[str]:
-    """Return one line or two. They keep the end, since that often tells names apart."""
+    """Fit a name into one or two lines, keeping its end, which often tells names apart."""
     text, most = printable(name), LINE_CHARACTERS_MAX
     if len(text) <= most:
         return [text]

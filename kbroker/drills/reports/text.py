@@ -1,4 +1,4 @@
-"""The report for a terminal: a line for each drill, and then the bugs, in full or in brief."""
+"""Formats the report for a terminal: a line for each drill, then the bugs, in full or in brief."""
 
 from __future__ import annotations
 
@@ -52,8 +52,7 @@ class PrintableReport(DrillReport):
 def line(result: DrillResult, baseline: DrillResult | None = None, width: int = NAME_WIDTH) -> str:
     """Return a drill's name, its result and the reason, without a line feed.
 
-    The warnings that the `baseline` run had already are left out, since they hide what the drill
-    did.
+    Warnings that the `baseline` run had too are left out, since they hide what the drill did.
     """
     news = result if baseline is None else wording.without_remarks_of(baseline, result)
     reason = _short(wording.reason_of(news))
@@ -79,7 +78,7 @@ def details(report: DrillReport) -> str:
 
 
 def brief(report: DrillReport) -> str:
-    """Return the bugs, and sum up the rest, for a user who has not seen each drill's line."""
+    """Return the short report: the bugs and a summary, without a line for each drill."""
     blocks = [*bug_blocks(report, is_brief=True), _brief_remarks(report)]
     if report.has_failed:  # with its bugs accepted, the next run has time to confirm these
         blocks.append(_unconfirmed_lines(report))
@@ -93,7 +92,7 @@ def _without_allowed_duplicates(drill: DrillResult) -> DrillResult:
 
 
 def bug_blocks(report: DrillReport, *, is_brief: bool = False) -> list[list[str]]:
-    """Return the lines of a problem of the set-up, and of each bug."""
+    """Return a block of lines for any error in the user's set-up, and one for each bug."""
     blocks = []
     if (problem := setup_problem(report)) is not None:
         facts = _circumstances(problem.example, is_brief)
@@ -156,7 +155,7 @@ def _brief_remarks(report: DrillReport) -> list[str]:
 
 
 def _short(text: str) -> str:
-    """Cut a text at the end of a word. The details have all of it."""
+    """Truncate a long text at the end of a word. The full report prints all of it."""
     text = printable(text)
     if len(text) <= REASON_CHARACTERS_MAX:
         return text

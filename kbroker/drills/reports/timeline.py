@@ -1,7 +1,8 @@
-"""Draws a drill's timeline as inline SVG, and lists its moments as text.
+"""Draws a drill's timeline as inline SVG, and lists its events as text.
 
-Places are percentages and sizes are pixels, so the picture fits any width and its text keeps its
-size. In a system, each service that a bug involves has its own lanes, and each other one has one.
+Positions are percentages and sizes are pixels, so the picture fits any width and its text keeps its
+size. With several services, each one that a bug involves has a lane for each kind of event, and
+every other service has a single lane.
 """
 
 from __future__ import annotations
@@ -52,7 +53,7 @@ class _Lane(NamedTuple):
 def timeline(
     drill: DrillResult, services: Sequence[str] = (), involved: Sequence[str] = ()
 ) -> Element:
-    """Return the picture, its numbered moments, and a folded table of all moments."""
+    """Return a drill's timeline as a picture, its key events, and a collapsed list of them all."""
     if not drill.timeline:
         return element("p", "No fetch, write or commit was recorded.", class_="muted")
     seen = {_service_of(each) for each in drill.timeline}
@@ -94,12 +95,12 @@ def timeline(
 
 
 def _service_of(moment: Moment) -> str:
-    """Return the first word of the actor, which in a system is the name of a service."""
+    """Return the first word of an event's actor. With several services, it names the service."""
     return re.split(r"[\s:/]", moment.actor, maxsplit=1)[0]
 
 
 def _picture(scale: Scale, lanes: Sequence[_Lane], own: Sequence[_Lane], name: str) -> Element:
-    """Draw the `lanes`, and each moment in its `own`."""
+    """Draw the timeline as SVG with these `lanes`. `own` has the lane of each event."""
     middles = {lane: _TOP + at * _LANE + _LANE // 2 for at, lane in enumerate(lanes)}
     heights = [middles[each] for each in own]
     bottom = _TOP + len(lanes) * _LANE
@@ -146,7 +147,7 @@ def _pauses(scale: Scale, bottom: int) -> Iterator[Element]:
 
 
 def _lines(scale: Scale, bottom: int) -> Iterator[Element]:
-    """Draw a line across the lanes for each blow, and name the turn above them."""
+    """Draw a vertical line for each fault, signal or failed exit, and label the first failure."""
     if scale.turn is None:
         return
     blows = [at for at, each in enumerate(scale.moments) if is_blow(each)]
@@ -182,7 +183,7 @@ def _numbers(scale: Scale, heights: Sequence[int]) -> Iterator[Element]:
 
 
 def _ticks(scale: Scale, bottom: int) -> Iterator[Element]:
-    """Write the times of moments that are far enough apart, since the axis is not linear."""
+    """Label the axis with the times of events that are far enough apart, as it is not linear."""
     last = len(scale.places) - 1
     chosen = [0]
     for at, place in enumerate(scale.places):

@@ -30,7 +30,10 @@ _OPTIONAL: Final = (
 
 
 def untested(report: DrillReport, names_max: int = NAMES_MAX) -> dict[str, str]:
-    """Map the sentences on each gap, which name at most `names_max` things, to a noun for it."""
+    """Map each sentence of the "Not tested" list to a short name for its kind of gap.
+
+    A sentence names at most `names_max` things.
+    """
     missed = [each for each in report.drills if each.outcome == "not reached"]
     others = [each for each in missed if _ADVICE not in each.reason]
     found = {
@@ -48,7 +51,10 @@ def untested(report: DrillReport, names_max: int = NAMES_MAX) -> dict[str, str]:
 
 
 def _missed(report: DrillReport) -> Iterator[str]:
-    """Yield the gaps that fail the run, and the kept failures that did not happen."""
+    """Yield a sentence on each required check that was not made.
+
+    These are unchecked guarantees, and essential or `[[keep]]` scenarios that did not happen.
+    """
     for promise in report.unverified_promises:
         yield f"{promise}: it {wording.UNVERIFIED}"
     for each in report.missing_essentials:
@@ -86,7 +92,7 @@ def _not_hit(report: DrillReport, names_max: int) -> Iterator[str]:
 
 
 def _not_reached(report: DrillReport, missed: Sequence[DrillResult]) -> Iterator[str]:
-    """Yield the drills that were due, but whose fault did not happen."""
+    """Yield sentences on the drills that should have run, but whose fault did not happen."""
     if not report.is_service:
         partial = (e for e in report.drills if e.result == "ok" and e.reason.startswith("WARNING"))
         yield from _by_reason([*missed, *partial])
@@ -109,7 +115,7 @@ def _not_promised(report: DrillReport) -> Iterator[str]:
 
 
 def _not_compared(report: DrillReport) -> Iterator[str]:
-    """Yield the share of the results for which a promise was not checked."""
+    """Yield for each delivery guarantee how many results it was not checked for, and why."""
     told = {each.partition(" ")[0] for each in wording.unchecked_in(report.drills)}
     for each in report.promises:
         count = sum(each.not_checked.values())
@@ -122,7 +128,7 @@ def _not_compared(report: DrillReport) -> Iterator[str]:
 
 
 def _impossible(report: DrillReport, missed: Sequence[DrillResult], most: int) -> Iterator[str]:
-    """Yield the drills of a service that the baseline run has ruled out."""
+    """Yield sentences on the drills that the baseline run showed not to apply to the service."""
     drills = [each for each in missed if report.is_service and is_unplanned(each)]
     advice = NO_ACTION if scenarios_tried(report) else "Choose other scenarios."
     if len(reasons := [*_by_reason(drills)]) < most:
@@ -139,7 +145,7 @@ def _by_reason(drills: Iterable[DrillResult]) -> Iterator[str]:
 
 
 def _scenarios(drills: Sequence[DrillResult]) -> str:
-    """Quote what the first drill does, since its name needs the manual, and count the others."""
+    """Describe the first drill by its fault, since its name says little, and count the others."""
     sentence = one_line(drills[0].fault).partition(". ")[0].removesuffix(".")
     first = "The baseline run" if drills[0].name == BASELINE else f'"{sentence}"'
     return f"{first} and {count_text(len(drills) - 1, 'other scenario')}" if drills[1:] else first

@@ -24,9 +24,9 @@ DRAIN_S: Final = 1.0  # a daemon that has left the process group can keep the pi
 async def run_command(
     words: Sequence[str], environment: Mapping[str, str], output: bytearray
 ) -> int:
-    """Return the exit status, and keep the end of what was printed in `output`.
+    """Run a command and return its exit status. `output` receives the end of what it printed.
 
-    Its process group is ended in any case, also on cancellation. Raises UserError.
+    The command's process group is always ended, also on cancellation. Raises UserError.
     """
     reading = trio.CancelScope(shield=True)
 

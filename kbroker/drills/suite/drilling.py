@@ -1,6 +1,7 @@
-"""Carries out a test suite's drill beside a hub, and gives an account of it.
+"""Injects a drill's faults into the brokers of a test suite, and reports what happened.
 
-This also runs in each broker that the suite starts itself, whose release may not be the runner's.
+This also runs in each broker that the suite starts itself, which may be another version of kbroker
+than the one that runs the drill.
 """
 
 from __future__ import annotations
@@ -40,7 +41,7 @@ log = logging.getLogger("kbroker.control")
 
 
 class DrillAccount(TypedDict):
-    """What a drill has come to on one broker or cluster. It has only the types of JSON."""
+    """One broker's or cluster's report on a drill: faults injected and findings, as JSON types."""
 
     pid: int
     is_final: bool  # the checker has judged as if the clients had finished
@@ -57,12 +58,12 @@ class DrillAccount(TypedDict):
 
 
 def named_drilling(hub: Hub, name: str) -> Drilling:
-    """Return the interceptor for a value of the key kbroker.drill. Raises InvalidArgument."""
+    """Return the fault injector for the drill that kbroker.drill names. Raises InvalidArgument."""
     return Drilling(hub, find_drill(name))
 
 
 class Drilling(Monitor):
-    """One drill on one hub. It outlasts resets, after which the fault begins anew."""
+    """Injects one drill's faults into a broker or cluster, and starts over after each reset."""
 
     def __init__(self, hub: Hub, drill: SuiteDrill) -> None:
         super().__init__(hub)
@@ -100,7 +101,7 @@ class Drilling(Monitor):
             self._has_refusable_writes = is_refusable(event)
 
     async def account(self, *, is_final: bool = True) -> DrillAccount:
-        """Return the account. With `is_final`, judge as if the clients had finished."""
+        """Return the faults and findings so far. With `is_final`, assume the clients are done."""
         return self._account(await self._outcome(is_final=is_final), is_final)
 
     async def _outcome(self, *, is_final: bool) -> CheckOutcome:
@@ -138,9 +139,9 @@ class Drilling(Monitor):
         }
 
     async def save_in(self, directory: str) -> None:
-        """Keep the account in a file of its own, for a test that never stops its broker.
+        """Keep saving the faults and findings to a new file, in case the broker is never stopped.
 
-        The file exists before any client is served, so that the runner knows to wait for it.
+        The file exists before any client is served, so that `kbroker drill` knows to wait for it.
         """
         self._path = f"{directory}/{os.urandom(8).hex()}.json"
         await self.save(is_final=False)
@@ -153,7 +154,7 @@ class Drilling(Monitor):
                 await self.save(is_final=False)
 
     async def save(self, *, is_final: bool) -> None:
-        """Replace the file of the account, if there is to be one. A final account stays."""
+        """Rewrite the report file, if `save_in` has chosen one and it is not final yet."""
         account = await self.account(is_final=is_final)
         if (path := self._path) is None:
             return

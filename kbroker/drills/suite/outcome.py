@@ -1,4 +1,4 @@
-"""Turns the accounts of a run's brokers, and the runner's own findings, into its result."""
+"""Combines the brokers' reports on one run of a test suite, and its failures, into a result."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ def checker_findings(options: Options, accounts: Sequence[DrillAccount]) -> list
 
 
 def why_impossible(drill: SuiteDrill, baseline: Sequence[DrillAccount]) -> str | None:
-    """Return why the baseline run shows that a drill cannot be reached, or None."""
+    """Return why a drill cannot inject its fault, judging by the baseline run, or else None."""
     seen = _seen(baseline)
     if has_seen_nothing(seen):
         return "the baseline run used no broker"
@@ -87,7 +87,7 @@ def judge(
     seconds: float,
     output: str = "",
 ) -> DrillResult:
-    """Return the result of a run. `findings` are all of them, including `checker_findings`.
+    """Return the result of one run of a test suite. `findings` must include `checker_findings`.
 
     An error fails the run, even if the fault has not happened.
     """

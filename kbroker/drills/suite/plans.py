@@ -1,9 +1,9 @@
-"""The named drills that test suites have, and the requests at which their faults happen.
+"""Defines the drills for test suites, and the requests at which their faults are injected.
 
-What happens at such a request follows from the definitions of the drill's faults.
+The effect on such a request follows from the definitions of the drill's faults.
 
-They avoid the same faults as --chaos, with two exceptions: `early-eviction` can make a consumer
-skip records, and `short-outage` also refuses the writes of idempotent producers.
+These drills avoid the same faults as --chaos, with two exceptions: `early-eviction` can make a
+consumer skip records, and `short-outage` also refuses the writes of idempotent producers.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ SLOW_COMMIT_S: Final = 1.5  # shorter than for a service, since a test suite may
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class SuiteDrill:
-    """A named drill as the brokers of a test suite carry it out."""
+    """A drill for a test suite: its broker settings, and the requests that trigger its faults."""
 
     name: str
     fault: str  # a sentence
@@ -78,7 +78,10 @@ def _drill(
     questions: tuple[Question, ...] = (),
     lasts_s: float = 0.0,
 ) -> SuiteDrill:
-    """Give `triggers` the faults of a named drill. The last three replace those of a service."""
+    """Build the test suite's version of a drill in `catalogue`, with its faults at `triggers`.
+
+    `fault`, `questions` and `lasts_s`, if given, replace the values used for a service.
+    """
     named = catalogue.NAMED[name]
     ways = [
         (scenario, t.in_suites)
@@ -105,8 +108,9 @@ def _drill(
 
 
 def _armed(trigger: Trigger, scenarios: Sequence[Scenario], lasts_s: float) -> list[Trigger]:
-    """Give a trigger the faults of the scenarios at its request, or else those of the first
-    scenario.
+    """Attach to a trigger the faults of the scenarios for its request type.
+
+    If no scenario is for that type, the faults of the first scenario are used.
     """
     site, found = SITE_OF_API.get(trigger.apis[0]), [trigger]
     for scenario in [each for each in scenarios if each.moment.callee is site] or scenarios[:1]:
@@ -116,7 +120,7 @@ def _armed(trigger: Trigger, scenarios: Sequence[Scenario], lasts_s: float) -> l
 
 
 def _with(trigger: Trigger, fault: Fault, moment: CallMoment, lasts_s: float) -> Sequence[Trigger]:
-    """Add a fault's fault to a trigger, and then what its `in_suites` has beyond that."""
+    """Add a fault's effect on one request to a trigger, and any extras in `fault.in_suites`."""
     way, call_fault, api = fault.in_suites, fault.call_fault, trigger.apis[0]
     assert way is not None, f"{fault} is only for services"
     lasts_s = lasts_s or fault.lasts_s

@@ -1,7 +1,7 @@
 """Runs a test suite through the drills.
 
 The suite finds a broker in KAFKA_BOOTSTRAP_SERVERS. Brokers that it starts itself learn of the
-drill from the KBROKER_TEST_* variables, and each leaves its account as a file in one directory.
+drill from the KBROKER_TEST_* variables, and each writes its report to a file in one directory.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ POLL_S: Final = 0.05
 
 
 class Suite:
-    """The test suite under drill. With several jobs, its runs overlap. They may raise UserError."""
+    """Runs the user's test suite once per drill. Runs may overlap, and may raise UserError."""
 
     def __init__(self, options: Options) -> None:
         self._options = options
@@ -100,7 +100,7 @@ class Suite:
 async def drilled_sandbox(
     options: Options, drill: SuiteDrill
 ) -> AsyncIterator[tuple[Sandbox, Drilling]]:
-    """Serve clients during the block, with a drill under way. Raises UserError."""
+    """Run fresh brokers that inject a drill's faults during the block. Raises UserError."""
     make = partial(Drilling, drill=drill)
     async with open_sandbox(options, drill.settings, name=drill.name, make_monitor=make) as sandbox:
         assert isinstance(sandbox.monitor, Drilling)
@@ -117,7 +117,7 @@ def time_limit_s(options: Options, baseline_s: float | None, hits: int) -> float
 
 
 async def cancel_after(limit_s: Callable[[], float], scope: trio.CancelScope) -> None:
-    """Cancel `scope` at a limit that can grow meanwhile."""
+    """Cancel `scope` after `limit_s()` seconds. The limit may grow during the wait."""
     began = trio.current_time()
     deadline = began + limit_s()
     while deadline > trio.current_time():
@@ -136,7 +136,10 @@ def read_accounts(directory: str) -> list[DrillAccount]:
 
 
 async def last_accounts(directory: str) -> list[DrillAccount]:
-    """Read the accounts once each is final or its broker has gone, and mark those that are not."""
+    """Read the brokers' report files, waiting until each is final or its broker has exited.
+
+    The wait ends after LAST_ACCOUNT_S. A report that is not final gets a note in `unchecked`.
+    """
     accounts = read_accounts(directory)
     with trio.move_on_after(LAST_ACCOUNT_S):
         while any(not each["is_final"] and is_running(each["pid"]) for each in accounts):
