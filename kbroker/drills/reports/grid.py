@@ -35,8 +35,8 @@ SIGNS: Final[dict[ScenarioOutcome, str]] = {
     "not reached": "\N{EN DASH}",
     "untried": "",
 }
-CALLS: Final = "Fault with a call"
-INCIDENTS: Final = "Fault with the process or cluster"
+CALLS: Final = "Faults of a call"
+INCIDENTS: Final = "Faults of the process or cluster"
 PAIRS: Final = "Both at once"
 INPUTS: Final = "Unusual input or start"
 DRAWN: Final = "Other sizes and loads"

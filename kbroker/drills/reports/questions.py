@@ -20,7 +20,7 @@ Status: TypeAlias = Literal["failed", "unclear", "warning", "ok", "measured", "n
 
 # The question in words, the answer if all is well, and the answer after an error.
 QUESTIONS: Final[dict[Question, tuple[str, str, str]]] = {
-    "availability": ("Does it work through fault?", "No stall seen", "Stops working"),
+    "availability": ("Does it keep working through faults?", "No stall seen", "Stops working"),
     "duplicates": ("Does it duplicate records?", "No duplicates seen", "Duplicates records"),
     "loss": ("Does it lose records?", "No loss seen", "Loses records"),
     "order": ("Does it keep each key's order?", "No reordering seen", "Reorders records"),

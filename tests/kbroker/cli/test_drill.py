@@ -245,7 +245,7 @@ def test_a_failure_has_status_65_and_is_in_all_three_files(capsys, tmp_path):
         main(["drill", *files, "--", *python("os.write(1, 'thé reason'.encode()); exit(1)")]) == 65
     )
     out = capsys.readouterr().out
-    assert out.split()[:2] == ["calm", "FAILED"]
+    assert out.split()[:2] == ["baseline", "FAILED"]
     assert "thé reason" in out
     (baseline,) = json.loads((tmp_path / "json").read_bytes())["drills"]
     assert (baseline["name"], baseline["result"], len(baseline["findings"])) == (

@@ -91,19 +91,19 @@ def test_a_named_cause_is_one_bug_whatever_its_level_and_its_fix():
             "write+reset",
             STALLED,
             "stands-still:producer",
-            "The service stands still after a fault of its producer.",
+            "The service stands still after a trouble of its producer.",
         ),
         (
             "commit+eviction",
             STALLED,
             "stands-still:consumer",
-            "The service stands still after a fault of its consumer.",
+            "The service stands still after a trouble of its consumer.",
         ),
         (
             "write+move",
             STALLED,
             "stands-still:cluster",
-            "The service stands still after a fault of the cluster.",
+            "The service stands still after a trouble of the cluster.",
         ),
         (
             "db.1+reset",
