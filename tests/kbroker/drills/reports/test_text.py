@@ -209,7 +209,7 @@ def test_users_text_cannot_control_the_terminal_or_add_lines():
     assert "\\x1b[2J\\r\\n\\u202e\\udcff\\uffff é" in line(outcome.drills[0])
     assert details(outcome).replace("\n", "").isprintable()
     forged = details(report_with("x\nbaseline ok")).split("\n")
-    assert not [each for each in forged if each.startswith("calm")]
+    assert not [each for each in forged if each.startswith("baseline")]
 
 
 STORY = [

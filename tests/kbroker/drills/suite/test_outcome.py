@@ -187,7 +187,7 @@ def test_findings_of_the_same_kind_are_counted_together_unless_they_are_allowed(
 
 
 @pytest.mark.parametrize(
-    ("drill", "calm", "reason"),
+    ("drill", "baseline", "reason"),
     [
         ("lost-response", account(unseen=["records_produced"]), "nothing was produced"),
         ("refused-write", account(has_refusable_writes=True), None),
