@@ -93,7 +93,7 @@ class EventLog:
         self._tell(event)
 
     def feed(self, event: events.Event) -> None:
-        """Pass a broker event to the listeners, and log the fetch, write or the like it shows."""
+        """Pass a broker event to the listeners, and log it if it is a fetch, write, commit etc."""
         if isinstance(event, events.Served) and event.by.connection in self._dead:
             return  # nobody gets the response to a fetch that a dead instance has left waiting
         self._tell(event)

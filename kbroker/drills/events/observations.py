@@ -1,4 +1,4 @@
-"""Defines `Observations`: what was seen in one round, apart from its output and event log."""
+"""Defines `Observations`: what one scenario's run showed, apart from output and logged events."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ class Waited(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ServiceRound:
-    """What one service did during a round, and where it stood at the end."""
+    """What one service did while a scenario ran, and its state at the end."""
 
     name: str = UNNAMED
     summary: RoundSummary = field(default_factory=lambda: RoundSummary(()))
@@ -67,7 +67,7 @@ class ServiceRound:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Transcript:
-    """The details of a round that reports show. No verdict depends on them."""
+    """The details of a scenario's run that only reports use, such as its timeline."""
 
     faults: Sequence[str] = ()
     unchecked: Sequence[str] = ()
@@ -82,7 +82,7 @@ _ONLY_SERVICE: Final = ServiceRound()
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Observations:
-    """The observations of one finished round: its scenario, how it ended, and what services did."""
+    """What was seen in one finished run of a scenario: how it ended, and what services did."""
 
     number: int = 1  # within its start of the services
     scenario: Scenario = field(default_factory=Scenario)
@@ -119,7 +119,7 @@ class Observations:
 
     @property
     def hit(self) -> ServiceRound:
-        """The observations of the service that the round's faults were injected into."""
+        """The observations of the service that the faults were injected into."""
         return self.services[self.target]
 
     def of(self, service: str) -> ServiceRound:
@@ -140,8 +140,8 @@ class Observations:
     def is_evicted_in_backlog(self, service: ServiceRound) -> bool:
         """Return True if a backlog keeps getting a service evicted for polling too late.
 
-        It is not enough that the round ended with "evictions". A group also gets new members if the
-        service exits, or replaces its consumer, at a record that it cannot handle.
+        Changes of group membership alone do not show that: they also occur if the service exits, or
+        replaces its consumer, at a record that it cannot handle.
         """
         if not self.scenario.backlog_copies or self.end == "finished" or service.exit is not None:
             return False
@@ -150,5 +150,5 @@ class Observations:
 
     @property
     def age_s(self) -> float:
-        """How long the services had been running at the end of the round."""
+        """How long the services had been running when the scenario ended."""
         return self.ended_s - self.started_s

@@ -1,7 +1,7 @@
-"""Decides whether a round in which nothing went wrong has tested enough to count as `ok`.
+"""Decides whether a scenario that found no problem has tested enough to count as `ok`.
 
-A round is `ok` only if the event log shows that each of its faults happened, and that the service
-worked afterwards. An attempt to inject a fault is not enough.
+The event log must show that each of its faults happened, and that the service worked afterwards.
+An attempt to inject a fault is not enough.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ INHERITED: Final = "the service had not recovered from the round before"
 
 
 def why_not_happened(observed: Observations) -> str | None:
-    """Return why the events do not show that all of a round's faults happened, or None."""
+    """Return why the events do not show that all of a scenario's faults happened, or None."""
     if observed.hit.summary.survivors.is_seen:
         return (
             "a process of the service escaped the signal and kept fetching. If it runs in a "

@@ -85,7 +85,7 @@ class Reading:
     def enter_system(self, *, commits: bool) -> None:
         """Treat the service as one of several: ignore other services' groups from now on.
 
-        The service's input topics are then those passed to `offer` that it fetches.
+        A topic that others write then counts as its input only once it fetches that topic.
         """
         self.is_in_system, self.commits = True, commits
 

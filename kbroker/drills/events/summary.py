@@ -1,4 +1,4 @@
-"""Counts and flags the events of one round, so that the facts survive when the log overflows."""
+"""Summarizes the events of one scenario's run, so that the facts survive if the log overflows."""
 
 from __future__ import annotations
 

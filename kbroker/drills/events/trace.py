@@ -78,7 +78,7 @@ class UpstreamDuplicate(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Trace:
-    """The logged events about one input record, such as fetches, and its round's faults."""
+    """The logged events about one input record, such as fetches, and the faults injected."""
 
     subject: Subject = field(default_factory=Subject)
     steps: Sequence[Step] = ()
@@ -145,7 +145,7 @@ class Trace:
         return any(each.delivery_count for each in self.of(Fetched))
 
     def until_redelivery(self) -> Trace | None:
-        """Return a copy that ends at the first topic that delivered the record twice, or None.
+        """Return this record's events up to the first topic that delivered it twice, or None.
 
         Two fetches count as a redelivery only if something between them, such as a restart,
         explains it. Otherwise they may come from two different consumers.

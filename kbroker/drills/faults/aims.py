@@ -75,10 +75,10 @@ def aim_of(name: str, patterns: Iterable[str]) -> str | None:
 def fitting(
     aim: str, names: Iterable[str], patterns: Collection[str], known: Collection[str]
 ) -> list[str]:
-    """Return the `names` that match the pattern `aim` better than any other of `patterns`.
+    """Return the `names` whose most specific match among `aim` and `patterns` is `aim`.
 
-    If no `known` name has `aim` as its best match, a random part of a name was mistaken for a fixed
-    one. The names that match no pattern are then returned instead.
+    If `known` has names and none of them passes that test, `aim` has kept a random part of a name
+    from an earlier run. The names that match no pattern are then returned instead.
     """
     patterns = {*patterns, aim}
     wanted = aim if not known or any(aim_of(each, patterns) == aim for each in known) else None
@@ -86,7 +86,7 @@ def fitting(
 
 
 def names_in(site: Site, request: Facts) -> list[str]:
-    """Return the request's transactional id, groups or topics, depending on its kind, `site`."""
+    """Return the transactional id, groups or topics that a request of kind `site` is about."""
     if site in OF_PRODUCERS:
         return [request.transactional_id] if request.transactional_id else []
     return request.groups if site in OF_GROUPS else request.topics

@@ -45,7 +45,7 @@ class Place(NamedTuple):
         return self.topic is None or any(self.has(*each) for each in _places_of(request))
 
     def part_of(self, request: Facts) -> Facts:
-        """Return the request without its batches and end-offset lookups for other partitions."""
+        """Return `request` with only this topic's or partition's batches and end-offset lookups."""
         return request._replace(
             batches=tuple(each for each in request.batches if self.has(*each[:2])),
             asks_latest=tuple(each for each in request.asks_latest if self.has(*each)),
@@ -68,7 +68,10 @@ class Condition:
         return Effect(error(request) if callable(error) else error)
 
     def place_in(self, first: Facts) -> Place | None:
-        """Return the topic or partition to refuse if the condition begins at `first`, or None."""
+        """Return the topic or partition to refuse if this broker state begins at request `first`.
+
+        Returns None if the request names none that can be refused.
+        """
         if self.scope in (Scope.ALL, Scope.COORDINATOR):
             return Place()
         named = first.places if self.scope is Scope.PARTITION else _places_of(first)
@@ -103,7 +106,7 @@ class Ongoing:
         self._outage = Outage(float("inf"))
 
     def time_out(self) -> None:
-        """End the condition, unless it lasts until the client sends a certain request."""
+        """End this simulated broker state, unless it lasts until the client calls a given API."""
         if self._condition.until is None:
             self._outage.end()
 

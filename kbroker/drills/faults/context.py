@@ -130,7 +130,7 @@ class Brokers(Protocol):
         """Run a harness operation by name, such as "kill" or "faults.add". Return its result."""
 
     def note_change(self) -> None:
-        """Make `wait_met` ignore the requests received so far, as `perform` also does."""
+        """Note that the cluster has changed, so that `wait_met` looks only at later requests."""
 
     async def start_all(self) -> None:
         """Start all nodes at once, since none is ready before a majority runs."""
@@ -167,12 +167,12 @@ class Brokers(Protocol):
         where: Partition | None = None,
         limit_s: float | None = None,
     ) -> bool:
-        """Wait for a request showing that a fault has affected the service, and log `ChangeMet`.
+        """Wait for a request to one of `apis` as a sign that the service has noticed a fault.
 
-        If `errors`, `has_failed` or `where` is given, any matching request of the round counts.
-        Otherwise only requests since the last operation count. Returns False if none has come. An
-        API of consumer groups also matches its counterpart for share groups. `where` is a new
-        partition, which each group and each service that reads its topic must have found too.
+        Logs `ChangeMet`, or returns False if none comes. Requests count from the last change to the
+        cluster, or from the test round's start if `errors`, `has_failed` or `where` is given. A
+        consumer group API also matches its share group counterpart. `where` is a new partition,
+        which every group and service that reads its topic must also have discovered.
         """
 
     async def wait_hit(self, rule_id: int) -> bool:
@@ -186,7 +186,7 @@ class Brokers(Protocol):
 
 
 class Feed(Protocol):
-    """Controls the input records that the drill produces for the service in a round.
+    """Lets a fault control the input records that the drill produces for the service.
 
     One portion gets the service working before the fault. Another is reserved until the fault calls
     `write`.
@@ -213,7 +213,7 @@ class Feed(Protocol):
         """
 
     def keep_back_half(self) -> None:
-        """Reserve half of the input that normally precedes the fault for during the fault."""
+        """Postpone half of the input that normally precedes the fault until the fault is active."""
 
     def keep_back_all(self) -> None:
         """Postpone all remaining input and any backlog until the service reads after the fault."""
@@ -275,7 +275,7 @@ class Context(Protocol):
 
     @property
     def request(self) -> Facts | None:
-        """The Kafka request that `reach` is holding back, or None, as for a database call."""
+        """The Kafka request that is held back for the fault, or None, as for a database call."""
 
     def size(self, which: Size) -> float:
         """Return the scenario's value for a fault parameter, such as an outage's duration."""

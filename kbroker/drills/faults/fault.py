@@ -50,7 +50,7 @@ PACED_S: Final = 1.5  # of each, unless two gaps are longer
 
 
 class Target(Enum):
-    """What a fault happens to. A scenario has its faults in this order."""
+    """What a fault acts on, such as a call or the input. A scenario lists faults in this order."""
 
     CALL = auto()
     SYSTEM = auto()  # the service's processes, its group, or the cluster
@@ -65,7 +65,7 @@ class Nodes(Enum):
 
 
 class Start(Enum):
-    """Whether a fault's round can share running brokers and services with other rounds."""
+    """Whether a fault can be tested on the same running brokers and services as other faults."""
 
     SHARED = auto()
     LAST = auto()  # it leaves state that would spoil later rounds
@@ -150,9 +150,9 @@ class Timing(Enum):
 
 
 class Load(NamedTuple):
-    """The volume and pace of a round's input.
+    """The volume and pace of the input that the drill produces while it tests a scenario.
 
-    By default, the records of the `--seed` file are produced once, in a few portions.
+    By default, the records of the user's input file are produced once, in a few portions.
     """
 
     copies: int = 0  # of the seed, which come at once
@@ -164,12 +164,12 @@ class Load(NamedTuple):
 
     @property
     def paced_records(self) -> int:
-        """The number of records sent `gap_s` apart in each portion of a round's input."""
+        """The number of records sent `gap_s` apart in each portion of the input."""
         return max(2, int(PACED_S / self.gap_s)) if self.gap_s else 0
 
     @property
     def wait_s(self) -> float:
-        """The most time that the pauses between input records add to a round."""
+        """The longest total time spent pausing between input records in one scenario."""
         return PACED_PORTIONS * self.paced_records * self.gap_s
 
 
@@ -207,7 +207,7 @@ class Need(NamedTuple):
 
 
 class Proof(NamedTuple):
-    """An event that must be in a round's log for its fault to count as having happened."""
+    """A check for an event that must be logged for a fault to count as having happened."""
 
     missing: str  # a clause
     matches: Callable[[Event], bool]
@@ -218,12 +218,12 @@ def proof(missing: str, kind: type[E], when: Callable[[E], object] = lambda _: T
 
 
 def performed(missing: str, *operations: str) -> Proof:
-    """Return a check that one of the named harness operations succeeded during the round."""
+    """Return a check that one of the named harness operations, such as "kill", succeeded."""
     return proof(missing, Performed, lambda event: event.operation in operations)
 
 
 def signalled(which: Signals) -> Proof:
-    """Return a check that the service's first instance was sent the signal during the round."""
+    """Return a check that the service's first instance was sent the signal `which`."""
     wanted = (1, which.name)
     return proof(
         f"no {which.name} was sent", ProcessChanged, lambda e: (e.instance, e.change) == wanted
@@ -270,9 +270,8 @@ class CallFault:
 class InSuites:
     """Says how a broker injects a fault by itself when a drill runs a user's test suite.
 
-    The chosen requests get the effect and timing of the fault's `call_fault`, unless `held.caution`
-    rules them out. The fault's `action` is not used: it sends input to a service and watches it,
-    whereas a test suite brings its own input.
+    Only the part of the fault that hits requests (`call_fault`) is used, where `held.caution`
+    allows it. Its `action` is not, since that sends input and a test suite brings its own.
     """
 
     # For an API, in place of the effect of `call_fault`. Hits take them in turn.
@@ -299,7 +298,7 @@ class Hints(NamedTuple):
 
 
 class Pairing(NamedTuple):
-    """Says which call faults or input faults a default run combines with this fault."""
+    """Says which faults of calls or of input the drill combines with a fault by default."""
 
     planned: Callable[[CallMoment, Fault], object] = lambda *_: False
     # With these it reaches code that neither does alone, such as a retry that a stop cuts short.

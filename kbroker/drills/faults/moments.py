@@ -198,7 +198,7 @@ class CallMoment:
 
     @property
     def party(self) -> Party | None:
-        """Whether `@name` selects a group, producer or topic here. None if it is not allowed."""
+        """What a fault at this call can be limited to: a group, producer or topic, or None."""
         return _PARTIES.get(self.callee)
 
     def is_among(self, callees: Collection[Callee]) -> bool:

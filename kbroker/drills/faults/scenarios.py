@@ -1,4 +1,4 @@
-"""Defines `Scenario`: the faults of one round, and the point at which they are injected.
+"""Defines `Scenario`: a set of faults, and the point at which they are injected.
 
 Its name joins these, as in `db.2+reset+sigkill`: reset the second call to `db`, and kill the
 service. A fault may have parameters, as in `db.2+down:lasts=48s+sigkill`. With several services,
@@ -26,7 +26,7 @@ _OPEN_S_MAX: Final = 55.0  # a transaction of the input times out after a minute
 
 @dataclass(frozen=True, slots=True)
 class Scenario:
-    """The faults to inject in one round, and when to inject them. `Scenario()` has no fault."""
+    """Faults to inject together, and when to inject them. `Scenario()` has no fault."""
 
     moment: CallMoment = IDLE
     faults: tuple[Fault, ...] = ()
@@ -72,7 +72,10 @@ class Scenario:
         return replace(self, service="" if self.hits_all else service)
 
     def stands_for(self, other: Scenario) -> bool:
-        """Return True if `other` is this scenario, or narrows it to a service or an `@name`."""
+        """Return True if `other` is this scenario, at most narrowed to one target.
+
+        A target is a service, group, producer or topic.
+        """
         is_open = self.service in ("", other.service) and self.moment.aim in ("", other.moment.aim)
         return is_open and self.general == other.general
 
@@ -82,10 +85,10 @@ class Scenario:
         return self != self.plain or bool(self.faults[1:] and self.of(Target.LOAD))
 
     def includes(self, other: Scenario) -> bool:
-        """Return True if this scenario has all faults of `other`, at the same point, no smaller.
+        """Return True if this scenario injects every fault of `other` at the same point.
 
-        A default parameter in `other` matches any value, and an omitted service or `@name` matches
-        any.
+        Each non-default parameter of `other` must be at least as large in this scenario. If `other`
+        names no service, group, producer or topic, it matches any.
         """
         own = {each.plain: each for each in self.faults}
         is_only_load = all(each.target is Target.LOAD for each in other.faults)
@@ -182,7 +185,7 @@ class Scenario:
 
     @property
     def begins_with_backlog(self) -> bool:
-        """True if the round's only input is one backlog, instead of the usual small portions."""
+        """True if all input is produced as one backlog, instead of the usual small portions."""
         needs_portions = any(each.prepare for each in self.faults) or self.does(Does.USE_PORTIONS)
         return bool(self.backlog_copies) and self.moment == IDLE and not needs_portions
 
@@ -192,7 +195,7 @@ class Scenario:
 
     @property
     def unusual_copies(self) -> int:
-        """How many repetitions of the input file in a backlog also get the unusual records."""
+        """How many of a backlog's copies of the input file get a fault's unusual records added."""
         fault = self.unusual_input
         return min(self.backlog_copies, fault.backlog_copies_max) if fault else 0
 
@@ -227,7 +230,7 @@ class Scenario:
 
     @property
     def wait_s(self) -> float:
-        """The fixed waiting time of a round: the fault's duration plus the pauses in the input."""
+        """The scenario's fixed waiting time: the fault's duration plus the pauses in the input."""
         return self.lasts_s + self.load.wait_s
 
     def exempts(self, harm: Exemption) -> bool:

@@ -61,7 +61,7 @@ _OF_OUTAGES: Final = Exemption.DUPLICATES | Exemption.RESTARTS
 
 
 def _outlasting_timeouts(fault: Fault, lasts_s: float) -> Fault:
-    """Return the fault, excusing the effects of client retries if it lasts over `OUTAGE_S`.
+    """Return `fault`, with client retries excused if `lasts_s` exceeds the default outage.
 
     By then a client may have timed out and resent a request, so duplicates, restarts and commits
     that go backwards are allowed.
@@ -120,7 +120,7 @@ def _late_error(request: Facts) -> Effect:
 
 
 def _replicas_lost(request: Facts) -> Effect:
-    """Return the effect on the write that is under way as an outage begins."""
+    """Return the error for a produce request that is in flight when replicas go down."""
     if request.acks == -1:
         return Effect("NOT_ENOUGH_REPLICAS_AFTER_APPEND", after=True)
     return Effect(_MOVED)
@@ -131,10 +131,10 @@ def _abortable(version: int) -> Effect:
 
 
 def _as_chaos(is_wanted: Callable[[Provocation], object], evidence: str | None = None) -> InSuites:
-    """Return settings that inject the wanted errors of chaos mode into a test suite's requests.
+    """Return settings that inject chaos mode's errors, in rotation, into a user's test suite.
 
-    A suite is hit many times and gets each error in turn, whereas a service's round gets only one.
-    `evidence` names the incident that the checker must see for a write to count as hit.
+    `is_wanted` selects the errors. `evidence` names the incident that the checker must see for a
+    fault on a write to count as injected.
     """
     return InSuites(
         provocations=lambda api, _: [e for e in REPERTOIRES[api].provocations if is_wanted(e)],
@@ -143,16 +143,16 @@ def _as_chaos(is_wanted: Callable[[Provocation], object], evidence: str | None =
 
 
 def _both_outages(*_: object) -> list[Provocation]:
-    """Return both errors of `_unavailable` for writes. A test suite's outages alternate them."""
+    """Return the not-enough-replicas and not-leader errors, for outages to use in turn."""
     return [Provocation(Kind.HARSH, Effect(each)) for each in ("NOT_ENOUGH_REPLICAS", _MOVED)]
 
 
 def _arm_abort(trigger: Trigger) -> list[Trigger]:
-    """Return triggers that refuse the first write of a transaction without consumer offsets.
+    """Return triggers that abort a transaction without consumer offsets at its first write.
 
-    An eviction cannot make such a transaction abort. A leader returns this error if it cannot
-    verify that its partition is in the transaction. The commit is left alone: Kafka's
-    TransactionCoordinator has no abortable error for EndTxn.
+    Evicting a consumer cannot abort such a transaction, and Kafka has no abortable error for
+    EndTxn. The write gets the error of a leader that cannot verify that its partition is in the
+    transaction.
     """
 
     def with_effect(effect: Effect) -> Trigger:

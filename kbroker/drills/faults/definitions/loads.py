@@ -38,7 +38,7 @@ BACKLOG_RECORDS_MAX: Final = 100_000  # the drill keeps each of them, and its re
 
 
 def _size(name: str, unit: Unit, field: str, usual: Load, values: Sequence[float]) -> Size:
-    """Return a fault parameter that sets `field` of the fault's `Load`. `usual` has its default."""
+    """Return a fault parameter that sets `field` of a `Load`. The default comes from `usual`."""
     default = getattr(usual, field)
 
     def apply(fault: Fault, value: float) -> Fault:

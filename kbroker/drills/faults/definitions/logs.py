@@ -78,9 +78,10 @@ def pieces(records: list[GivenRecord]) -> list[list[GivenRecord]]:
 
 
 def _goes_with(scenario: ScenarioView) -> bool:
-    """Return True if the other faults only shorten or delay fetches, or restart the service.
+    """Return True if the scenario's other faults can be combined with an unusual log format.
 
-    Between portions of the input, any fault without an `action` is accepted too.
+    At a fetch, they may only shorten or delay it. Elsewhere, they must restart the service or
+    have no `action`.
     """
     if scenario.moment.callee is Site.FETCH:
         of_call = scenario.of(Target.CALL)

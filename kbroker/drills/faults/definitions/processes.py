@@ -46,10 +46,10 @@ _AT_LEAST: Final = lasting(0, [each for each in DURATIONS_S if each > HEARTBEAT_
 
 
 def _at_results_and(*sites: Site) -> Callable[[CallMoment], bool]:
-    """Return a predicate that selects the calls at which a default run injects a fault.
+    """Return a predicate that selects the calls at which the drill injects a fault by default.
 
-    It accepts writes, commits, database and HTTP calls, and `sites`, during the service's normal
-    work.
+    It accepts writes, commits, database and HTTP calls, and the request kinds in `sites`, during
+    the service's normal work.
     """
     wanted: tuple[Callee, ...] = (Site.WRITE, Site.COMMIT, Site.END, ANY_LINK, *sites)
     return lambda moment: calls.at_work(moment) and moment.is_among(wanted)

@@ -69,16 +69,16 @@ _OF_RETRIES: Final = Exemption.DUPLICATES | Exemption.RESTARTS | Exemption.COMMI
 
 
 def is_planned(moment: CallMoment) -> bool:
-    """Return True if a default run should inject a fault at this call.
+    """Return True if the drill should by default inject an error response at this call.
 
-    Calls before a new group's first commit are skipped, unless they may occur only at the first
-    launch.
+    Calls before a new group's first commit are skipped, except those that a service may make only
+    while it has no offsets or no topics.
     """
     return moment.phase is not Phase.FIRST or moment.is_in_fresh_start
 
 
 def _is_alone_or_with_a_process(scenario: ScenarioView) -> bool:
-    """Return False if the scenario also changes the cluster, which could contradict the errors.
+    """Return False if the scenario changes the cluster, which could contradict injected errors.
 
     Faults that restart the service or add an instance are allowed.
     """

@@ -83,7 +83,7 @@ def _of_conditional_writes(fault: Fault) -> Fault:
 
 
 def _may_end_call(fault: Fault) -> Fault:
-    """Return a copy that lets the service drop the records of a call that gets the status."""
+    """Return a copy of an HTTP status fault that excuses losing the failed call's records."""
     return replace(fault, exemptions=fault.exemptions | MAY_DROP, concerns=Concerns.CALL)
 
 
