@@ -85,7 +85,7 @@ def _reserve(port: int) -> list[ReservedPort[socket.socket]]:
 def _reserve_again(port: int) -> list[ReservedPort[socket.socket]]:
     """Bind a port that was just closed, with retries. Raises UserError if it stays taken.
 
-    A child process that a parallel search is starting holds the old socket until its `exec`. The
+    A child process that another task has just forked holds the old socket until its `exec`. The
     wait blocks the event loop, since no other task may run before the outage has begun.
     """
     paused_s = 0.0

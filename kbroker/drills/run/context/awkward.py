@@ -58,8 +58,8 @@ class AwkwardInput:
     ) -> list[Text]:
         """Return the strings of a sample record whose changes the service copies to its results.
 
-        To find them, control records with a harmless change are written. All records go to a
-        partition in which one of the `following` inputs will come after them.
+        To find them, records with a harmless change are written. They go to the partition of the
+        first record in `following` that has the same topic, so that it comes after them.
         """
         texts = self._choose(is_wanted)
         later = visible(each.entry for each in following if each.topic == self.topic)
@@ -87,7 +87,7 @@ class AwkwardInput:
         return free
 
     def inputs_with(self, insertion: Insertion) -> list[Input]:
-        """Return a new copy of the sample input that ends with the record changed by `insertion`.
+        """Return fresh sample input, up to and including the record that `insertion` changes.
 
         The earlier records come too, since that record may be joined with them. Returns an empty
         list if the schema refuses the change.
@@ -105,7 +105,7 @@ class AwkwardInput:
         ]
 
     def inputs_of_size(self, text: Text, limit: int) -> list[Input]:
-        """Return input in which `text` is made as long as a batch of `limit` bytes allows."""
+        """Return input records in which the string `text` is padded to fill `limit` batch bytes."""
         length, fitting = 0, None
         # Random letters, since compression would shrink anything else to nothing.
         letters = "".join(random.Random(0).choices(FILLERS, k=limit))
@@ -118,10 +118,10 @@ class AwkwardInput:
         return self.inputs_with(fitting) if fitting else []
 
     def has_shifted_batches(self) -> bool:
-        """Return True if the service has merged the added records and others into one result.
+        """Return True if the service has merged the added test records and others into one result.
 
-        Such a result need not show all its records. So wrong results count too, if no control
-        record (one with a harmless change) has shown up in any result.
+        A merged result need not name all its records. So any wrong result counts as merged if a
+        harmless change to an input string has shown up in no result.
         """
         live, ids = self._live, self._live.system.template.ids
         outputs = (output for each in self._pages for output in each.outputs)
@@ -134,9 +134,10 @@ class AwkwardInput:
         return replace(observed, awkward=copies, has_failed_control=self._has_failed_control)
 
     def _choose(self, is_wanted: Callable[[Text], object]) -> list[Text]:
-        """Choose the record to change, and return its strings that can be changed.
+        """Choose the sample record to make unusual, and return its strings that can be changed.
 
-        It is the first with a string that `is_wanted` and that the baseline run's results contain.
+        The first record wins that has a string that `is_wanted` accepts and that appears in the
+        results of the run without faults.
         """
         expected_results, template = self._live.expected_results, self._live.system.template
         positions = range(min(len(expected_results.copy.records), POSITIONS_MAX))
@@ -163,7 +164,10 @@ class AwkwardInput:
         raise Unreached(f"the seed has no such text: add {keys}a field of words to its records")
 
     def _changed(self, copy: Copy, insertion: Insertion) -> GivenRecord | None:
-        """Return the chosen record of `copy` with `insertion`, or None if its schema refuses it."""
+        """Apply `insertion` to the record under test in `copy`, a copy of the sample input.
+
+        Returns the changed record, or None if its schema refuses it.
+        """
         template = self._live.system.template
         try:
             given = with_insertion(template.unencoded(copy, self._position), insertion)

@@ -66,7 +66,7 @@ class RoundFeed:
         return [each for each in live.readings.inputs if each[0] in live.system.template.topics]
 
     def keep_back(self, count: int) -> None:
-        """Write at most `count` more inputs before the fault, and the others while it lasts."""
+        """Postpone all but `count` of the inputs due before the fault, to be written during it."""
         self.during, self.meanwhile = self.during[:count], self.during[count:] + self.meanwhile
 
     def keep_back_half(self) -> None:
@@ -83,9 +83,9 @@ class RoundFeed:
         await self.load.flood()
 
     async def write(self, share: float = 1.0) -> None:
-        """Write the fraction `share` of the input that is meant for the time of the fault.
+        """Write the fraction `share` of the input records that are due while the fault lasts.
 
-        If the scenario paces its input, only one record is written.
+        If the scenario writes its records one by one, only one is written.
         """
         await self._write_next(1 if self.load.gap_s else ceil(share * len(self.meanwhile)))
 
@@ -97,9 +97,9 @@ class RoundFeed:
 
     @asynccontextmanager
     async def trickling(self) -> AsyncIterator[None]:
-        """Keep writing single records during the block, if the scenario paces its input.
+        """Keep writing input during the block, if the scenario writes its records one by one.
 
-        At most half of the records in `meanwhile` are used.
+        At most half of the records that are due while the fault lasts are used.
         """
 
         async def go_on() -> None:
@@ -158,7 +158,7 @@ class RoundFeed:
         self.ends = dict(self._live.reading.ends)
 
     async def wait_served(self, limit_s: float) -> bool:
-        """Wait until the service has fetched past the end offsets saved by `note_ends`.
+        """Wait until the service has fetched past the last saved end offset of an input partition.
 
         Returns False after `limit_s`.
         """

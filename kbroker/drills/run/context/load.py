@@ -30,9 +30,10 @@ BATCH_PADDING_BYTES_MAX: Final = 900_000  # in a batch that cannot be split, wit
 
 class RoundLoad:
     def __init__(self, live: LiveSystem, scenario: Scenario, pages: list[Page]) -> None:
-        """Prepare to write a round's input with the padding, pace and backlog of `scenario`.
+        """Prepare to write input records with the padding, pauses and backlog of `scenario`.
 
-        `pages` collect the results that the round waits for. A backlog appends to that list.
+        `pages` has one entry for each copy of the sample input whose results are awaited. A backlog
+        appends its copies to that list.
         """
         self.gap_s, self.paced_records = scenario.load.gap_s, scenario.load.paced_records
         self._live, self._scenario, self._pages = live, scenario, pages
@@ -53,7 +54,7 @@ class RoundLoad:
         return is_sent
 
     async def trickle(self, page: Page, inputs: Sequence[Input]) -> Sequence[Input]:
-        """Write the first inputs one by one if the scenario paces its input. Return the rest."""
+        """Write as many `inputs` as the scenario wants one by one with pauses. Return the rest."""
         count = self.paced_records
         for each in inputs[:count]:
             if await self._live.feed(page, [each], insists=True):
@@ -61,7 +62,7 @@ class RoundLoad:
         return inputs[count:]
 
     async def write_last(self, page: Page, inputs: Sequence[Input]) -> None:
-        """Write the input that follows the fault.
+        """Write the input records that come after the injected fault.
 
         If the fault has postponed all input, the scenario's padding and backlog are applied now.
         """
@@ -83,7 +84,7 @@ class RoundLoad:
         self._change = change
 
     def keep_back(self) -> None:
-        """Postpone the backlog, if it is not yet written, until `write_last`."""
+        """Postpone the input backlog, if it is not yet written, until the fault is over."""
         self._is_kept_back = True
 
     async def flood(self) -> None:

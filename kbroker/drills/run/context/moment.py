@@ -47,7 +47,10 @@ class MomentFinder:
         processes: RoundProcesses,
         traps: ExitStack,
     ) -> None:
-        """Create a finder. A call that it catches is held until released, or `traps` is closed."""
+        """Prepare to drive the service to the point at which `scenario` injects its faults.
+
+        A call that is caught there is held until it is released, or `traps` is closed.
+        """
         self._live, self._scenario, self._feed = live, scenario, feed
         self._processes, self._traps = processes, traps
         self._pace = live.pace
@@ -213,7 +216,7 @@ class MomentFinder:
         return bool(aims.fitting(aim, aims.names_in(site, call.request), patterns, known))
 
     def _is_of_work(self, call: Call) -> bool:
-        """Return False for a commit that covers none of the round's latest records."""
+        """Return False if `call` is a commit that covers none of the latest input records."""
         if call.request is None or (offered := call.request.offered) is None:
             return True
         inputs = list(offered) if self._scenario.moment.aim else self._live.reading.inputs

@@ -59,7 +59,7 @@ class RoundProcesses:
     async def finish_stop(self, number: int, service: LiveService | None = None) -> None:
         """Wait for an instance to exit after SIGTERM, and remove its members and transactions.
 
-        Here, in `shut_down` and in `start`, `service` defaults to the one that the round targets.
+        `service` defaults to the one that the faults target.
         """
         service = service or self._live.target
         stopping = await service.instances.wait_terminated(number, self._live.grace_s(service))

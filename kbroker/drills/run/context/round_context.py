@@ -91,7 +91,7 @@ class RoundContext:
         return reason
 
     async def _prepared(self, prepare: Action, page: Page) -> list[Input]:
-        """Return the input records of `page` as a fault's `prepare` function changes them."""
+        """Return one copy of the sample input, as changed by a fault's `prepare` function."""
         portions = portions_of(page.copy.inputs)
         feed = RoundFeed(self.live, page, portions)
         await prepare(RoundContext(self.live, self.scenario, feed))
@@ -100,7 +100,7 @@ class RoundContext:
         return [_with_own_transaction(each, page) for each in inputs]
 
     async def _only_the_call(self, _: Context) -> None:
-        """Reach the injection point and go on, for a scenario whose faults define no `action`."""
+        """Hold and release the targeted call, for faults that need no steps of their own."""
         await self.reach()
         await self.feed.write()
         await self.release()
@@ -215,7 +215,7 @@ class RoundContext:
             )
 
     async def _linger(self) -> None:
-        """Give a service the time to go on as if its call had succeeded, as a buggy one does."""
+        """Write input and wait, so that a buggy service can go on as if its call had succeeded."""
         pace = self.live.pace
         await self.feed.write(0.5)
         await trio.sleep(
@@ -228,7 +228,7 @@ class RoundContext:
 
 
 def _with_own_transaction(given: Input, page: Page) -> Input:
-    """Make an input transaction's name unique to `page`, so it ends no other open transaction."""
+    """Make a transaction's name unique to one copy of the sample input, so it ends no other."""
     if not (isinstance(entry := given.entry, Transaction) and entry.name):
         return given
     return given._replace(entry=entry._replace(name=f"{entry.name}-{page.copy.number}"))

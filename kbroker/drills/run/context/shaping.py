@@ -24,10 +24,11 @@ RECORD_BYTES: Final = 256  # counted for each record besides its content, for he
 def reshaped(
     live: LiveSystem, inputs: Sequence[Input], shape: Callable[[Run], Iterable[Entry | Extra]]
 ) -> tuple[Run, list[Input], list[Input]]:
-    """Let `shape` regroup the longest run of plain records that `inputs` has for one topic.
+    """Let `shape` put input records into batches or transactions.
 
-    Returns that run, the changed inputs, and the extra inputs to write after the fault. Raises
-    Unreached if all records are already in batches or transactions.
+    It gets the longest run of consecutive ungrouped records for one topic. Returns that run, the
+    changed inputs, and extra inputs to write after the fault. Raises Unreached if all records are
+    already grouped.
     """
     span = _longest_run(inputs)
     topic, _, position = inputs[span.start]

@@ -33,8 +33,8 @@ async def work_slowly(
     """Write input, and run the service in short bursts until `trap` holds one of its calls.
 
     Gives up after about two auto-commit intervals, or if the service does not fetch within
-    `limit_s`. If the held call `is_last` before a kill, the service stays frozen, or it could
-    finish its work before the signal.
+    `limit_s`. With `is_last`, the service stays frozen once a call is held, so that it cannot
+    finish its work before it is killed.
     """
     supervisor, pace = live.instances.supervisor, live.profile.pace
     timer_s = min(pace.commit_lag_s, AUTO_COMMIT_S) + TIMER_MARGIN_S

@@ -33,7 +33,7 @@ class Script(NamedTuple):
 
 class Lines:
     def __init__(self, ledger: Ledger, scripts: Mapping[str, Script]) -> None:
-        """Prepare to run the --results `scripts`, keyed by the name that labels their lines."""
+        """Prepare to run the user's --results commands. `scripts` has them by name."""
         self.before: list[Output] = []  # that were there before the services started
         self.failures: dict[str, str] = {}  # of the commands whose last run has failed
         self._ledger, self._scripts = ledger, scripts

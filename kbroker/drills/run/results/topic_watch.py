@@ -79,11 +79,11 @@ class Watch:
         self._brokers_due_s = float("-inf")
 
     def note_change(self) -> None:
-        """Note that topics or groups may have changed, so that the next `look` reads them."""
+        """Note that topics or groups may have changed, so that the next poll reads them."""
         self._brokers_due_s, self._reread_s = float("-inf"), REREAD_S_MIN
 
     def note_giving_up(self, event: Event, faults: Sequence[Fault]) -> None:
-        """Count records that a share group gives up on with good reason as set aside, not lost.
+        """Note the records that a share group drops with good reason, so they do not count as lost.
 
         Good reasons are the delivery limit, and a rejection during a fault that makes one record
         fail.
@@ -117,7 +117,10 @@ class Watch:
             self._seeded.setdefault((topic, each.key, each.value), deque()).append(on_location)
 
     async def look(self, *, lines: bool = True) -> bool:
-        """Read the brokers and --results where that is due. Return False if a broker is down."""
+        """Poll the brokers and, with `lines`, the user's --results commands, each only if due.
+
+        Returns False if a broker is down.
+        """
         try:
             await self._catch_up()
             if (now_s := trio.current_time()) >= self._brokers_due_s:

@@ -35,7 +35,7 @@ AHEAD_COPIES: Final = 2  # that come at once, so that records wait even if the s
 
 @asynccontextmanager
 async def streamed(context: RoundContext, pages: list[Page]) -> AsyncIterator[None]:
-    """Keep writing input during the block, if the scenario injects its faults at `busy`.
+    """Keep writing input during the block, if the scenario needs a busy service for its faults.
 
     The input is copies of the user's sample records. Each copy's `Page`, which collects its
     results, is appended to `pages`.
@@ -64,9 +64,9 @@ async def streamed(context: RoundContext, pages: list[Page]) -> AsyncIterator[No
 async def _stream(
     live: LiveSystem, pages: list[Page], own: Sequence[Input], load: RoundLoad
 ) -> None:
-    """Write `own`, then more copies of the sample input at the baseline run's pace.
+    """Write the records `own`, then copies of the sample input at the service's usual pace.
 
-    Stops when the round ends the streaming, or at `COPIES_MAX` or `STREAM_S`.
+    Stops when streaming is turned off, after `COPIES_MAX` copies, or after `STREAM_S` seconds.
     """
     deadline, busy_s = trio.current_time() + STREAM_S, live.pace.busy_s
     has_more = live.ledger.separates_copies

@@ -151,10 +151,10 @@ async def end_round(live: LiveSystem, observed: Observations) -> Observations:
 
 
 def _as_caused(seen: Incident, scenario: Scenario) -> Incident | None:
-    """Correct the cause of an incident that the checker saw, if the drill stopped an instance.
+    """Return a logged incident with its true cause, if the scenario stops a service instance.
 
-    kbroker removes the dead instance's member from its group, which the checker takes for an
-    eviction. Returns None for that eviction, and blames the restart for the incidents that follow.
+    kbroker removes the dead instance's member from its group, which looks like an eviction. Returns
+    None for that eviction, and blames the restart for the incidents that follow.
     """
     if not scenario.ends_instance:
         return seen

@@ -55,7 +55,7 @@ class QuietTurns:
         self._topics = live.system.template.topics
 
     async def run_round(self) -> Observations:
-        """Keep each topic quiet in turn. Return observations of what the service held back.
+        """Withhold each input topic's records in turn, and return what the service then delayed.
 
         The service has caught up when this returns. Raises Unreached if its later results cannot be
         judged, and ClientError or ControlError if one of the drill's own operations fails.
@@ -165,10 +165,10 @@ class QuietTurns:
         return Waited(quiet, lacking(), limit_s, is_separate, has_state)
 
     async def _settle(self, page: Page) -> None:
-        """Wait for the results of all input records in `page`.
+        """Wait for all results of one copy of the sample input.
 
-        Raises Unreached if the service does not finish, or the results differ from the baseline
-        run's.
+        Raises Unreached if the service does not finish, or the results differ from those of the run
+        without faults.
         """
         live, pace, limits = self._live, self._live.pace, self._live.round.limits
 

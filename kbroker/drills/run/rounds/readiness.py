@@ -22,7 +22,7 @@ async def wait_ready_for_more(live: LiveSystem) -> None:
     """Wait until the service reads again after a fault, even if its group has not settled.
 
     After a failed JoinGroup or SyncGroup, KafkaJS goes on with its old partitions, and rejoins only
-    when it has more to commit. Its silence is then due to the input that the round holds back.
+    when it has more to commit. So waiting for the rejoin before writing more input would hang.
     """
 
     def is_waiting_for_input(service: LiveService, state: State) -> bool:
@@ -57,7 +57,7 @@ async def wait_first_result(live: LiveSystem, limit_s: float) -> None:
 def partitions_to_await(live: LiveSystem, service: LiveService) -> frozenset[TopicPartition]:
     """Return the partitions in which a service must have a position before it gets input.
 
-    In the baseline run, it skipped records there by starting at the end, or could have done so.
+    These are where it may start at the log end, and so would skip records written earlier.
     """
     reading = service.reading
     topics = set(reading.skipped_topics)

@@ -70,13 +70,11 @@ async def run_round(
 
 
 async def conclude(live: LiveSystem, rounds: Sequence[Observations]) -> list[Observations]:
-    """Check that the service still works, wait for missing results, and stop it.
+    """Check that the service still works after all scenarios, await late results, and stop it.
 
-    Returns the rounds, updated with what was seen meanwhile.
-
-    A fault can break a service in a way that only later input shows. Each round gets such input
-    from the next one. The last round gets extra input instead, and is blamed for any wrong or
-    missing results of that input.
+    Returns `rounds`, the observations for each scenario, updated with what was seen meanwhile. A
+    fault can break a service in a way that only later input shows. So extra input follows the last
+    scenario, which is blamed for any wrong or missing results of that input.
     """
     lacks_results = bool(_differences_by_round(live)[rounds[-1].number].missing)
     if lacks_results:
@@ -91,7 +89,7 @@ async def conclude(live: LiveSystem, rounds: Sequence[Observations]) -> list[Obs
 
 
 def is_fit_to_go_on(observed: Observations, differences: Differences) -> bool:
-    """Return True if the service has recovered from a round, so the next needs no restart."""
+    """Return True if the service has recovered, and can run the next scenario without a restart."""
     hit = observed.hit
     rereads = hit.has_new_group or (differences.duplicates_start and not hit.summary.commits)
     is_broken = observed.end != "finished" or observed.violation is not None
@@ -188,10 +186,9 @@ def _with_concerned(
 
 
 async def _lead_up(live: LiveSystem, scenario: Scenario) -> tuple[list[Page], RoundFeed]:
-    """Make the round's input records, and write the portion that comes before the fault.
+    """Make a scenario's input records, and write the portion that comes before the fault.
 
-    Returns the `Page`s that collect the round's results, and a `RoundFeed` with the rest of the
-    input.
+    Returns the collectors of their results, and a `RoundFeed` with the rest of the input.
     """
     pages = [page := live.open_page()]
     follow_results(live, scenario, pages)
@@ -250,10 +247,11 @@ async def _stops_setting_aside(live: LiveSystem, page: Page) -> bool:
 
 
 async def _push(live: LiveSystem, end: End) -> End:
-    """Write more input, and wait again for the round's missing commits or results.
+    """Write more input, and wait again for missing commits or results.
 
     A correct service may commit only with its next record, or store only full batches. The further
-    input is not judged. Returns "finished" if it has helped, and otherwise `end`.
+    input is not judged. Returns "finished" if it has helped, and otherwise `end`, the outcome so
+    far.
     """
     progress, readings = live.progress, live.readings
     ends = readings.input_ends
@@ -319,7 +317,7 @@ def _void(observed: Observations, reason: str) -> Observations:
 
 
 def _has_passed_so_far(live: LiveSystem, last: Observations) -> bool:
-    """Return True if the last round's faults happened and the service has fully recovered.
+    """Return True if the last scenario's faults happened and the service has fully recovered.
 
     Also requires ids in the input, so that the results of further input can be told apart.
     """
@@ -330,7 +328,7 @@ def _has_passed_so_far(live: LiveSystem, last: Observations) -> bool:
 
 
 async def _with_another_copy(live: LiveSystem, last: Observations) -> Observations:
-    """Write the sample input once more without faults, and add the outcome to round `last`."""
+    """Write the sample input once more without faults, and return `last` with the outcome added."""
     ended = _checked_for_links(live, await _run_copy(live, new_round(live)))
     return replace(
         with_processes(live, with_end(live, last, ended.end)),
@@ -344,10 +342,10 @@ async def _with_another_copy(live: LiveSystem, last: Observations) -> Observatio
 async def _wait_for_results(
     live: LiveSystem, rounds: Sequence[Observations]
 ) -> Sequence[Observations]:
-    """Wait for the results that any round still lacks, and return the rounds.
+    """Wait for results that are missing from any scenario, and return the updated `rounds`.
 
-    If unread records are left in a topic after the wait, the rounds that lack results are marked as
-    unfinished, so that their results do not count as lost.
+    If unread records are left in a topic after the wait, the scenarios that lack results are marked
+    as unfinished, so that their results do not count as lost.
     """
     progress, last, counting = live.progress, rounds[-1], _counting(live)
     if not _awaits_results(live, last) or counting().is_complete:
@@ -380,6 +378,6 @@ def _counting(live: LiveSystem) -> Counting:
 
 
 def _differences_by_round(live: LiveSystem) -> dict[int, Differences]:
-    """Compare each round's results, including late ones, with those of the baseline run."""
+    """Return how each scenario's results, even late ones, differ from the run without faults."""
     live.ledger.end_round(live.round.number)  # with the results that have come late
     return live.differences_by_round()

@@ -21,7 +21,8 @@ if TYPE_CHECKING:
 class System:
     """The user's options and input records, and all that is known about the services under test.
 
-    The baseline run fills in the last five fields. A `LiveSystem` is a `System` that is running.
+    The run without faults supplies the services' measured behavior and expected results. A
+    `LiveSystem` is a `System` that is running.
     """
 
     options: Options

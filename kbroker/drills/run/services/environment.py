@@ -37,7 +37,7 @@ def placeholders_in(text: str) -> set[str]:
 
 
 def placeholders_left(options: Options, text: str) -> list[str]:
-    """Return kbroker's placeholders in `text`, such as {port}, if `options` turn filling off."""
+    """Return placeholders such as {port} that stay in `text` since substitution is turned off."""
     names = () if options.has_placeholders else (*OWN_PLACEHOLDERS, "job")
     return [each[0] for each in _PLACEHOLDER.finditer(text) if each[1].partition(".")[0] in names]
 
@@ -52,8 +52,8 @@ class Launch(NamedTuple):
 def shared_by(options: Options) -> ServiceOptions:
     """Return the options for the scripts that all services share, such as --setup.
 
-    They include each relayed server (link), unless two services use its name for different
-    addresses.
+    The options name each server that the services call through a TCP relay, unless two services use
+    one name for different addresses.
     """
     links = [link for each in options.services for link in each.links.items()]
     clear = {name: to for name, to in links if all(b == to for a, b in links if a == name)}

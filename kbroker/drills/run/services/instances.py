@@ -92,8 +92,7 @@ class Instances:
     async def send(self, number: int, which: signal.Signals) -> bool:
         """Freeze or thaw an instance. Return True if the signal has reached all its processes.
 
-        As in `kill` and `terminate`, a signal that had no effect is not logged, so that it does not
-        count as an injected fault.
+        A signal that had no effect is not logged, so that it does not count as an injected fault.
         """
         if is_sent := await self.supervisor.send(number, which):
             self.note(number, _change_by(which))

@@ -130,7 +130,8 @@ class Supervisor:
     async def step(self, number: int, seconds: float) -> None:
         """Let a frozen instance run for `seconds`, and freeze it again.
 
-        With --signal-command, it runs as briefly as that command allows. Raises as `send` does.
+        With --signal-command, it runs as briefly as that command allows. Raises UserError if that
+        command fails.
         """
         if self._signal_command is not None:
             await self.send(number, SIGCONT)
@@ -141,7 +142,8 @@ class Supervisor:
     async def begin_stop(self, number: int, which: signal.Signals) -> bool:
         """Send the signal that is to end an instance, which is then not restarted.
 
-        Returns and raises as `send` does.
+        Returns False if it did not run or could not be signalled. Raises UserError if
+        --signal-command fails.
         """
         self._instances[number].is_wanted = False
         return await self.send(number, which)

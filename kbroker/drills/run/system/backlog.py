@@ -93,7 +93,7 @@ async def _write(
 
 
 async def wait_drained(live: LiveSystem, page: Page) -> End:
-    """Wait until the service has consumed a backlog or is stuck, and return how it ended."""
+    """Wait until the service has consumed a backlog or is stuck, and return the outcome."""
     progress, pace = live.progress, live.pace
     limits, is_looping = live.round.limits._replace(stuck_s=progress.stuck_s), _eviction_loop(live)
 

@@ -1,4 +1,4 @@
-"""Holds the state that lasts only one round. `LiveSystem.begin_round` replaces it."""
+"""Holds the state that lasts only for one scenario's pass of test input."""
 
 from __future__ import annotations
 

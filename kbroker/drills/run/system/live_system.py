@@ -206,7 +206,7 @@ class LiveSystem:
     def begin_round(
         self, limits: Limits, cut_s: float = float("inf"), scenario: Scenario = _NO_FAULT
     ) -> None:
-        """Replace `round` with a new one for `scenario`, and reset the per-round counters."""
+        """Reset the counters and other state in `self.round` for a run of `scenario`."""
         last, tallies = self.round, {}
         for each in self.services:
             summary, known_groups = last.of(each.name).summary, last.of(each.name).known_groups
@@ -240,11 +240,11 @@ class LiveSystem:
         self.system = replace(self.system, profile=profile)
 
     def differences_in(self, page: Page) -> Differences:
-        """Compare the results of the input records in `page` with those of the baseline run."""
+        """Return how the results for one copy of the input differ from the run without faults."""
         return self.expected_results.differences_in(page, page.outputs, self.readings.read_topics)
 
     def differences_by_round(self) -> dict[int, Differences]:
-        """Return how each round's results differ from the baseline run's, by round number."""
+        """Return how each test round's results differ from the run without faults, by number."""
         return self.expected_results.differences_by_round(
             self.ledger.pages.values(), self.readings.read_topics
         )
@@ -310,12 +310,12 @@ class LiveSystem:
             )
 
     async def wait_reading(self) -> bool:
-        """Wait until all services read their input. Return False if the round ends first."""
+        """Wait until all services read their input. Return False if the test round ends first."""
         await self.wait_ready()
         return await self.progress.wait(lambda _: self.readings.is_reading, lines=False)
 
     async def wait_paused(self) -> bool:
-        """Wait until the input so far is handled. Return False if the round ends first."""
+        """Wait until the input so far is handled. Return False if the test round ends first."""
         pace = self.pace
         needs_lines = (
             not pace.commits_promptly

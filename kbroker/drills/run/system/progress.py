@@ -120,9 +120,9 @@ class Progress:
             await self._news.wait()
 
     async def expect(self, is_met: Callable[[], bool], limit_s: float) -> bool:
-        """Wait until `is_met`, by events alone, without polling topics or groups.
+        """Wait until `is_met` returns True. Return False after `limit_s`.
 
-        This is for events that are due at once. Returns False after `limit_s`.
+        Only broker events are read, and no topics or groups, so this suits what is due at once.
         """
         began_s = trio.current_time()
         while True:
@@ -151,7 +151,7 @@ class Progress:
         self.renew()
 
     def resume(self) -> None:
-        """Reopen a round that has ended, because more input is to come."""
+        """Clear a test round's outcome, so that waiting can go on for more input."""
         self.end = None
 
     def renew(self) -> None:
@@ -189,7 +189,11 @@ class Progress:
     async def allow(
         self, is_met: Callable[[State], bool], limit_s: float, *, lines: bool = False
     ) -> bool:
-        """Wait like `wait`, but for something optional: the time does not count as a stall."""
+        """Poll until `is_met`, without counting the time as a stall of the service.
+
+        Returns False after `limit_s`, or if the test round has ended. With `lines`, the user's
+        --results commands are polled too.
+        """
         deadline = trio.current_time() + limit_s
         while self.end is None and not is_met(await self.look(lines=lines)):
             if trio.current_time() >= deadline:
@@ -200,7 +204,7 @@ class Progress:
         return self.end is None
 
     async def decide(self, decide: Callable[[State], End | None]) -> End:
-        """Poll until the round ends or `decide` returns an outcome, and return how it ended."""
+        """Poll until the test round ends or `decide` returns an outcome, and return the outcome."""
         began_s = trio.current_time()
         while self.end is None:
             state = await self.look()
