@@ -51,7 +51,7 @@ def harm_of(finding: DrillFinding | None) -> Harm:
 
 
 def bugs_in(drills: Iterable[DrillResult]) -> list[DrillBug]:
-    """Return the bugs in drills that ran only once: those of a test suite, or the baseline run."""
+    """Group the errors of a test suite's drills, or of the run without faults, into bugs."""
     return [bug_from(each) for each in grouped(list(occurrences_in(drills)))]
 
 
@@ -104,7 +104,7 @@ def grouped(occurrences: Sequence[Occurrence]) -> list[list[Occurrence]]:
 
 
 def bug_from(group: Sequence[Occurrence]) -> DrillBug:
-    """Make one bug from a group of occurrences. The caller adds `to_accept` and `to_keep`."""
+    """Make one `DrillBug` from its occurrences, without the suggested TOML for the options file."""
     first = group[0]
     findings = [each.finding for each in group if each.run is first.run and each.finding]
     return DrillBug(

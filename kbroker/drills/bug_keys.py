@@ -67,7 +67,10 @@ def with_id(observed: Observations, finding: DrillFinding) -> DrillFinding:
 
 
 def symptom_of(observed: Observations, finding: DrillFinding) -> str:
-    """Return an id for a finding's symptom, such as "left-group", or "" if the checker found it."""
+    """Return an id for how a service has failed, such as "left-group".
+
+    The id is empty for a finding of the checker of Kafka requests.
+    """
     if finding.rule not in OWN_HARMS:
         return ""
     if shown := own_symptom(observed, finding):
@@ -84,7 +87,10 @@ def symptom_of(observed: Observations, finding: DrillFinding) -> str:
 
 
 def own_symptom(observed: Observations, finding: DrillFinding) -> str:
-    """Return an id for how a service is stuck, if that does not depend on the fault, or else ""."""
+    """Return an id for a way of being stuck that does not name the injected fault, or else "".
+
+    An example is "left-group", for a process that lives on outside its consumer group.
+    """
     if finding.rule != "stuck":
         return ""
     service = observed.of(finding.service)

@@ -21,7 +21,7 @@ _WARNS: Final = "A service that stops gets only a warning."
 
 
 class NamedDrill(NamedTuple):
-    """Scenarios that are reported together. Those that cannot happen to a service are left out."""
+    """A named set of fault scenarios, such as `eviction`, that are reported together."""
 
     name: str
     fault: str  # a sentence
@@ -256,11 +256,10 @@ NAMED: Final = {each.name: each for each in _NAMED}
 
 
 def own_faults(drill: NamedDrill) -> set[Fault]:
-    """Return the faults that identify a named drill, in whichever scenario they appear.
+    """Return the faults that are characteristic of a drill.
 
-    Such a fault is in all the drill's scenarios, and either has the drill's name or sets it apart
-    from the other drills. A fault in a single call never counts, since it means something else at
-    another call.
+    Such a fault is in all the drill's scenarios, and either has the drill's name or is not in all
+    scenarios of another drill. Faults that hit a single request or call are left out.
     """
     others = (each for each in _NAMED if each.scenarios != drill.scenarios)
     shared = {fault for each in others for fault in common_faults(each)}

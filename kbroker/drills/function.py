@@ -156,7 +156,8 @@ def drill(
 def _as_on_command_line(arguments: Mapping[str, Any]) -> tuple[dict[str, Any], dict[str, object]]:
     """Convert the arguments of `drill()` to the form that argparse would give them.
 
-    Returns all options by name, and then, by flag, the options needed to rerun a drill.
+    Returns two dictionaries: all values by option name, and the values that a rerun command must
+    include, by flag.
     """
     from .options import DECLARED
     from .options.reading import service_texts

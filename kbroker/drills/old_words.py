@@ -23,22 +23,25 @@ _PRINTED: Final = {BASELINE: "baseline", DUPLICATED: "duplicated", FAULT: "fault
 
 
 def printed(value: str) -> str:
-    """Return the word that people read for a drill's name, a rule or a kind of moment."""
+    """Return the word to print for a value of the JSON report, such as "baseline" for "calm"."""
     return _PRINTED.get(value, value)
 
 
 def drill_names(words: Iterable[str]) -> list[str]:
-    """Convert the names after --only or --skip to those of the report."""
+    """Return the drill names that a user typed, with "baseline" as the JSON report's "calm"."""
     return [BASELINE if each == _PRINTED[BASELINE] else each for each in words]
 
 
 def harm_named(word: str) -> str:
-    """Convert the `harm` of `[[accept]]` to that of the report."""
+    """Return a kind of failure as the JSON report spells it: "duplicated" becomes "repeated"."""
     return DUPLICATED if word == _PRINTED[DUPLICATED] else word
 
 
 def with_new_keys(table: Mapping[str, object]) -> dict[str, object]:
-    """Rename the key `cells` of `[[accept]]` or `[[keep]]`. Raises InvalidArgument."""
+    """Return a copy of an options table with the old key `cells` renamed to `scenarios`.
+
+    Raises InvalidArgument if the table has both.
+    """
     if "cells" in table and "scenarios" in table:
         raise InvalidArgument("The key cells is an older name of scenarios. Give only one of them.")
     return {"scenarios" if key == "cells" else key: value for key, value in table.items()}

@@ -13,10 +13,7 @@ from .wording import COMMAND_FAILED, OWN_RULES
 
 
 def own_finding(rule: str, message: str, **fields: Any) -> DrillFinding:
-    """Create a finding that comes from the drill itself, and not from the checker.
-
-    It is an error unless `judge/grade` lowers its level.
-    """
+    """Create an error-level finding of the drill itself, not of the checker of Kafka requests."""
     texts = dict.fromkeys(("cause", "fix", "client_id", "software"), "")
     place = dict.fromkeys(("topic", "partition", "group"))
     rest = {"level": "error", "offsets": [], "provoked_by": [], "count": 1}

@@ -44,7 +44,7 @@ class StoryLine:
 
 @dataclass(frozen=True, slots=True)
 class Diagnosis:
-    """The likely cause of some of a finding's bad results, as an `[[accept]]` entry can name it."""
+    """The likely cause of some of the lost, duplicated or wrong output in a finding."""
 
     id: str = ""  # of the mistake or the library's bug; empty if only the symptom is known
     cause: str = ""  # the item of the finding's `causes` that belongs to these results
@@ -132,7 +132,11 @@ class Moment:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ScenarioResult:
-    """The outcome of one scenario. `fault` and `incident` are empty if it has no such fault."""
+    """The outcome of one fault scenario.
+
+    `fault` hits a single request or call, and `incident` a process or the cluster. Either may be
+    empty.
+    """
 
     name: str  # which --only takes
     moment: str  # such as "db.2"
@@ -145,10 +149,7 @@ class ScenarioResult:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EssentialResult:
-    """Whether an essential fault, which every run must try, was injected, or why not.
-
-    Its effect on the service is in the drills that have its scenarios.
-    """
+    """Whether a fault that every run must try, such as a crash, was injected, or why not."""
 
     name: str  # a noun, such as "a deployment", or the entry of a kept failure
     cells: list[str]  # those of this shard; empty if it is not applicable
@@ -170,7 +171,11 @@ class EssentialResult:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PartResult:
-    """Planned and tried counts, for the faults that the application or its client must handle."""
+    """How many faults and scenarios were planned, and how many tried, in one of two groups.
+
+    The groups are the faults that the application must handle, and those left to its client
+    library.
+    """
 
     name: Literal["application", "library"]
     troubles: int
@@ -336,12 +341,12 @@ class DrillReport:
 
     @property
     def missing_essentials(self) -> list[EssentialResult]:
-        """The essential faults that were skipped, failed to happen, or were interrupted."""
+        """The faults that this run was required to inject, but did not."""
         return [each for each in self.essential if each.is_missing]
 
     @property
     def failed_essentials(self) -> list[EssentialResult]:
-        """The essential faults that could not be injected in any try. Empty if interrupted."""
+        """The required faults that were tried but could not be injected. Empty if interrupted."""
         missed = (e for e in self.essential if e.state == "not reached" and not e.is_kept)
         return [] if self.interrupted_by else list(missed)
 

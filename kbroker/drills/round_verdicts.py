@@ -54,17 +54,17 @@ class Verdict:
 
     @property
     def is_reached(self) -> bool:
-        """True if the round counts as run: its faults happened and the service recovered.
+        """True if the scenario counts as tested: its faults happened and the service recovered.
 
-        A round in which the service hangs also counts if the team has accepted the hang, unless the
-        hang began in the round before.
+        A hang that the user's `[[accept]]` covers also counts, unless it began in an earlier
+        scenario.
         """
         hangs = any(each.accepted_by and each.rule == "stuck" for each in self.findings)
         return self.observed.unreached is None or (hangs and self.observed.unreached != INHERITED)
 
     @property
     def output(self) -> str:
-        """The output of the service that the first finding blames, or else of the one targeted."""
+        """What was printed by the service that the first finding blames, else the targeted one."""
         return self.observed.of(next((each.service for each in self.findings), "")).output
 
     @property
@@ -92,9 +92,8 @@ class FinalVerdicts(Mapping[Scenario, Verdict]):
     ) -> None:
         """Store the verdict on a scenario that was run in a sequence with the scenarios `others`.
 
-        It replaces the earlier verdict for the same sequence, except that an error is never
-        replaced, and a loss only by an error. `seconds` is the time of all rounds of the scenario
-        so far.
+        It replaces the stored verdict for that sequence, unless that has an error, or has lost
+        records while the new one has no error. `seconds` is the total time spent on the scenario.
         """
         self._seconds[scenario] = seconds
         if verdict.observed.unreached is None:

@@ -87,8 +87,8 @@ async def open_sandbox(
 ) -> AsyncIterator[Sandbox]:
     """Run a fresh broker or cluster during the block. Raises UserError.
 
-    `seed` replaces the user's initial topics and records. The user's settings override `defaults`.
-    `name` is the brokers' value of kbroker.drill.
+    `seed` replaces the user's initial topics and records. The user's broker settings override
+    `defaults`. `name` tells the brokers which drill's faults to inject by themselves.
     """
     keys = {**(defaults or {}), **options.settings, CHECK_KEY: "true", DRILL_KEY: name}
     keys = {key: value for key, value in keys.items() if key not in DIRECTORY_KEYS}
@@ -145,10 +145,7 @@ async def _own_servers(hub: Hub, host: str, services: Collection[str]) -> dict[s
 
 
 class _Directory:
-    """The temporary data directory of a cluster, with the address of the sandbox's `Hub`.
-
-    The nodes connect to that `Hub`, which outlasts them.
-    """
+    """A cluster's temporary data directory, its id, and the address of the test hub."""
 
     def __init__(self, hub: HubAddress) -> None:
         self._directory = make_temporary_directory()

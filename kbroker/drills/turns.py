@@ -34,12 +34,12 @@ class Turns:
 
     @property
     def should_leave(self) -> bool:
-        """True if this worker should stop its service after the round, so that another can run."""
+        """True if this worker should stop its service after this scenario, for another to run."""
         is_awaited = self._alone.locked() and not self._is_alone
         return is_awaited or (self.is_serial and len(self._numbers) > 1)
 
     async def wait_free(self) -> None:
-        """Wait until this worker may start a service. If it may at once, there is no checkpoint."""
+        """Wait until this parallel worker may start a service. Yields to Trio only if it waits."""
         while not self._is_alone and (self._alone.locked() or (self.is_serial and self._numbers)):
             await self._changed.wait()
 

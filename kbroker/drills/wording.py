@@ -142,7 +142,7 @@ def finding_title(finding: DrillFinding) -> str:
 
 
 def result_lines(finding: DrillFinding, shown_max: int) -> list[str]:
-    """List the first of a finding's missing, duplicated or reordered results."""
+    """Return up to `shown_max` of a finding's bad output records, and a count of the rest."""
     results = [one_line(each, RESULT_CHARACTERS_MAX) for each in finding.results]
     return first_of(results, shown_max, finding.count)
 
@@ -186,7 +186,7 @@ def unchecked_in(drills: Sequence[DrillResult]) -> list[str]:
 
 
 def is_success(report: DrillReport) -> bool:
-    """Return True if a drill has passed, none has failed, and nothing essential is missing."""
+    """Return True if a drill has passed, none has failed, and no required fault was left out."""
     passed = any(
         each.outcome in ("ok", "warning") and each.name != BASELINE for each in report.drills
     )

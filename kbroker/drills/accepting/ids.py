@@ -33,9 +33,9 @@ _OF_FAULTS: Final = ("exits-", "harm-", "stands-still")
 
 
 def check_id(bug_id: str, links: Collection[str]) -> None:
-    """Raise InvalidArgument, with a suggestion, if no finding can have this id.
+    """Raise InvalidArgument, with a suggestion, if `bug_id` is no valid id for `[[accept]]`.
 
-    A topic or an error after the colon is not checked, since only a run can show those.
+    In an id of the form "KIND:DETAIL", a topic or an error as DETAIL is not checked.
     """
     stem, _, part = bug_id.partition(":")
     if bug_id not in (known := [each.replace("*", part or "NAME") for each in _IDS]):

@@ -85,10 +85,10 @@ def entries_for(
     finding: DrillFinding,
     history: Sequence[Scenario] = (),
 ) -> list[Accepted]:
-    """Return new `[[accept]]` entries that would cover a finding, or none if its rule allows none.
+    """Return new `[[accept]]` entries that would cover a finding, or [] if it cannot be accepted.
 
-    `history` has the scenarios that must run in order for the failure to show. Beside its id, each
-    entry has the cause or symptom by which an older entry would name the same bug.
+    `history` has the scenarios that must run in order for the failure to show. Each entry names the
+    bug by its id, and also by the older key `cause` or `symptom`.
     """
     if finding.rule not in HARMS:
         return []
@@ -122,10 +122,10 @@ def is_named(entry: Accepted) -> bool:
 
 
 def is_round_of(name: str, observed: Observations) -> bool:
-    """Return True if a round has run the named scenario.
+    """Return True if `observed` comes from a run of the scenario called `name`.
 
-    If the name is a sequence, such as "db.1+down,db.2+reset", the round must have run its last
-    scenario, and earlier rounds the others.
+    If `name` is a comma-separated sequence of scenarios, `observed` must be from the last one, and
+    the others must have run before it.
     """
     *before, last = name.split(",")
     return stands_for(last, observed.scenario) and _has_run(before, observed.earlier)
@@ -143,7 +143,10 @@ def spoils(entries: Sequence[Accepted], earlier: Sequence[Scenario], scenario: S
 
 
 def stands_for(name: str, scenario: Scenario) -> bool:
-    """Return True if a name matches a scenario. A name without a service or `@target` fits any."""
+    """Return True if `name` matches `scenario`.
+
+    A name that specifies no service, group, producer or topic matches any.
+    """
     named = _parsed(name)
     return named is not None and named.stands_for(scenario)
 

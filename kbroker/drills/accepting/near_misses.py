@@ -17,7 +17,10 @@ if TYPE_CHECKING:
 
 
 def near_misses(entries: Sequence[Accepted], needed: Accepted) -> Iterator[str]:
-    """Yield an explanation for each `[[accept]]` entry that almost matches the `needed` one."""
+    """Yield why each of the user's `[[accept]]` entries that almost covers a failure does not.
+
+    `needed` is an entry that would cover the failure.
+    """
     for number, each in enumerate(entries, 1):
         if clause := _difference(each, needed):
             yield f"[[accept]] number {number} does not cover this: {clause}."

@@ -62,10 +62,10 @@ def state_of(number: int, entry: Accepted, verdicts: FinalVerdicts) -> AcceptedR
 def scenarios_to_recheck(
     options: Options, number: int, verdicts: FinalVerdicts
 ) -> Iterator[tuple[Scenario, ...]]:
-    """Yield further rounds for an accepted failure that has passed, but too seldom to be sure.
+    """Yield scenarios to rerun until it is clear whether an accepted failure has been fixed.
 
-    Each item is one scenario, or several to run in order. The caller adds the verdict on each round
-    to `verdicts` before it takes the next item.
+    `number` is the position of its `[[accept]]` entry, from 1. Each item has scenarios to run in
+    order. The caller adds their verdicts to `verdicts` before it takes the next item.
     """
     entry = options.accepted[number - 1]
     # The search has run one round already, so this leaves one spare for a fault that misses.
@@ -93,10 +93,9 @@ def _least_passed(
 
 
 def passes_by_scenario(entry: Accepted, name: str, verdicts: FinalVerdicts) -> dict[Scenario, int]:
-    """Count the passing rounds of an accepted failure's scenario, for each service and target.
+    """Count how often each scenario that matches `name` ran without the failure in `entry`.
 
-    `name` is an item of the entry's `scenarios`. If it is a sequence of scenarios, the rounds of
-    the last one count.
+    If `name` is a comma-separated sequence of scenarios, only the last one is counted.
     """
     last = name.rpartition(",")[2]
     passes: dict[Scenario, int] = {}

@@ -107,9 +107,10 @@ def remarks_on(
 
 
 def merged(entries: Iterable[Accepted]) -> list[Accepted]:
-    """Merge `[[accept]]` entries with the same `harm`, service and id, combining their topics.
+    """Merge `[[accept]]` entries with the same kind of failure, service and bug id.
 
-    An entry that names its bug holds in any scenario, so it lists only the first.
+    Their topics are combined. So are their scenarios, unless they name a specific bug: such an
+    entry applies in any scenario, so it keeps only the scenarios of the first.
     """
     found: dict[tuple[str, ...], Accepted] = {}
     for each in entries:
@@ -120,10 +121,10 @@ def merged(entries: Iterable[Accepted]) -> list[Accepted]:
 
 
 def joined(entries: Iterable[Accepted]) -> list[Accepted]:
-    """Combine one bug's `[[accept]]` entries into one for each `harm`, with further ids in `also`.
+    """Combine one bug's `[[accept]]` entries into one for each kind of failure, such as `lost`.
 
-    The first entry gives the id and the scenario. One coding mistake can get different ids for
-    different records, and the checker may report it too.
+    The first entry gives the bug id and the scenario, and the others' ids go into its key `also`.
+    One bug can get different ids for different records, and the checker may report it too.
     """
     found: list[Accepted] = []
     for each in sorted(merged(entries), key=lambda each: each.harm not in wording.OWN_HARMS):

@@ -249,11 +249,10 @@ class Options:
 
     @property
     def search_s(self) -> float:
-        """The time limit, in seconds, for the scenarios that are not essential.
+        """The time limit, in seconds, for scenarios beyond those that every run must try.
 
         Scenarios listed with --only have no limit. Neither have drills chosen by name, unless
-        --budget is given. A budget of 0 does not stop those drills, since the command that reruns a
-        failure may read that value from the options file.
+        --budget is above 0: a budget of 0 in the options file must not stop the rerun of a failure.
         """
         if self.is_sequence:
             return float("inf")
@@ -265,8 +264,8 @@ class Options:
     def has_placeholders(self) -> bool:
         """True if placeholders such as {port} are replaced in the user's commands.
 
-        False if only options older than placeholders are used, since {port} may then be the user's
-        own text.
+        They are replaced only with newer options such as --link or --env, since {port} in an older
+        command line may be meant literally.
         """
         is_new = self.named_services or self.directory or self.invariant
         return bool(self.links or self.env or self.feed or self.templates or is_new)
@@ -279,7 +278,7 @@ class Options:
 
     @property
     def allows_cluster(self) -> bool:
-        """True if --nodes is enough to lose a node or, without it, the settings allow a cluster."""
+        """True if the drills can use a cluster that is large enough to survive losing a node."""
         if self.nodes is not None:
             return self.nodes >= CLUSTER_NODES_MIN
         keys = (each for each in self.settings if each not in DIRECTORY_KEYS)

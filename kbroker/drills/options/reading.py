@@ -41,9 +41,9 @@ _SPELLINGS: Final = {DECLARED[name].keyword or key: key for key, name in _FIELDS
 
 
 def read_options(given: Mapping[str, Any], **others: Any) -> Options:
-    """Read the declared options from `given`, which is as argparse stores them. Raises UserError.
+    """Build `Options` from `given`, the values as argparse stores them. Raises UserError.
 
-    `others` are further fields of `Options`, and fields that have been read already.
+    `others` are passed to `Options` unchanged, in place of any value in `given`.
     """
     directory, tables = given["directory"], _by_service(given["services"])
     _check_shared_links(given["link"], tables)

@@ -34,10 +34,10 @@ def read_template(path: str) -> FileTemplate:
 
 
 def write_template(path: str, template: FileTemplate) -> None:
-    """Write a file, unless it has that content. Raises UserError.
+    """Write `template` to `path`, unless the file has that content already. Raises UserError.
 
-    The other instance may be reading it, or may watch it for changes. A file that exists gives
-    other users no more rights than before, since it may hold a password.
+    A running instance of the service may be reading or watching the file. An existing file's
+    permissions for other users are never widened, since it may hold a password.
     """
     file, content = Path(path), template.text.encode(template.encoding, "surrogateescape")
     try:

@@ -55,7 +55,7 @@ def never_hit(profile: Profile, happened: Collection[Scenario]) -> list[str]:
 
 
 def _concerns(scenario: Scenario, party: Party) -> bool:
-    """Return True if a scenario targets the only group or producer, or the whole service."""
+    """Return True if a scenario's faults hit this kind of client, or the whole service."""
     return scenario.moment.party is party or scenario.of(Target.SYSTEM) is not None
 
 
@@ -66,10 +66,10 @@ def essential_results(
     missed_histories: Mapping[tuple[Scenario, ...], str] | None = None,
     reached: Collection[Scenario] = (),
 ) -> list[EssentialResult]:
-    """Return for each essential fault and `[[keep]]` entry whether it happened, or why not.
+    """Return for each fault that every run must try whether it was injected, or why not.
 
-    `reached` are the scenarios that happened in at least one round, even if their final verdict is
-    on another round.
+    These include the user's `[[keep]]` scenarios. `reached` has the scenarios whose faults happened
+    in at least one try, even if `verdicts` shows another try.
     """
     found = []
     missed = {
@@ -129,7 +129,7 @@ def _state(
     verdicts: Mapping[Scenario, Verdict],
     missed: Collection[Scenario],
 ) -> tuple[EssentialState, str]:
-    """Return whether an essential fault happened in this `--shard`, and if not, the reason."""
+    """Return whether the required fault `fixed` was injected in this run, and if not, why."""
     if fixed in schedule.elsewhere:
         return "other shard", "another shard runs it"
     if not fixed.scenarios:
@@ -201,7 +201,8 @@ def promise_results(verdicts: FinalVerdicts) -> list[PromiseResult]:
 def _is_unverified(promise: PromiseName, account: Account) -> bool:
     """Return True if a guarantee could not be checked for some topic or `--results` command.
 
-    That happens when --invariant excuses all its results for differing from the baseline run.
+    That happens when the user's --invariant check replaces all comparisons of that output with the
+    run without faults.
     """
     checked = {at for name, state, at in account if name == promise and state in (HELD, BROKEN)}
     hidden = {(name, at) for name, state, at in account if state == Exemption.INVARIANT}

@@ -112,7 +112,7 @@ def drill_result(
 def round_result(
     options: Options, drill: DrillResult, verdict: Verdict, known: Sequence[DrillFinding]
 ) -> DrillResult:
-    """Return the result that a drill would have if the round of `verdict` were its only round."""
+    """Return the result that `drill` would have if `verdict` were its only verdict."""
     alone = NamedDrill(
         drill.name, drill.fault, tuple(drill.questions), (verdict.observed.scenario,)
     )
@@ -200,7 +200,7 @@ def _rank(verdict: Verdict, known: Sequence[DrillFinding]) -> tuple[int, tuple[i
 
 
 def _need_of_history(verdict: Verdict) -> str:
-    """Return a sentence that names the scenarios which must follow for a failure to show."""
+    """Return a sentence saying which later scenarios must also run before a failure shows."""
     later = [str(each) for each in verdict.history[1:]]
     when = f"when the same start of the service goes on to {names_text(later)}"
     if verdict.failures == verdict.repeats:

@@ -23,9 +23,9 @@ if TYPE_CHECKING:
 def occurrences_of(
     report: DrillReport, options: Options, rounds: Mapping[str, Sequence[Verdict]]
 ) -> dict[Occurrence, Verdict | None]:
-    """Map each error of the failed drills to the verdict on its round, or None without one.
+    """Map each error of the failed drills to the verdict that contains it, or else to None.
 
-    `rounds` has the verdicts on all rounds of each scenario, by the scenario's name.
+    `rounds` has the verdicts on all runs of each scenario, by the scenario's name.
     """
     baseline = report.drills[0]
     failed = [each for each in report.drills if each.result == "failed"]

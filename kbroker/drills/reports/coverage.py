@@ -45,7 +45,7 @@ def services_without_own(report: DrillReport) -> list[str]:
 
 
 def coverage(report: DrillReport) -> str:
-    """Say which essential faults and other scenarios were covered. Return "" if a drill failed."""
+    """Return a sentence on the faults and scenarios that a run tested, or "" if a drill failed."""
     if any(each.result == "failed" for each in report.drills) or not report.essential:
         return ""
     due = [each for each in report.essential if each.state != "not applicable"]
@@ -97,7 +97,7 @@ def unchecked_promises(report: DrillReport) -> list[str]:
 
 
 def _services_text(report: DrillReport) -> str:
-    """Return a sentence, with a leading space, on which services faults targeted individually."""
+    """Return a sentence, with a leading space, naming the services that had faults of their own."""
     if not report.services[1:]:
         return ""
     missed = services_without_own(report)
@@ -110,7 +110,7 @@ def _services_text(report: DrillReport) -> str:
 
 
 def essential_text(fault: EssentialResult) -> str:
-    """Return the names of an essential fault's scenarios, or why the fault was not injected."""
+    """Return the names of a required fault's scenarios, or why the fault was not injected."""
     text = one_line(fault.reason or ", ".join(fault.scenarios))
     if fault.to_skip and not fault.is_kept:
         return f"{text.removesuffix('.')}. To pass without it, add --skip {fault.to_skip}"

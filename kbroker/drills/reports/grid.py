@@ -210,7 +210,7 @@ def _style(outcome: ScenarioOutcome) -> str:
 
 
 def _row_rank(row: str) -> tuple[object, ...]:
-    """Return a sort key: the service's phase, `--link` calls before Kafka requests, call number."""
+    """Return a key that sorts table rows by the point at which their faults are injected."""
     moment, *faults = row.split("+")
     found = _MOMENT.fullmatch(moment.partition("@")[0])
     assert found is not None, "the pattern matches any text"

@@ -33,7 +33,7 @@ class Layout(NamedTuple):
 
 @dataclass(slots=True, eq=False)
 class _Place:
-    """A box, or the gap in which arrows cross a row."""
+    """A box in the diagram, or a gap between boxes through which arrows cross a row."""
 
     row: int
     width: float = 0
@@ -94,7 +94,7 @@ def _without_cycles(count: int, edges: Sequence[Edge], starts: Sequence[int]) ->
 
 
 def _row_numbers(widths: Sequence[float], edges: Sequence[Edge]) -> list[int]:
-    """Put each box into the first row with room below all boxes that lead to it."""
+    """Return each box's row: the first that has room and is below all boxes that point to it."""
     above = [{start for start, end in edges if end == box} for box in range(len(widths))]
     below = [sorted({end for start, end in edges if start == box}) for box in range(len(widths))]
     rows: dict[int, int] = {}

@@ -317,7 +317,7 @@ def _remarks(report: DrillReport) -> Iterator[Element]:
 
 
 def _untested(report: DrillReport) -> Iterator[Element]:
-    """Yield the HTML sections on what was not tested, with counts and the fields not compared."""
+    """Yield HTML sections on untested things, guarantee counts, and uncompared record fields."""
     if items := [*untested(report, LIST_MAX)]:
         yield element("h2", TITLE)
         yield element("section", _list(items[:LIST_MAX]), _rest(items), class_="card")

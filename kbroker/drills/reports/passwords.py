@@ -184,7 +184,7 @@ class Passwords:
         return None if hidden == words else found[1] + commands.join(hidden)
 
     def _parts(self, word: str) -> list[str]:
-        """Split a word at the values of password variables, which end up at the odd indexes."""
+        """Split a shell word at each password from the environment. Those get the odd indexes."""
         if not self._variables or not HAS_FORKS_AND_SIGNALS:  # Windows has several shells
             return [word]
         values = sorted(self._variables, key=len, reverse=True)

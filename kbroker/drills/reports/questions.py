@@ -131,7 +131,7 @@ def _rate_text(rate: float) -> str:
 
 
 def _harms(drill: DrillResult, finding: DrillFinding) -> tuple[Question, ...]:
-    """Return the report's questions, such as "loss", that a finding marks as failed."""
+    """Return the report categories, such as "loss", that fail because of a finding."""
     if finding.level != "error":
         return ()
     harms = HARMS.get(finding.rule, ())[:1]
@@ -145,7 +145,7 @@ def shows_harm(drill: DrillResult, question: Question) -> bool:
 
 
 def _has_loss(drill: DrillResult) -> bool:
-    """Return True if a drill only warns of lost records, as unconfirmed or excused by the fault."""
+    """Return True if a drill reports lost records as a warning, and not as an error."""
     return any((each.rule, each.level) == ("lost", "warning") for each in drill.findings)
 
 
@@ -155,7 +155,7 @@ def _shows_accepted_harm(drill: DrillResult, question: Question) -> bool:
 
 
 def _risks(drill: DrillResult, question: Question) -> list[DrillFinding]:
-    """Return the findings that concern a question such as "loss", but do not mark it as failed."""
+    """Return the findings that concern a report category such as "loss", but do not fail it."""
     return [
         each
         for each in drill.findings
@@ -167,7 +167,7 @@ def _risks(drill: DrillResult, question: Question) -> list[DrillFinding]:
 
 
 def _is_unexplained(drill: DrillResult) -> bool:
-    """Return True if a failed drill has no error, or one whose rule is not in HARMS."""
+    """Return True if a failed drill has no error, or one that fits no category such as "loss"."""
     errors = errors_in(drill)
     return not errors or any(each.rule not in HARMS for each in errors)
 

@@ -41,10 +41,10 @@ class Scale:
 def scale_of(
     timeline: Sequence[Moment], service_of: Callable[[Moment], str | None] = lambda _: ""
 ) -> Scale:
-    """Position the events of a timeline, which must not be empty, and pick the key events.
+    """Position the events of a non-empty timeline on an axis, and pick those to highlight.
 
-    Fetches, writes and commits are picked for each service separately, but not among the events for
-    which `service_of` returns None.
+    `service_of` returns an event's service, or None to keep a fetch, write or commit from being
+    highlighted.
     """
     moments = sorted(timeline, key=lambda each: each.time)
     turn = _turn(moments)
@@ -102,11 +102,7 @@ def _keys(
 
 
 def _pauses(gaps: Sequence[float]) -> list[int]:
-    """Return the indexes of the pauses to shorten on the axis.
-
-    These are the longest gaps, if each is far longer than any other gap, or than all others
-    together.
-    """
+    """Return the indexes of the long gaps between events, which the time axis shortens."""
     longest = sorted(range(len(gaps)), key=lambda at: -gaps[at])[: PAUSES_MAX + 1]
     for count in range(len(longest) - 1, 0, -1):
         rest_s = sum(gaps) - sum(gaps[at] for at in longest[:count])

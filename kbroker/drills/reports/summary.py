@@ -61,7 +61,7 @@ def _verdict(report: DrillReport) -> str:
 
 
 def _essentials_text(report: DrillReport) -> str:
-    """Say that the essential faults have all happened, or return an empty string."""
+    """Return a sentence saying that all required faults were injected, or "" if they were not."""
     states = {each.state for each in report.essential if not each.is_kept} - {"not applicable"}
     if states != {"happened"} or not scenarios_tried(report):
         return ""

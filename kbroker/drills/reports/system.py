@@ -127,7 +127,10 @@ def services_hit(bug: DrillBug) -> list[str]:
 
 
 def _marks(bug: DrillBug) -> Iterator[_Mark]:
-    """Yield a bug's labels for the diagram: the fault, duplicates on the way, blame, bad output."""
+    """Yield the diagram's labels for the services and topics that a bug involves.
+
+    They show where the fault hit, harmless duplicates, the service to blame, and bad output.
+    """
     for name in services_hit(bug):
         line = _Line("! hit by the fault", "hit")
         yield _Mark(_Node("service", name), line, f"The fault hit {name}.")
@@ -168,7 +171,10 @@ def _arrows(services: Sequence[ServiceResult]) -> list[tuple[_Node, _Node]]:
 def _boxes(
     services: Sequence[ServiceResult], arrows: Sequence[tuple[_Node, _Node]], marks: Sequence[_Mark]
 ) -> list[_Box]:
-    """Return the diagram's boxes. A topic in `marks` gets its own, even if no arrow meets it."""
+    """Return the diagram's boxes for services and topics.
+
+    Topics with the same arrows share a box, unless `marks` has a label for them.
+    """
     boxes: dict[object, _Box] = {}
     for each in services:
         notes = ["takes the input"] * each.takes_input

@@ -51,10 +51,7 @@ def untested(report: DrillReport, names_max: int = NAMES_MAX) -> dict[str, str]:
 
 
 def _missed(report: DrillReport) -> Iterator[str]:
-    """Yield a sentence on each required check that was not made.
-
-    These are unchecked guarantees, and essential or `[[keep]]` scenarios that did not happen.
-    """
+    """Yield a sentence on each unchecked guarantee and each required fault that did not occur."""
     for promise in report.unverified_promises:
         yield f"{promise}: it {wording.UNVERIFIED}"
     for each in report.missing_essentials:
@@ -145,7 +142,7 @@ def _by_reason(drills: Iterable[DrillResult]) -> Iterator[str]:
 
 
 def _scenarios(drills: Sequence[DrillResult]) -> str:
-    """Describe the first drill by its fault, since its name says little, and count the others."""
+    """Return a phrase with the first drill's fault, followed by "and N other scenarios" if any."""
     sentence = one_line(drills[0].fault).partition(". ")[0].removesuffix(".")
     first = "The baseline run" if drills[0].name == BASELINE else f'"{sentence}"'
     return f"{first} and {count_text(len(drills) - 1, 'other scenario')}" if drills[1:] else first
