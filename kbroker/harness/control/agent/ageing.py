@@ -1,8 +1,8 @@
 """Does the work that becomes due on one broker when a test advances the clock.
 
-No timer of the quorum, of replication or of a connection moves, and neither does the time that the
-timestamps of new records are compared with. Instead, the records that exist are made older
-(`AgedRecords`), and the coordinators and the cleaner add an offset to their wall clock.
+Existing records are made older (`AgedRecords`), and the coordinators and the log cleaner add an
+offset to their wall clock. Quorum, replication and connection timers are unaffected, as is the
+validation of new records' timestamps.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ def set_clock(parts: Parts, clock: Fields) -> None:
 
 
 async def expire_sessions(parts: Parts, members: Members, by_ms: int) -> None:
-    """Take `by_ms` off all share groups' record locks and disconnected members' sessions."""
+    """Make share groups' record locks and disconnected members' sessions expire `by_ms` sooner."""
     if shares := parts.services.shares.started:
         locked = shares.delivery.partitions()
         for partition in locked:

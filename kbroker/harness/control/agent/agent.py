@@ -1,6 +1,7 @@
-"""Runs one broker, stops and starts it in the same process, and serves calls from the `Hub`.
+"""Runs one broker, stops and starts it in the same process, and serves calls from the test hub.
 
-The hub coordinates the test operations of all nodes, and holds the fault rules and the clock.
+The test hub (`Hub`) coordinates the test operations of all nodes, and holds the fault rules and the
+clock.
 """
 
 from __future__ import annotations
@@ -134,10 +135,7 @@ class Agent(Calls):
 
     @asynccontextmanager
     async def running(self) -> AsyncIterator[None]:
-        """Register with the `Hub`, and run the broker during the block.
-
-        Raises what `Broker` raises.
-        """
+        """Register with the test hub and run the broker in the block. Raises `Broker`'s errors."""
         with ExitStack() as stack:
             stack.callback(self._network.close)
             is_own = self._find_directories(stack)
@@ -168,7 +166,7 @@ class Agent(Calls):
         return await self._parts.peers.connect(host, port)
 
     async def handle(self, name: str, arguments: Fields) -> Any:
-        """Call the `Calls` method called `name`, for a remote call sent by `Node.ask`."""
+        """Serve a remote call from the test hub: run this object's method called `name`."""
         return await getattr(self, name)(**arguments)
 
     def _find_directories(self, stack: ExitStack) -> bool:

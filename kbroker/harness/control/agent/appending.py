@@ -26,8 +26,8 @@ def append_batches(
 ) -> int:
     """Append batches to a partition that this broker leads, and return its log end offset.
 
-    Each item holds the number of offsets to skip first, the batch, and the message format (magic)
-    to store it in. No fetch is served between two batches. Raises ControlError.
+    Each item of `batches` is (offsets to skip first, batch, message format to store it in). No
+    fetch is served between two batches. Raises ControlError.
     """
     try:
         partition = services.partitions.get(topic, index)

@@ -64,7 +64,7 @@ def expire_locks(parts: Parts, group_id: str) -> int:
 
 
 def extend_sessions(parts: Parts, by_ms: int) -> int:
-    """Postpone every group member's session timeout by `by_ms`, and return how many there are.
+    """Postpone every group member's session timeout by `by_ms`. Return the number of sessions.
 
     A heartbeat resets the timeout as usual.
     """

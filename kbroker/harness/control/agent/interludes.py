@@ -1,6 +1,6 @@
 """Fault effects that make a request wait: holding it, evicting its sender, or moving a leader.
 
-The `Hub`, which controls all nodes, carries them out.
+The test hub, which coordinates all nodes, carries them out.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ log = logging.getLogger("kbroker.control")
 
 
 async def until_stopping(ctx: RequestContext, call_hub: Call, name: str, arguments: Fields) -> None:
-    """Run the `Hub` call `name`. Raises CloseConnection if the broker begins to stop first."""
+    """Call the test hub's method `name` and wait. Raises CloseConnection if the broker stops."""
 
     async def call() -> None:
         try:

@@ -24,7 +24,7 @@ MEMBERS_MAX: Final = 10_000  # the one that has been silent for longest is forgo
 
 
 class _Heard(NamedTuple):
-    """A member's last request."""
+    """The connection and coordinator epoch of a group member's latest request."""
 
     connection: ConnectionInfo
     epoch: int  # of the coordinator
@@ -80,9 +80,10 @@ class Members:
                 del self._assigned[next(iter(self._assigned))]
 
     def assigned(self, services: Services) -> Assigned:
-        """Return when each group member accepted its assignment, or None for one that is gone.
+        """Return (time, size) of the assignment that each group member last accepted.
 
-        Each time is paired with the number of partitions or tasks that the member reported, if any.
+        The size counts partitions or tasks, if the member reported them. A member that is gone maps
+        to None.
         """
         found: Assigned = {}
         replaced = self._replaced()
@@ -95,10 +96,10 @@ class Members:
         return found
 
     def _replaced(self) -> set[tuple[str, str]]:
-        """Return the members whose connection is now joining their group under another member id.
+        """Return the (group id, member id) of members whose client is rejoining under another id.
 
-        A client may drop its member id after an error. The old id cannot send on that connection
-        again: the connection is blocked until the JoinGroup ends, and that waits for the old id.
+        A client may drop its member id after an error. Its new JoinGroup then blocks the connection
+        while the rebalance waits for the old member, which can never answer.
         """
         last = {id(each.connection): key for key, each in self._heard.items()}
         found = set()
@@ -120,9 +121,9 @@ class Members:
         self._heard = {key: each for key, each in self._heard.items() if each[0] is not connection}
 
     def is_alive(self, services: Services, group_id: str, member_id: str) -> bool | None:
-        """Return whether a member is still connected.
+        """Return whether a group member is still connected.
 
-        Returns None if only its next heartbeat can tell, as after a restart or a fault.
+        Returns None if that is unknown until its next heartbeat, as after a broker restart.
         """
         if (group_id, member_id) not in self._heard:
             return None

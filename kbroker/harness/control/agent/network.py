@@ -41,7 +41,7 @@ class ControlledNetwork:
         return [listeners[0].address[1] for listeners in self._bound]
 
     def begin_run(self) -> None:
-        """Prepare for a start of the broker, which gets the addresses of its previous run."""
+        """Prepare for a start of the broker, so that its listeners reuse their previous ports."""
         self._handed_out = 0
 
     def close(self) -> None:

@@ -298,7 +298,7 @@ def _refuse_deletions(request: OffsetDeleteRequest, code: ErrorCode) -> OffsetDe
 
 
 def _merge(into: Struct, other: Struct) -> bool:
-    """Add the entries in the lists of `other` to those of `into`. Return False if it has none."""
+    """Merge each list field of `other` into `into`. Return False if `other` has no list entries."""
     has_entries = False
     for field in other.__slots__:
         added = getattr(other, field)

@@ -144,8 +144,9 @@ class Tap:
     ) -> Handle:
         """Return `handle`, wrapped to inject faults into this request if any may apply.
 
-        The wrapper waits while the broker is paused, applies the matching fault rules and any fault
-        that chaos mode or a drill chooses, and ends the rules whose `until` names this API.
+        The wrapper waits while the broker is paused, and applies the matching fault rules and any
+        fault that chaos mode or a drill chooses. It also ends rules that last until a request of
+        this API.
         """
         is_from_client = ctx.client_id not in _INTERNAL_CLIENTS
         scout = self.scout
@@ -172,9 +173,9 @@ class Tap:
     async def _after_ending(
         self, rule_ids: list[int], proceed: Handle, request: Message, ctx: RequestContext
     ) -> Message | None:
-        """End the given fault rules if they have fired at least once, then serve the request.
+        """Serve a Metadata or FindCoordinator, after ending the fault rules that last until one.
 
-        The request is the Metadata or FindCoordinator that the rules name as their `until`.
+        A rule that has not fired yet stays active.
         """
         for each in rule_ids:
             await self._take(each, is_lookup=True)
@@ -226,7 +227,7 @@ class Tap:
             return await refusals.respond(api, proceed)
 
     async def _take(self, rule_id: int, *, is_lookup: bool = False) -> int:
-        """Ask the `Hub`, which counts for all nodes, whether a fault rule fires on this request.
+        """Ask the test hub, which counts for all nodes, if a fault rule fires on this request.
 
         Returns how often the rule has fired, including this time, or 0 if it does not fire.
         """
@@ -314,7 +315,7 @@ class Tap:
 
 @contextmanager
 def _losing_later(connection: ConnectionInfo) -> Iterator[None]:
-    """Defer a connection's on-close callbacks, so that its share sessions outlast the block."""
+    """Keep a connection's share sessions until the block ends, even if the connection closes."""
     actions, connection.on_close = connection.on_close or {}, None
     try:
         yield
@@ -334,7 +335,7 @@ def _copy_records(request: Message) -> None:
 
 @contextmanager
 def _noting_refusal(entry: Fields) -> Iterator[None]:
-    """Catch a RequestError and add it to the journal entry. The client will not see it."""
+    """Suppress a RequestError in the block, and add its code to the request's journal `entry`."""
     try:
         yield
     except RequestError as error:

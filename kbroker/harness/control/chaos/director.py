@@ -1,8 +1,8 @@
 """Decides which requests get a fault in chaos mode. It reads no clock: it only counts requests.
 
-The requests of one API for one topic or group are a series. Each series has its own random numbers,
-so its faults depend on the random seed and its own requests, not on how clients interleave. Its
-first requests get the faults in `Repertoire.opening`. Then the gaps between faults grow.
+Requests are counted per API and topic or group. Each counter has its own random numbers, so its
+faults depend on the random seed and its own requests, not on how clients interleave. In some APIs
+the very first requests get faults, so that short tests meet them. Then faults become rarer.
 """
 
 from __future__ import annotations
@@ -51,7 +51,7 @@ class _Series:
         return self.passed >= self._due
 
     def draw(self, allowed: list[Provocation]) -> Provocation | None:
-        """Choose one of the `allowed` faults for this request, or None to wait for the next one."""
+        """Choose one of the `allowed` faults at random, or return None to let this request pass."""
         if self.passed >= OPENING_REQUESTS_MAX:
             self._opening.clear()
         for kind in self._opening:
@@ -68,7 +68,7 @@ class _Series:
 
 
 class Director:
-    """Injects random faults into a cluster's requests, from its start or last reset or restore."""
+    """Injects random faults into a cluster's requests, until the cluster is reset or restored."""
 
     def __init__(self, seed: int, rules: Rules) -> None:
         self.seed = seed
@@ -82,8 +82,8 @@ class Director:
     def provoke(self, described: tuple[Any, ...], *, is_whole: bool) -> CountedRule | None:
         """Return the fault rule to apply to a request, or None.
 
-        `described` holds the fields of `Facts`. `is_whole` is True if the cluster has several
-        nodes and none is isolated or paused.
+        `described` is the request's summary (`Facts`) as a plain tuple. `is_whole` is True if the
+        cluster has several nodes and none is isolated or paused.
         """
         facts = Facts(*described)
         if facts.api not in REPERTOIRES:  # only the hub's interceptor wants to see it

@@ -48,7 +48,7 @@ class Scout:
     def __init__(
         self, call_hub: Call, has_member: Callable[[ConnectionInfo], bool], *, is_thorough: bool
     ) -> None:
-        """Set `is_thorough` to report more APIs and more request details, as drills need."""
+        """Set `is_thorough` to tell the test hub about more APIs, in more detail, for drills."""
         self._is_thorough = is_thorough
         self._call_hub = call_hub
         self._has_member = has_member
@@ -173,10 +173,9 @@ def _idempotent_batches(
 
 
 async def _committed(group: str, services: Services) -> Offsets | None:
-    """Return a group's committed offsets, or None if it is not coordinated here.
+    """Return a group's committed offsets, or None if this broker is not its coordinator.
 
-    Reads the coordinator's state directly, since an OffsetFetch would make the client's request
-    wait for the replicas.
+    Reads the coordinator's state directly, since an OffsetFetch would have to wait for replication.
     """
     partition = services.groups.runtime.partition(services.groups.partition_for(group))
     if isinstance(partition, ErrorCode):

@@ -1,8 +1,8 @@
-"""The test operations and their table. Python, HTTP and the command line all call `perform`.
+"""Lists all test operations in `OPERATIONS`. Python, HTTP and the CLI run them with `perform`.
 
-To add one, write its function, add a row here, and add a typed method in `testing/operations.py`.
-`python packaging/generator` then adds it to the libraries for Java, Go and Node.
-The modules of this package evaluate their annotations, because `signatures.py` reads them.
+To add an operation, write its function, add it to `OPERATIONS`, and add a typed method in
+`testing/operations.py`. `python packaging/generator` then adds it to the libraries for Java, Go and
+Node. The modules of this package evaluate their annotations, because `signatures.py` reads them.
 """
 
 from typing import Final

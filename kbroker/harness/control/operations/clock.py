@@ -47,7 +47,7 @@ async def compact(hub: Hub, topic: Topic) -> None:
 
 
 def count_step(hub: Hub) -> None:
-    """Count one advance of the test clock. Raises ControlError if there are too many."""
+    """Count one advance of the test clock. Raises ControlError after STEPS_MAX advances."""
     if hub.clock.steps == STEPS_MAX:
         raise ControlError(f"The clock cannot be advanced more than {STEPS_MAX} times. Reset it.")
     hub.clock = replace(hub.clock, steps=hub.clock.steps + 1)

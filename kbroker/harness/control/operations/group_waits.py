@@ -183,7 +183,7 @@ async def _why_not_reading(hub: Hub, cluster: Cluster, group: GroupDescription) 
 
 
 async def _other_groups(cluster: Cluster, group: GroupDescription) -> list[GroupDescription]:
-    """Describe the other groups whose members send Fetch requests."""
+    """Describe the non-empty groups other than `group`, leaving out share groups."""
     return [
         await describe_group(cluster, each)
         for each in await list_groups(cluster)
@@ -195,9 +195,9 @@ async def _other_groups(cluster: Cluster, group: GroupDescription) -> list[Group
 async def _owners(
     hub: Hub, group: GroupDescription, others: Iterable[GroupDescription]
 ) -> dict[tuple[str, int, str], list[float]]:
-    """Return when the members of all given groups accepted each partition that they own.
+    """Map (topic, partition, client id) to the times at which members accepted that partition.
 
-    The keys are (topic, partition, client id).
+    Covers the members of `group` and of `others`.
     """
     assigned = await ask_all(await hub.running(), Calls.assigned)
     owners: dict[tuple[str, int, str], list[float]] = {}
@@ -213,7 +213,10 @@ async def _owners(
 
 
 def _taken_over_s(member: GroupMember, time_s: float, size: int | None) -> float:
-    """Return when a member accepted its assignment, or infinity if it owns only some so far."""
+    """Return `time_s`, or infinity if the member has accepted only part of its assignment.
+
+    `size` is the number of partitions or tasks that it accepted at `time_s`, if known.
+    """
     given = member.active_tasks if isinstance(member, StreamsMember) else member.partitions
     return math.inf if size is not None and size < len(given) else time_s
 
@@ -268,10 +271,7 @@ async def _lag_beyond(
 async def _why_skipped(
     hub: Source, group: GroupDescription, behind: Mapping[TopicPartition, int]
 ) -> str:
-    """Return a hint if the lag may come from a consumer that began past the records, or "".
-
-    That happens with auto.offset.reset=latest.
-    """
+    """Return a hint for the user if auto.offset.reset=latest may explain a group's lag, or ""."""
     committed = {(p.topic, p.partition) for p in group.partitions if p.committed is not None}
     owners = {
         where: member.client_id

@@ -179,7 +179,10 @@ def _real(text: str) -> float | str:
 
 
 async def partitions_of(cluster: Cluster, topic: str, only: int | None) -> list[TopicPartition]:
-    """Return one partition of a topic, or all. Raises InvalidArgument or ClientError if missing."""
+    """Return all partitions of a topic, or just partition number `only`.
+
+    Raises InvalidArgument or ClientError if the partition or the topic does not exist.
+    """
     count = len((await cluster.topic(topic, needs_leaders=False)).partitions)
     check_partition(topic, only, count)
     return [(topic, index) for index in range(count) if only in (None, index)]

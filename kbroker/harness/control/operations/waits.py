@@ -174,7 +174,7 @@ async def wait_for(
 
 
 async def _positions(cluster: Cluster, group: str) -> dict[tuple[str, int], int]:
-    """Return the committed offsets, or for a share group the number of finished offsets."""
+    """Return a group's committed offset, or a share group's progress, for each partition."""
     listing = (await find_groups(cluster, [group])).get(group)
     if listing is None:
         return await committed_offsets(cluster, group)

@@ -56,7 +56,10 @@ class _Transactions:
         self._has_groups = False
 
     def note(self, facts: Facts) -> bool:
-        """Return True for the first write of a transaction in which no offsets are expected."""
+        """Record a request, and return whether it starts a transaction that only produces.
+
+        That is the first Produce of a transaction that is not expected to commit consumer offsets.
+        """
         self._has_groups |= bool(facts.groups)
         if not (name := facts.transactional_id):
             return False
@@ -86,9 +89,10 @@ class Aim:
         self._transactions = _Transactions()
 
     def decide(self, facts: Facts, now_s: float, *, is_busy: bool = False) -> Hit | None:
-        """Return the trigger and the fault to apply to a request, or None.
+        """Return the trigger that fires at this request and the fault to inject, or None.
 
-        With `is_busy`, no trigger fires anew, but an outage in progress still rejects requests.
+        With `is_busy`, no trigger fires, but a simulated outage that has begun still rejects
+        requests.
         """
         if facts.client_id == CLIENT_ID:
             return None
@@ -139,7 +143,8 @@ class Aim:
     def _series_of(self, at: int, trigger: Trigger, facts: Facts) -> list[_Series]:
         """Return the trigger's request counters for the topics or groups of this request.
 
-        A new connection makes a counter due at once, if a request has passed since it last fired.
+        A request on a new connection sets a counter to fire at once, provided that the counter has
+        let a request through since it last fired.
         """
         found = []
         for name in [None] if trigger.per is None else getattr(facts, f"{trigger.per}s"):

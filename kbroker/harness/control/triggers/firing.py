@@ -50,7 +50,7 @@ class Firing:
         return self._busy > 0
 
     async def begin(self, opening: Sequence[Step]) -> None:
-        """Reset the request counters, and run the `opening` actions, which need no request."""
+        """Restart all triggers' request counts, and run the `opening` actions at once."""
         self._aim = Aim(self._triggers)
         await self._carry_out(opening)
 

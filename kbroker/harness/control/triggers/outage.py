@@ -18,7 +18,7 @@ STRAGGLERS_MAX: Final = 10
 
 @dataclass(slots=True)
 class Outage:
-    """Refuses requests until `until_s`."""
+    """A simulated outage, which refuses requests until the time `until_s`."""
 
     until_s: float = float("-inf")
     # By producer and partition: the lowest sequence refused, and the batches refused after the end.
@@ -30,10 +30,9 @@ class Outage:
         self.until_s = float("-inf")
 
     def refuses(self, facts: Facts, now_s: float) -> bool:
-        """Return True during the outage, or if the request would overtake a refused batch.
+        """Return True during the outage, and afterwards if a batch would overtake a refused one.
 
-        Otherwise the end of the outage would be a second fault, which idempotence does not
-        always survive: see the refusals in `Cautions`.
+        Such reordering would be a second fault, which idempotent producers do not always survive.
         """
         is_over = now_s >= self.until_s
         known = {each[:-1]: (each[-1], self.waiting.get(each[:-1])) for each in facts.batches}

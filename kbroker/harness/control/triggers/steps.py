@@ -42,8 +42,8 @@ Step: TypeAlias = Do | Fence | Sleep
 class Trigger:
     """Selects requests of the application, and says which faults and actions they set off.
 
-    Matching requests are counted in a series per topic or group (`per`), or all in one. A hit is a
-    request at which the trigger fires. While the actions of one hit run, no trigger fires again.
+    Matching requests are counted per topic, per group, or all together. While one trigger's actions
+    run, no trigger fires.
     """
 
     apis: tuple[str, ...]  # of those that chaos watches

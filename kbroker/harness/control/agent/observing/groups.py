@@ -94,7 +94,10 @@ class CommitWatch(Watch[Commit]):
                 self.observer.add(CommitFailed(by, group, member, place, offset, name))
 
     def note_failure(self, api: str, response: Any, failure: str | None) -> None:
-        """Emit a `Failed` event for any failed commit, as an earlier fault may have caused it."""
+        """Report any failed offset commit to the checker, even if no fault rule affected it.
+
+        A fault injected into an earlier request may be the cause.
+        """
         self.add_failure(api, response, failure)
 
     def _offsets(self, request: Commit) -> Iterable[tuple[Place, int]]:
@@ -248,7 +251,7 @@ class SyncWatch(Watch[SyncGroupRequest]):
 
 
 def _subscribed(subscription: bytes) -> list[str]:
-    """Return the topics of a subscription. kafka-go sends the fields of version 0 as version 1."""
+    """Return the topics of a subscription, even of kafka-go's, which labels version 0 as 1."""
     return subscribed_topics(subscription) or subscribed_topics(bytes(2) + subscription[2:])
 
 
@@ -262,10 +265,10 @@ def _owned_before(subscription: bytes) -> list[tuple[str, int]]:
 
 
 def _note_errors(watch: Watch[Any], codes: Iterable[int]) -> None:
-    """Emit the event, if any, that explains why a member may lose its group membership.
+    """Tell the checker if this request may cost its sender its group membership.
 
-    That is `Disturbed` if a fault rule affected the request, or else `Dropped` if an error code
-    says that the member is unknown or fenced.
+    Emits `Disturbed` if a fault rule affected the request, or else `Dropped` if one of `codes` says
+    that the member is unknown or fenced.
     """
     if watch.faults:
         watch.observer.add(Disturbed(watch.origin(), watch.request.group_id))

@@ -21,10 +21,10 @@ READABLE_MAX: Final = 2  # no rule needs more to know that there are several
 
 
 def look_up(services: Services, place: Place, start: int, end: int) -> Any:
-    """Return the log end offset and the first few batches in an offset range of a partition.
+    """Return a partition's log end offset and its first few batches from `start` to `end`.
 
-    The result has the fields of a `LogPart`, as built-in types. It is DELETED if the topic is gone,
-    and None if this broker does not lead the partition or cannot read it.
+    Returns DELETED if the topic is gone, and None if this broker does not lead the partition or
+    cannot read it. The result is a `LogPart` in built-in types.
     """
     if place.topic_id not in services.image.topics_by_id:
         return DELETED

@@ -58,7 +58,7 @@ class Observer:
         self._size_bytes += size_bytes
 
     def hand_over(self, until_s: float) -> Observed:
-        """Remove and return the events up to `until_s`.
+        """Remove and return the checker's buffered events with times up to `until_s`.
 
         The result also says whether any events were lost, and lists the cluster's brokers.
         """

@@ -33,8 +33,8 @@ _FENCED: Final = {ErrorCode.PRODUCER_FENCED.name, ErrorCode.INVALID_PRODUCER_EPO
 class Watch(Generic[RequestT]):
     """Turns one request into events for the checker.
 
-    `serving` sees what the broker does, and `ended` what the client is told. The two can differ,
-    because a fault rule may let only some of the request be served, or none.
+    The method `serving` sees what the broker does, and the method `ended` what the client is told.
+    These can differ, because a fault rule may let only some of the request be served, or none.
     """
 
     EVENTS: ClassVar[tuple[type[Event], ...]] = ()  # all kinds that it adds, but Failed and Fenced
@@ -56,7 +56,7 @@ class Watch(Generic[RequestT]):
         return None
 
     def ended(self, response: Any, failure: str | None) -> None:
-        """Inspect the response that the client gets, or the name of the error (see `Ended`)."""
+        """Inspect how the request ended: the client's `response`, or an error named `failure`."""
 
     def note_failure(self, api: str, response: Any, failure: str | None) -> None:
         """Emit a `Failed` event if a fault rule has made the request fail."""
@@ -73,7 +73,7 @@ class Watch(Generic[RequestT]):
         return int(self._producer_field("producer_epoch"))
 
     def _producer_field(self, name: str) -> Any:
-        """Return a request field or None, trying AddPartitionsToTxn's `v3_and_below_` name too."""
+        """Return the request's field `name`, or None. AddPartitionsToTxn prefixes its names."""
         return getattr(self.request, name, getattr(self.request, f"v3_and_below_{name}", None))
 
     def add_failure(self, api: str, response: Any, failure: str | None) -> None:
