@@ -67,7 +67,7 @@ class Batch:
             yield from records(self._content, self.header)
 
     def keys(self) -> list[bytes]:
-        """Return the record keys that are neither null nor empty. Use only on a stored batch."""
+        """Return the non-empty record keys. Use only on a batch that the broker has accepted."""
         if not self.header.attributes & CODEC_MASK:
             return _keys(self._bytes, HEADER, self.header.record_count)
         try:
@@ -77,10 +77,11 @@ class Batch:
 
 
 def _keys(section: bytes, end: int, record_count: int) -> list[bytes]:
-    """Return the non-empty keys of the records at byte `end` onward, or [] if they are truncated.
+    """Return the non-empty keys of the records in `section[end:]`, or [] if they are truncated.
 
-    This is most of the checker's CPU time. It takes a third of the time of `record.keyed`, because
-    it skips the deltas without decoding them, and leaves validation to the broker.
+    Reading keys takes most of the checker's CPU time. This function is three times as fast as
+    `record.keyed`, because it skips the offset and timestamp deltas without decoding them, and
+    leaves validation to the broker.
     """
     keys = []
     with suppress(IndexError, ValueError):

@@ -60,7 +60,10 @@ class Tally:
         self._allowances = allowances
 
     def add(self, finding: CheckFinding) -> bool:
-        """Count a finding. Return True if it is stored as new, not merged, allowed or dropped."""
+        """Count a finding, and return True if it was stored as the first of its kind.
+
+        A finding is not stored if the user has allowed that mistake, or if there are too many.
+        """
         if any(a.covers(finding.rule, finding.topic, finding.group) for a in self._allowances):
             self.allowed += finding.count
             return False
@@ -189,7 +192,7 @@ class Checker:
         self._unchecked.clear()
 
     def outcome(self, final: Iterable[CheckFinding] = ()) -> CheckOutcome:
-        """Return the findings so far plus `final`, the findings that result from `final_claims`."""
+        """Return a report of the findings so far and those in `final`, without storing `final`."""
         tally = Tally(self._allowances)
         for each in (*self._tally.findings(), *self._provisional(), *final):
             tally.add(each)

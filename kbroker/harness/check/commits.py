@@ -22,7 +22,7 @@ class CommitRule(CheckRule):
         )
 
     def claim_once_stored(self, commit: Committed, claim: Claim) -> None:
-        """Report `claim` now or, if `commit` is in a transaction, when that transaction commits."""
+        """Report a possible mistake now or, for a transactional `commit`, once that commits."""
         name = commit.transactional_id
         if name is None:
             self.claims.append(claim)

@@ -18,7 +18,7 @@ ClientKey: TypeAlias = tuple[str, str]
 class Origin(NamedTuple):
     """The time, client and API of the request that caused an event.
 
-    `faults` holds the commands of the fault rules that were applied to the request.
+    `faults` describes the faults injected into the request, as `kbroker control` commands.
     """
 
     time_s: float
@@ -335,7 +335,7 @@ Verb: TypeAlias = Literal["accepted", "released", "rejected", "renewed"]
 
 @dataclass
 class ShareAcknowledged(Event):
-    """A member of a share group has acknowledged records. With a `failure`, none counts."""
+    """A share group member has acknowledged records. If `failure` is set, that had no effect."""
 
     group: str
     place: Place
@@ -365,9 +365,9 @@ def pack(event: Event) -> Packed:
 
 
 def unpack(packed: Packed, faults: tuple[str, ...]) -> Event:
-    """Rebuild an event from the result of `pack`.
+    """Rebuild an event that `pack` has serialized.
 
-    `faults` are the commands of the fault rules, and replace their ids in `Origin.faults`.
+    `faults` describes the faults injected into the event's request, and replaces their ids.
     """
     kind, by, values = packed
     named = zip(_NAMES[kind], values, strict=True)

@@ -53,5 +53,5 @@ class TracedFinding(CheckFinding):
 
 
 def untraced(finding: CheckFinding) -> CheckFinding:
-    """Return a copy of a finding without the internal field `TracedFinding.by`."""
+    """Return a copy of a finding without the request that revealed it, for use in reports."""
     return CheckFinding(**{each.name: getattr(finding, each.name) for each in fields(CheckFinding)})

@@ -166,7 +166,6 @@ class IncidentAccount:
             self._add(reader.repeat)
 
     def _add(self, incident: Incident) -> None:
-        """Keep an incident, or count it if the same has happened before at other offsets."""
         who = (incident.client_id, incident.group)
         key = (*who, incident.api, incident.topic, incident.partition, incident.cause)
         of_kind = self._incidents[incident.kind]

@@ -67,7 +67,10 @@ class Source:
     has_left: bool = False  # whether a member has left since the last fetch
 
     def round_at(self, time_s: float) -> Round | None:
-        """Return the latest finished period of uncommitted input that began by `time_s`."""
+        """Return the last finished period in which the consumer had uncommitted input, or None.
+
+        Periods that began after `time_s` are ignored.
+        """
         return next((each for each in reversed(self.rounds) if each.start_s <= time_s), None)
 
     def was_busy_at(self, time_s: float, margin_s: float = 0.0) -> bool:

@@ -77,7 +77,10 @@ class CheckRule:
         return Table(limit, lambda: self.unchecked.setdefault(sentence))
 
     def suspect(self, key: Hashable, time_s: float, claim: Claim) -> None:
-        """Report `claim` after GRACE_S or at the end, unless `dismiss(key)` is called first."""
+        """Report a possible mistake after a grace period, unless `dismiss(key)` is called first.
+
+        It is reported earlier if the clients finish.
+        """
         if key in self._suspicions:
             self.confirm(key)
         self._suspicions.put(key, (time_s, claim))

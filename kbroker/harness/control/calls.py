@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from .messages import Fields
 
     class AgentStatus(TypedDict):
-        """The state of a node. Only a broker that has started has the last four fields."""
+        """The state of a node. Its addresses and metadata offset are present only while it runs."""
 
         state: str
         ports: NotRequired[list[int]]  # missing if the agent cannot be reached
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
         metadata_offset: NotRequired[int]
 
     class Observed(TypedDict):
-        """The checker's events on one node, and what the node has failed to observe."""
+        """The client activity that one node has recorded for the checker, and what it missed."""
 
         events: list[Packed]
         has_overflowed: bool
@@ -84,7 +84,10 @@ class Calls(Protocol):
         """Return the reason why /ready must fail for this node, or None if it is ready."""
 
     async def formatted(self) -> Files | None:
-        """Return the freshly formatted data files, or None if an earlier process used the data."""
+        """Return the node's data files as they were before the broker first wrote to them.
+
+        Returns None if the data directory was already used by an earlier process.
+        """
 
     async def read_files(self, *, bytes_max: int) -> Files:
         """Return the files of a stopped broker, for a snapshot."""
@@ -93,13 +96,13 @@ class Calls(Protocol):
         """Replace the files of a stopped broker, and empty its log of recent requests."""
 
     async def requests(self, *, wanted: tuple[Any, ...], failed: bool | None) -> list[Fields]:
-        """Return the recent client requests that match `wanted`, the fields of a `Filter`."""
+        """Return the recent client requests that match `wanted`, a `Filter` as a plain tuple."""
 
     async def hand_over_requests(self) -> list[Fields]:
         """Return all entries of the node's log of recent client requests, and empty it."""
 
     async def observed(self, *, until_s: float) -> Observed:
-        """Remove and return the checker's events up to a time of `monotonic_s()`."""
+        """Remove and return the client activity recorded up to the monotonic time `until_s`."""
 
     async def look_up(self, *, spans: list[tuple[tuple[Any, ...], int, int]]) -> list[Any]:
         """Describe the batches in each offset range of a partition log, for the checker.
@@ -111,9 +114,10 @@ class Calls(Protocol):
         """Return the partition of the internal topic that holds a group or a transactional id."""
 
     async def leadership(self, *, away: list[int], running: list[int]) -> tuple[str | None, int]:
-        """Return why leadership is still changing (or None), and a sum of coordinator epochs.
+        """Return why leaders are still changing (or None), and the sum of the coordinator epochs.
 
-        `away` and `running` list the ids of the nodes that are unavailable and available.
+        The sum grows when a coordinator moves. `away` and `running` list the ids of the unavailable
+        and the available nodes.
         """
 
     async def readers(self, *, topics: list[str]) -> list[tuple[Any, ...]]:
@@ -126,10 +130,10 @@ class Calls(Protocol):
         """Return the member ids that a classic group has issued but no client has joined with."""
 
     async def matched_topics(self, *, group: str) -> list[str] | None:
-        """Return the topics that a group's regular expressions match, or None if not known here."""
+        """Return the topics that match a group's regex subscriptions, or None if unknown."""
 
     async def share_partitions(self, *, group: str) -> list[tuple[str, int]]:
-        """Return the partitions led here in which a share group has its start offset."""
+        """Return the partitions led by this node for which a share group has a start offset."""
 
     async def expire_sessions(self, *, by_ms: int) -> None:
         """Shorten the record locks of share groups, and the sessions of members that are gone."""
@@ -138,7 +142,7 @@ class Calls(Protocol):
         """Abort overdue transactions, and expire transactional ids, offsets and groups."""
 
     async def expire_producers(self, *, topic: str) -> int:
-        """Drop a topic's producer state. Return the producer count of the partitions led here."""
+        """Drop a topic's producer state. Return how many producers the leader replicas dropped."""
 
     async def expire_rebalance(self, *, group: str) -> int:
         """Expire the pending timeouts of a group's rebalance now, and return their number."""
@@ -156,7 +160,7 @@ class Calls(Protocol):
         """Evict the fetch sessions of consumers, and count them."""
 
     async def overdraw_mutations(self, *, client_id: str, partitions: int) -> None:
-        """Exceed a client id's controller_mutation_rate quota of 1 by `partitions` partitions."""
+        """Exceed a client id's partition mutation quota by `partitions`. Assumes a rate of 1."""
 
     async def change_ports(self, *, ports: list[int] | None) -> list[int]:
         """Move the client listeners of a stopped broker to these ports, or to free ones.

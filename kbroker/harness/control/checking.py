@@ -237,7 +237,7 @@ class Checking:
 
 
 def _part(answers: tuple[Any, ...]) -> LogPart | None:
-    """Return the leader's log excerpt, or None unless exactly one node responded as the leader."""
+    """Return the log excerpt in the nodes' `answers`, or None unless exactly one node sent one."""
     given = [each for each in answers if isinstance(each, tuple)]
     if len(given) != 1:
         return None

@@ -17,7 +17,10 @@ class Gap(NamedTuple):
 
 
 class Transaction(NamedTuple):
-    """Records that are committed or aborted together. Without any, `partition` gets the marker."""
+    """Records that are committed or aborted together.
+
+    If there are no records, the commit or abort marker is written to `partition`.
+    """
 
     is_committed: bool
     records: list[GivenRecord]

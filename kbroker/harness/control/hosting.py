@@ -153,8 +153,9 @@ async def _serve_hub(link: Link, agent: Agent, stream: trio.SocketStream) -> Non
 async def plant(hub: Hub, seed: Seed, created: Sequence[TopicSpec] = ()) -> None:
     """Create the initial topics and records in `seed`, and keep `seed` for later resets.
 
-    Returns when every node knows these topics and all other nodes. Raises ControlError.
-    Warns if topics already on disk differ from those in `seed` or `created` (by the broker itself).
+    Returns when every node knows these topics and all other nodes. Raises ControlError. `created`
+    lists the topics that the broker creates itself. Warns if topics already on disk differ from
+    those in `seed` or `created`.
     """
     hub.seed = seed
     formatted = await ask_all(hub.select(None), Calls.formatted)
@@ -211,7 +212,7 @@ async def _serve_call(hub: Hub, caller: Call, name: str, arguments: Fields) -> A
 
 
 async def _attach_parts(hub: Hub) -> None:
-    """Start the checker and the drill's request interceptor, if the first node enables them."""
+    """Start the checker and the drill's fault injection, if the nodes' settings enable them."""
     if hub.modes.check:
         from .checking import Checking
 

@@ -63,7 +63,7 @@ class Snapshot:
 
 
 class Modes(NamedTuple):
-    """The nodes' settings kbroker.check, .check.allow, .chaos, .release, .strict and .drill."""
+    """The test features that the nodes' settings enable, such as the checker or random faults."""
 
     check: bool = False
     allow: tuple[str, ...] = ()
@@ -79,7 +79,7 @@ class Hub:
     """The test hub of one broker or cluster: holds the test state and calls the nodes."""
 
     def __init__(self, *, has_tap: bool = True, has_metrics: bool = False) -> None:
-        """Create a controller. Without `has_tap`, nodes log no requests and ignore fault rules."""
+        """Create a test hub. Without `has_tap`, nodes log no requests and ignore fault rules."""
         self._hooks = {"has_tap": has_tap, "has_metrics": has_metrics}
         # Reaches the brokers of the cluster that are not under this hub.
         self.connect_other: Connect | None = None
@@ -149,7 +149,7 @@ class Hub:
         return self._state_for(node)
 
     async def _provoke(self, described: tuple[Any, ...]) -> CountedRule | None:
-        """Ask the drill, then chaos mode, for a fault rule to apply to the described request."""
+        """Return the fault rule that a drill, or else chaos mode, picks for a request, or None."""
         is_whole = len(self.nodes) > 1 and not self.cut_off()
         rule = None
         if self.interceptor is not None:
@@ -187,7 +187,7 @@ class Hub:
         return [each for each in self.nodes.values() if each.is_paused or each.id in isolated]
 
     async def publish(self) -> None:
-        """Send the fault rules and the clock to all nodes. Unreachable nodes get them on return."""
+        """Send the fault rules and the clock to all nodes. Unreachable nodes get them later."""
         self._version += 1
         for node in self.select(None):
             with suppress(LinkClosed):
@@ -297,7 +297,7 @@ class Hub:
 
     @asynccontextmanager
     async def client(self) -> AsyncIterator[Cluster]:
-        """Connect a Kafka client whose requests are tunnelled over the nodes' control calls.
+        """Connect a Kafka client that reaches the brokers through the test hub's remote calls.
 
         Raises ClientError.
         """

@@ -25,7 +25,7 @@ class Checks(Protocol):
         """Check the events that the nodes have recorded so far. Return True if there were any."""
 
     async def outcome(self, *, is_final: bool, clear: bool = False) -> CheckOutcome:
-        """Return the findings. With `is_final`, add the checks that assume finished clients."""
+        """Return the findings. `is_final` adds those that assume the clients have finished."""
 
     async def conclude(self) -> None:
         """Run the checks that assume finished clients, before the brokers' data is replaced."""
@@ -43,12 +43,12 @@ class RequestInterceptor(Protocol):
     async def provoke(self, described: tuple[Any, ...], *, is_whole: bool) -> CountedRule | None:
         """Return the fault rule to apply to a request, or None.
 
-        `described` holds the fields of `Facts`. `is_whole` is True if the cluster has several
-        nodes and none is isolated or paused.
+        `described` is the request's API, client id, topics and so on: a `Facts` as a plain tuple.
+        `is_whole` is True if the cluster has several nodes and none is isolated or paused.
         """
 
     def feed(self, event: Event) -> None:
-        """Take note of an event that the checker has just got."""
+        """Take note of an event, such as a write or a commit, that the checker has seen."""
 
     async def before_reset(self) -> None:
         """Save the needed checker state before a reset or a snapshot restore discards it."""
@@ -78,7 +78,10 @@ class Registry(Protocol):
     async def decode_all(
         self, contents: Sequence[tuple[bytes | None, bytes | None]]
     ) -> list[str | ValueError | None]:
-        """Return the outcome of `decode` for each content and header. Raises ControlError."""
+        """Decode keys or values, each to JSON text, a ValueError, or None without a schema id.
+
+        Raises ControlError.
+        """
 
     async def other_key(self, key: bytes | None, taken: Collection[bytes | None]) -> bytes | None:
         """Return a key with the schema of `key` that is not in `taken`, or None.

@@ -67,7 +67,10 @@ class Journal:
         return self._by_api[api][-1]
 
     def find(self, wanted: Filter, failed: bool | None) -> list[Fields]:
-        """Return the entries that match, in no particular order."""
+        """Return the logged requests that match `wanted`, in no particular order.
+
+        `failed` selects the failed requests if True, the others if False, and all if None.
+        """
         return [
             entry
             for entry in chain.from_iterable(self._by_api.values())
@@ -112,7 +115,7 @@ def new_entry(api: str, request: Message, ctx: RequestContext, topic_name: Topic
 
 
 def describe(entry: Fields) -> Fields:
-    """Convert the raw request in a log entry to "body" and "targets", if not yet done."""
+    """Fill in "body" and "targets" of a logged request that is still raw. Return `entry`."""
     if _REQUEST in entry:
         kept, names = entry.pop(_REQUEST)
         _convert(entry, _produce_of(kept) if type(kept) is tuple else kept, names.get)

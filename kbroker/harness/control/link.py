@@ -56,7 +56,7 @@ class Link:
             del self._waiting[call_id]
 
     async def run(self, handle: Call) -> None:
-        """Serve the other side's calls with `handle` until it closes the connection."""
+        """Serve the peer's calls with `handle` until the peer closes the connection."""
         try:
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(self._write)

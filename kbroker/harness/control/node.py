@@ -62,7 +62,7 @@ async def ask_all(
 
 
 class Tunnel:
-    """A stream that carries Kafka requests to a broker over its control calls, one at a time."""
+    """A stream that sends Kafka requests to a broker, one at a time, as test hub remote calls."""
 
     def __init__(self, node: Node, address: tuple[str, int]) -> None:
         self._node = node

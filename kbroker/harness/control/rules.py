@@ -66,7 +66,7 @@ class Effect(NamedTuple):
 class FaultRule(NamedTuple):
     """A fault to inject, and a filter for where it applies.
 
-    Kinds other than REQUEST do not use `effect`, and last until they are removed.
+    A fault that is not on requests, such as a full disk, ignores `effect` and lasts until removed.
     """
 
     kind: str
@@ -113,7 +113,7 @@ class CountedRule:
 
     @property
     def held(self) -> int:
-        """The number of requests that wait for `release`."""
+        """The number of requests that this fault rule is holding back until it is released."""
         return self.hits - self._released if self.rule.effect.hold else 0
 
     def take(self) -> bool:
@@ -128,7 +128,7 @@ class CountedRule:
         return True
 
     def hit_now(self) -> None:
-        """Fire the rule now, as if it had already skipped its `skip` requests."""
+        """Apply the fault rule to a request now, even if it was set to skip its first matches."""
         self._skipped = self._skip
         self.take()
 

@@ -129,7 +129,7 @@ def read_seed(
 ) -> Seed:
     """Read initial topics and records from a `--seed` file. Raises UserError, naming the line.
 
-    `encode` is the registry's `encode_seed`, or None if there will be no registry. `fill`
+    `encode` encodes the records with their schemas, and is None without a schema registry. `fill`
     replaces placeholders in the file's text. Without a `path`, the result is empty.
     """
     if path is None:
@@ -190,7 +190,7 @@ def read_seed(
 
 
 def seed_notes() -> Notes:
-    """Return a logger of input hints that words its advice as a line to add to a `--seed` file."""
+    """Return a logger for hints about a `--seed` file's records, which suggests lines to add."""
     return Notes(
         advise=lambda topic, name, value: (
             f"describe the topic with {json.dumps({'topic': topic, name: value})}"
@@ -237,7 +237,7 @@ def parse_entry(
 
 
 def named_partitions(entries: Iterable[Entry]) -> list[int | None]:
-    """Return the partitions that entries go to, with None for those that are still to be chosen."""
+    """Return the partition of each record, or of an entry without records. None means not set."""
     found: list[int | None] = []
     for entry in entries:
         found += [each.partition for each in records_of([entry])] or [entry.partition]
@@ -252,7 +252,7 @@ def records_of(entries: Iterable[Entry]) -> Iterator[GivenRecord]:
 
 
 def with_records(entries: Iterable[Entry], records: Iterable[GivenRecord]) -> list[Entry]:
-    """Return the entries with `records` in place of those that `records_of` yields."""
+    """Return a copy of `entries` with each record, even a nested one, replaced from `records`."""
     remaining = iter(records)
 
     def replaced(entry: Entry) -> Entry:

@@ -33,9 +33,9 @@ _NAMES: Final = {
 
 @dataclass(frozen=True, slots=True)
 class About:
-    """The help of a parameter, and its range if it is a number.
+    """The help text of a parameter, and its range if it is a number.
 
-    `shape` describes items of the type `object`, in the terms of `results.py`.
+    For items annotated as `object`, `shape` gives the type to show in the OpenAPI description.
     """
 
     text: str

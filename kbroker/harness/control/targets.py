@@ -68,7 +68,7 @@ class Filter(NamedTuple):
         )
 
     def among(self, targets: Iterable[Target]) -> list[Target]:
-        """Return the targets that match."""
+        """Return the `targets` whose group, topic, partition and transactional id match."""
         return [
             each
             for each in targets

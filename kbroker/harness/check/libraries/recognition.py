@@ -36,7 +36,7 @@ def framework_of(client_ids: Iterable[str], output: str) -> str:
 
 
 def framework_behind(by: Origin) -> str:
-    """Return the name of the framework of the client that sent `by`, or "" if it is unknown.
+    """Return the name of the framework that sent the request `by`, or "" if it is unknown.
 
     A framework that cannot run on the client's library is ruled out.
     """

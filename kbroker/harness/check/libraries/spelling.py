@@ -13,9 +13,9 @@ if TYPE_CHECKING:
 
 
 def spelled(change: Change, *names: str) -> str:
-    """Return the advice for `change` from the first framework or library in `names` that has any.
+    """Word a recommended fix for the first framework or library in `names` that has a wording.
 
-    Empty and unknown names are skipped. The fallback is the generic advice.
+    Empty and unknown names are skipped. The fallback is a library-neutral wording.
     """
     for name in names:
         row = FRAMEWORKS.get(name) or LIBRARIES.get(name)

@@ -96,7 +96,10 @@ class CommitBeforeOutput(PipelineRule):
     def _finding(
         self, write: Written, source: Source, passed: Round, *, was_queued: bool
     ) -> CheckFinding | None:
-        """Build the finding, or return None if `write` may be the output of another consumer."""
+        """Report that input was committed before its output, `write`, was acknowledged.
+
+        Returns the finding, or None if `write` may be the output of another consumer.
+        """
         if any(each is not source for each in self.busy_sources(write)):
             return None
         commit = passed.commit
@@ -121,7 +124,7 @@ class CommitBeforeOutput(PipelineRule):
 
 
 def _is_evidence(output: _Output, source: Source, last: Round) -> bool:
-    """Return True if output acknowledged after `last.commit` shows that the commit was early."""
+    """Return True if the offset commit in `last` is a mistake when output is still in flight."""
     commit = last.commit
     # A former owner may still be writing output for input that its successor has committed.
     may_be_zombie = (output.has_rivals or len(source.services) > 1) and source.reread_s > -inf

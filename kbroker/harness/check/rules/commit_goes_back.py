@@ -87,10 +87,10 @@ class CommitGoesBack(CheckRule):
             self._failed.put((commit.group, commit.member, commit.place, commit.offset), None)
 
     def _note_attempt(self, commit: Committed | CommitFailed) -> bool:
-        """Record a commit attempt, and suspect a lower offset if it or the previous attempt failed.
+        """Record a commit attempt. Return True if a reread of records explains a lower offset.
 
-        All commits fail after an eviction. Returns True if the client has fetched records again,
-        which explains a lower offset.
+        An unexplained drop from the previous attempt's offset is suspect if either attempt failed,
+        as all commits do after an eviction.
         """
         key, reader = (commit.group, commit.by.connection, commit.place), _reader(commit)
         attempts = self._attempts.put(key, self._attempts.get(key) or _Attempts())

@@ -46,7 +46,7 @@ class _Round(NamedTuple):
 
 @dataclass(slots=True)
 class _Start:
-    """A client's first offset in a partition, and how many commits have counted up from it."""
+    """The first offset that a client read, and how many commits have counted up by one from it."""
 
     offset: int = NO_OFFSET  # of the first record that it was sent
     commits: int = 0  # with which it has counted up from there
@@ -136,7 +136,7 @@ class CommitOneShort(CheckRule):
                 yield LogQuestion([each.span for each in (*rounds, *counted)], judge)
 
     def _up_to_now(self, last: _Round) -> _Round:
-        """Return `last` with its offset range extended to the log end at the client's latest fetch.
+        """Extend a suspect commit's offset range to the log end at the client's latest fetch.
 
         A timer may have made the commit while the client was still processing.
         """

@@ -86,7 +86,7 @@ class _Split:
 
     @property
     def is_settled(self) -> bool:
-        """Whether enough keys were sampled that more would not change the reported cause."""
+        """Whether enough keys were sampled to tell why this key went to two partitions."""
         writers = (self.first.writer, self.second.writer)
         return writers[0] is writers[1] or all(len(e.samples) >= SAMPLES_ENOUGH for e in writers)
 
@@ -264,7 +264,7 @@ class KeyInTwoPartitions(CheckRule):
 
 
 def _fitting(key: bytes, partition: int, count: int) -> list[str]:
-    """Return the names of the hashes that put the key into this partition."""
+    """Return the names of the hashes that map `key` to `partition`, of `count` partitions."""
     return [name for name, function in _HASHES.items() if function(key) % count == partition]
 
 

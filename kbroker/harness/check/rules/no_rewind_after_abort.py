@@ -180,6 +180,6 @@ class NoRewindAfterAbort(CheckRule):
 def _scopes(event: Committed | Resumed) -> list[tuple[str, str]]:
     """Return lookup keys for an event's service and for its consumer group.
 
-    A consumer that takes over a partition in either may reprocess aborted input.
+    Another consumer of the same service or group may reprocess an aborted transaction's input.
     """
     return [("service", event.by.service), ("group", event.group)]

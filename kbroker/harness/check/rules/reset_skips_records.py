@@ -180,8 +180,8 @@ class ResetSkipsRecords(CheckRule):
     def _start_run(self, reset: _Reset, group: str, fetch: Fetching) -> None:
         """Record that a group without a committed offset starts reading at the end of the log.
 
-        If it was reading the partition before an eviction or a rebalance, raise the severity in
-        `reset` and set its cause and first skipped offset.
+        If the group was reading the partition before an eviction or a rebalance, update the
+        severity, cause and first skipped offset of the pending finding, `reset`.
         """
         last = self._runs.get((fetch.place, group))
         run = self._runs.put((fetch.place, group), _Run(fetch.by.time_s, *[fetch.offset] * 2))

@@ -117,7 +117,7 @@ class RestartLoop(CheckRule):
         self._starts.put((resumed.group, served.place), start)
 
     def _has_worked(self, start: _Start) -> bool:
-        """Return True if the consumer has advanced another partition's offset since `start`.
+        """Return True if the consumer has advanced another partition's offset since it restarted.
 
         A batch job that handles a limited number of records per run may do that.
         """

@@ -67,9 +67,9 @@ class _Doubt:
         return write.arrived_s > self.arrived_s
 
     def is_settled_by(self, write: Written) -> bool:
-        """Return True if `write` tells an idempotent producer that this batch is stored.
+        """Return True if the response to `write` confirms that this idempotent batch is stored.
 
-        Sequences have no gaps, so the acknowledgement of a later batch does that too.
+        `write` may be a retry or a later batch, because sequence numbers have no gaps.
         """
         header = write.batch.header
         return (
