@@ -1,10 +1,9 @@
-"""Counts, for one round, how often each delivery guarantee held, broke or was not checked.
+"""Counts how often each delivery guarantee held, broke or was not checked in one test round.
 
 The guarantees ("promises") are at-least-once, exactly-once and ordered. Each is counted once per
-input record and per topic or --results command. The tally (`Account`) starts from all differences
-between the round and the baseline run, and not from the findings. A difference that no error
-reports therefore counts as not checked, even if a later stage of the judge has dropped it without
-giving a reason.
+input record and per topic or --results command. A result that differs from the baseline run, but
+that no error reports, counts as not checked. So the tally (`Account`) does not rely on the findings
+being complete.
 """
 
 from __future__ import annotations
@@ -95,9 +94,9 @@ def promised_places(options: Options, reference: Reference) -> dict[PromiseName,
 
 
 class Accountant:
-    """Counts for how many records of a round each delivery guarantee held, broke or was unchecked.
+    """Counts for how many input records each delivery guarantee held, broke or was unchecked.
 
-    One instance serves all rounds that ran since the services were started.
+    One instance serves all test rounds since the services were started.
     """
 
     def __init__(self, options: Options, reference: Reference, start: Start) -> None:
@@ -110,7 +109,7 @@ class Accountant:
                 self._pages.setdefault(min(each.history), []).append(each)
 
     def unjudged(self, observed: Observations) -> Account:
-        """Count all records of a round as not checked, because the round could not be judged."""
+        """Count all input records of a test round that could not be judged as "not checked"."""
         pages = self._pages.get(observed.number, ())
         entries = (each for page in pages for each in self._entries_of(page))
         return Counter((each.promise, NOT_JUDGED, each.place) for each in entries)
@@ -118,11 +117,10 @@ class Accountant:
     def account(
         self, observed: Observations, differences: Differences, cases: Sequence[tuple[Case, Level]]
     ) -> Account:
-        """Count a round's records by guarantee, outcome (held, broken or unchecked) and output.
+        """Count a test round's input records by guarantee, outcome (held, broken, ...) and output.
 
         `differences` are all differences from the baseline run, and `cases` are the reported
-        problems. The count covers the round's own input, and earlier input whose results went wrong
-        in this round.
+        problems. Earlier input is counted too if its results went wrong during this test round.
         """
         states = {
             entry: state
@@ -160,9 +158,9 @@ class Accountant:
     ) -> Iterator[tuple[PromiseName, Output]]:
         """Yield (guarantee, result) for each delivery guarantee that a wrong result breaks.
 
-        A total that is too high has counted a record twice. One that is too low has lost a record,
-        or has subtracted one twice if input was redelivered. An outdated last value of a key has
-        lost a record or handled it too early. If the cause is unclear, both guarantees are broken.
+        Where exactly-once is demanded, a total that is too high breaks only that. Other wrong
+        values break at-least-once. An outdated last value of a key also breaks ordering, and a
+        total that is too low after a redelivery also breaks exactly-once.
         """
         replaced: dict[tuple[Page | None, str], list[Output]] = {}
         for each in missing:
@@ -194,7 +192,7 @@ class Accountant:
                     yield _Entry(promise, page.copy.number, position, place)
 
     def _without_harm(self, page: Page) -> Iterator[tuple[_Entry, str]]:
-        """Yield each guarantee to check for an input batch, with its outcome if nothing differs."""
+        """Yield each guarantee for an input batch, with its outcome if all results are right."""
         expected_results = self._expected_results
         has_order = self._with_order(page) if page.is_judged and self._places["ordered"] else ()
         for each in self._entries_of(page):
@@ -232,7 +230,7 @@ class Accountant:
 
 
 def unreported_in(account: Account) -> list[str]:
-    """Return a line for the report's "Not checked" list per kind of unreported difference."""
+    """Return report lines on guarantees left unchecked by output changes that no finding covers."""
     found = dict.fromkeys((name, state) for name, state, _ in account if state in _UNREPORTED)
     return [
         f"{promise} was not checked for some records, since {EXPLANATIONS[reason]}"

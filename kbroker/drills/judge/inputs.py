@@ -1,4 +1,4 @@
-"""Defines the observations by which rounds are judged: all input besides the user's options."""
+"""Defines the observations from which a drill's verdicts are computed."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BaselineRound:
-    """One round of the baseline run, with the facts that tell why a service may not have worked."""
+    """One pass of test input without faults, with facts that tell why a service may have failed."""
 
     observed: Observations
     page: Page
@@ -44,7 +44,7 @@ class BaselineRound:
         return self.page.outputs
 
     def as_start(self) -> Start:
-        """Wrap this round alone in a `Start`, so that it can be judged like a round with faults."""
+        """Wrap this run without faults in a `Start`, to be judged like a run with faults."""
         ledger, observed = Ledger(None), self.observed
         ledger.open_page(self.page)
         steps = {name: self.steps.get(name, Steps()) for name in observed.services}
@@ -53,7 +53,7 @@ class BaselineRound:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BaselineRun:
-    """The observations of the baseline run. The second round is missing if the first has failed."""
+    """The observations of the two runs without faults, or of only the first if it has failed."""
 
     rounds: Sequence[BaselineRound]
     is_on_one_start: bool
@@ -79,7 +79,7 @@ class Reference:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Start:
-    """Everything observed since the services were started: rounds, results and event logs."""
+    """Everything observed since the services were started: test rounds, results and event logs."""
 
     rounds: Sequence[Observations]
     ledger: Ledger  # the results of all these rounds

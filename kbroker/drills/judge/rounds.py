@@ -1,4 +1,4 @@
-"""Judges each round with faults in four steps: compare, attribute, grade and explain."""
+"""Turns what was observed under each fault scenario into a verdict with findings."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ if TYPE_CHECKING:
 
 
 def judge_start(options: Options, reference: Reference, start: Start) -> list[Verdict]:
-    """Return a verdict for each round that was run since the services were started."""
+    """Return a verdict for each scenario that was run since the services were started."""
     pages, blame = start.ledger.pages.values(), Blame(options, reference, start)
     differences = reference.expected_results.differences_by_round(pages, start.read_topics)
     accountant, verdicts = Accountant(options, reference, start), []
@@ -60,14 +60,14 @@ def judge_start(options: Options, reference: Reference, start: Start) -> list[Ve
 def judge_round(
     options: Options, observed: Observations, differences: Differences, blame: Blame
 ) -> Verdict:
-    """Return the verdict on a round's results so far, without counts per delivery guarantee."""
+    """Return the verdict on one test round's results so far, without counting held guarantees."""
     return _judged(options, observed, differences, blame)[0]
 
 
 def _judged(
     options: Options, observed: Observations, differences: Differences, blame: Blame
 ) -> tuple[Verdict, list[tuple[Case, Level]] | None]:
-    """Return a round's verdict and its reported problems, which are None if it cannot be judged."""
+    """Return a test round's verdict, and its reported problems or None if it cannot be judged."""
     observed = replace(observed, unreached=observed.unreached or why_not_happened(observed))
     if observed.is_void:
         return Verdict(observed), None
@@ -103,10 +103,10 @@ def _judged(
 def _with_violation(
     options: Options, observed: Observations, whole: Part, blame: Blame, found: list[DrillFinding]
 ) -> list[DrillFinding]:
-    """Return `found` with any failure of the user's --invariant command added.
+    """Return the findings (`found`) with any failure of the user's --invariant command added.
 
-    The command's output joins the worst finding if that is an error of one of the drill's own
-    rules. Otherwise the failure becomes a separate finding.
+    If the worst finding is an error about the service's behaviour (`OWN_RULES`), the command's
+    output is appended to it. Otherwise the failure becomes a separate finding.
     """
     if (violation := observed.violation) is None:
         return found

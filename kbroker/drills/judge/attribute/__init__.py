@@ -1,1 +1,1 @@
-"""Decides which service caused each difference, and collects the facts needed to grade it."""
+"""Decides which service caused each missing, duplicated or wrong result, and gathers the facts."""

@@ -1,8 +1,8 @@
-"""Decides which service caused each difference between a round and the baseline run.
+"""Decides which service caused each result that differs from the run without faults.
 
 A loss is blamed on the first service on the record's path whose result is missing, since the
 results that later services lack follow from it. A duplicate is blamed on the service that wrote it.
-In a drill without [services], the only service is blamed for everything.
+If only one service is tested, it is blamed for everything.
 """
 
 from __future__ import annotations
@@ -49,7 +49,7 @@ class Blame:
         }
 
     def whole(self, observed: Observations, differences: Differences) -> Part:
-        """Return all of a round's differences as one `Part`, for findings that blame no service."""
+        """Wrap all `differences` from the expected results in one `Part`, not split by service."""
         return Part(
             observed=observed,
             service=observed.hit,
@@ -59,7 +59,10 @@ class Blame:
         )
 
     def parts(self, observed: Observations, whole: Differences) -> list[Part]:
-        """Split a round's differences by the service to blame, listing the fault's target first."""
+        """Split the differences from the expected results into one `Part` per service to blame.
+
+        The service into which the fault was injected comes first.
+        """
         missing = {observed.target: list(whole.missing)}
         if observed.is_system:
             lacking = [*whole.missing, *self._missing_beside_dead_letters(observed, whole)]
@@ -73,7 +76,7 @@ class Blame:
     def part_with(
         self, observed: Observations, whole: Differences, service: str, own: Differences
     ) -> Part:
-        """Return one service's view of a round: `own` is its share of the differences `whole`."""
+        """Return a `Part` that blames `service` for `own`, its share of the bad results `whole`."""
         duplicates = [*whole.duplicated, *whole.additional]
         topics = (
             each.source for each, _ in self._upstream_duplicates(observed, duplicates, service)
@@ -157,9 +160,9 @@ class Blame:
     ) -> set[Output]:
         """Return the duplicated or extra results in `surplus` that the service is not blamed for.
 
-        Such a result is in one of `places`, the outputs where duplicates are allowed. Or an
-        upstream service has caused it, by breaking its own exactly-once guarantee or by passing on
-        the input of an aborted transaction.
+        A result is excused if it is in one of `places`, the outputs where duplicates are allowed.
+        It is also excused if an upstream service has caused it, by breaking its own exactly-once
+        guarantee or by passing on the input of an aborted transaction.
         """
         topology, handovers = self._topology, self.handovers
         relied_on = {
@@ -220,7 +223,7 @@ class Blame:
     def _with_own_end(
         self, observed: Observations, part: Part, losing: Collection[str]
     ) -> Observations:
-        """Return a copy of `observed` whose `end` is a failure only if this service caused it."""
+        """Return a copy of `observed` that ends in failure only if `part.service` caused that."""
         name, own = part.service.name, replace(observed, is_consumed=part.service.has_caught_up)
         if observed.end == "finished":
             return own
@@ -233,7 +236,7 @@ class Blame:
         return replace(own, end="stuck" if has_loss else "finished", feed_failure=None)
 
     def _unfinished(self, observed: Observations) -> list[str]:
-        """Return the services that have kept a round from finishing."""
+        """Return the services to blame for input that was still unprocessed when the test ended."""
         services = observed.services.values()
         exiting = [each.name for each in services if each.exit and observed.end == "exits"]
         waiting = [each.name for each in services if not each.has_caught_up]
@@ -318,7 +321,7 @@ class Blame:
         ]
 
     def _was_given(self, record: Record) -> bool:
-        """Return True if the drill has passed a record to the system before the round ended."""
+        """Return True if the drill has actually sent an input record to the services."""
         page = self.ledger.pages[record.copy]
         # The further copies of a backlog do not count their records as they are written.
         return record.position < page.given_count if page.given_count else bool(page.outputs)

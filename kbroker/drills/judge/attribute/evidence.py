@@ -31,12 +31,12 @@ class Evidence:
 
     @property
     def bad_value(self) -> str | None:
-        """The kind of bad record that the round inserted into the input, or None."""
+        """The kind of bad record that the drill inserted into the input, or None."""
         return self.observed.scenario.bad_record if self.observed.unreached is None else None
 
     @property
     def is_of_one_input(self) -> bool:
-        """True if the events in `trace` surely belong to the affected record, read by one group."""
+        """True if the collected events surely belong to one input record, read by one group."""
         subject = self.trace.subject
         return bool(subject.name) and subject.is_exact and not self.trace.is_shared
 
@@ -69,17 +69,17 @@ class Evidence:
 
     @property
     def stored(self) -> list[Wrote]:
-        """The writes of the affected result that Kafka stored and that consumers can see."""
+        """The service's writes of the result under diagnosis that consumers can see in Kafka."""
         return [each for each in self.writes if each.offset is not None and not each.is_void]
 
     @property
     def writes(self) -> list[Wrote]:
-        """The service's attempts to produce the affected result, without deduplicated retries."""
+        """The attempts to produce the result under diagnosis, without deduplicated retries."""
         return [e for e in self.trace.of(Wrote) if e.where[0] == self.topic and not e.is_duplicate]
 
     @property
     def is_idempotent(self) -> bool:
-        """True if an idempotent producer has written the affected result."""
+        """True if an idempotent producer has written the result under diagnosis."""
         return any(each.is_idempotent for each in self.writes)
 
     def has_noticed(self, write: Wrote) -> bool:

@@ -37,7 +37,7 @@ _FACTS: Final = {
 
 
 def exemptions_in(part: Part) -> Fact:
-    """Return `MAY_*` flags for the misbehaviour, such as duplicates, that the faults excuse."""
+    """Return `MAY_*` flags for misbehaviour, such as duplicates, that injected faults excuse."""
     scenario, profile = part.observed.scenario, part.profile
     found = Fact.of({fact: scenario.exempts(exemption) for exemption, fact in _FACTS.items()})
     # A backlog can cause evictions without any bad record, and they are no orderly stop at one.
@@ -57,7 +57,7 @@ def exemptions_in(part: Part) -> Fact:
 
 
 def hit_by_fault(part: Part, exemption: Exemption, outputs: Sequence[Output]) -> set[Output]:
-    """Return the `outputs` whose input records the fault itself may have lost or duplicated.
+    """Return the `outputs` whose input records an injected fault may itself have lost or doubled.
 
     Pass `Exemption.LOSS` to ask about lost records, or `Exemption.REPLAYS` about duplicated ones.
     """
@@ -72,7 +72,7 @@ def hit_by_fault(part: Part, exemption: Exemption, outputs: Sequence[Output]) ->
 def _test_of(
     part: Part, exemption: Exemption, concerns: Concerns, outputs: Sequence[Output]
 ) -> Callable[[Output], bool]:
-    """Return a predicate that is true for a result whose input the fault may have affected."""
+    """Return a predicate that is true for a result whose input an injected fault may have hit."""
     observed, traces = part.observed, part.traces
     if concerns is Concerns.UNREAD and exemption is Exemption.LOSS:
         dropped = {each for each in outputs[:TRACED_MAX] if _was_dropped(part, each)}

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 
 class Record(NamedTuple):
-    """Identifies one input record: which replay of the --seed file, and its position in there."""
+    """Identifies one input record by the number of its input batch and its position there."""
 
     copy: int  # the number of its copy of the seed
     position: int

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 
 def cases_in(part: Part) -> list[Case]:
-    """Return a `Case` for each problem, such as a loss, of one service in a round with faults."""
+    """Return a `Case` for each problem, such as a loss, that one service showed under faults."""
     observed, summary, unfinished = part.observed, part.service.summary, unfinished_work(part)
     of_round = {
         Fact.FINISHED: observed.end == "finished",
@@ -56,7 +56,7 @@ def disorder(part: Part) -> list[Case]:
 
 
 def checker_cases(part: Part) -> list[Case]:
-    """Wrap each of the checker's findings on the service's Kafka requests in a `Case`."""
+    """Return a `Case` for each misuse of Kafka that was detected in the service's requests."""
     cases = []
     for each in part.service.findings:
         facts = {
@@ -107,7 +107,7 @@ def _duplicates(part: Part) -> Iterator[Case]:
 
 
 def _is_unavoidable(part: Part) -> bool:
-    """Return True if a correct at-least-once service could have written these duplicates too."""
+    """Return True if the service's duplicates could also come from a correct at-least-once one."""
     scenario, service, differences = part.observed.scenario, part.service, part.differences
     if service.has_new_group or service.shares_no_group:
         return False

@@ -1,7 +1,7 @@
 """Looks for the service to blame when the user's --invariant command fails.
 
-The command only says that something is wrong. The way in which the round differs from the baseline
-run often tells where: a record reached a service twice, or was not passed on.
+The command only says that something is wrong. Comparing the results with the baseline run's often
+tells where: a record reached a service twice, or was not passed on.
 """
 
 from __future__ import annotations
@@ -96,7 +96,10 @@ def _suspect_for_record(
 
 
 def _is_surplus(handovers: Handovers, output: Output) -> bool:
-    """Return True if the input record behind `output` has too many results in that output."""
+    """Return True if the input behind `output` has more results in its topic than it should.
+
+    The lines of a --results command count as a topic.
+    """
     if (record := handovers.record_of(output)) is None:
         return False
     now, usual = (

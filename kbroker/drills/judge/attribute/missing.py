@@ -23,7 +23,7 @@ UNFINISHED: Final = (Kind.LOST, Kind.WRONG, Kind.STUCK, Kind.UNRECOVERED, Kind.U
 
 
 def unfinished_work(part: Part) -> list[Case]:
-    """Return a `Case` for each way in which a service lacks results or commits after a round."""
+    """Return a `Case` for each kind of work left undone, such as missing results or commits."""
     observed, differences, missing = part.observed, part.differences, part.differences.missing
     if observed.end == "uncommitted":
         return [Case(Kind.UNCOMMITTED)]
@@ -48,7 +48,7 @@ def unfinished_work(part: Part) -> list[Case]:
 
 
 def _lost(part: Part, missing: Sequence[Output]) -> list[Case]:
-    """Return a `Case` for records that the service lost, and one for any not seen to reach it."""
+    """Return up to two "lost" cases, split by whether the input was seen to reach the service."""
     hit = hit_by_fault(part, Exemption.LOSS, missing)
     own = [each for each in missing if each not in part.unseen]
     unseen = [each for each in missing if each in part.unseen]
@@ -56,9 +56,9 @@ def _lost(part: Part, missing: Sequence[Output]) -> list[Case]:
 
 
 def _behind_wrong_results(part: Part) -> list[Output]:
-    """Return the missing results to report as lost even though the fault excuses wrong results.
+    """Return the missing results to report as lost although a fault excuses wrong values.
 
-    Otherwise excusing the wrong results would also hide a real loss in the same round.
+    Otherwise excusing the wrong values would also hide a real loss.
     """
     exemptions = exemptions_in(part)
     if Fact.MAY_STOP_UNSEEN in exemptions:

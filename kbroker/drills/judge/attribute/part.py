@@ -1,4 +1,4 @@
-"""Defines `Part`: the missing, duplicated or wrong results of a round that one service caused."""
+"""Defines `Part`: the missing, duplicated or wrong results that one service caused in a test."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Part:
-    """One service's view of a round: only those differences from the baseline run that it caused.
+    """The missing, duplicated or wrong results that one service caused, with their context.
 
     With several services, `observed.end` is a failure only if this service has caused the failure.
     """

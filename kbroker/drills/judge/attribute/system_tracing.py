@@ -86,7 +86,11 @@ class SystemTraces(Traces):
     def _hops(
         self, observed: Observations, subject: Subject, record: Record, until_s: float
     ) -> Sequence[Trace]:
-        """Return a record's events in this service, in upstream ones, and in the fault's target."""
+        """Return an input record's events as one `Trace` per service.
+
+        That covers the service under diagnosis, those upstream of it, and the one with an injected
+        fault.
+        """
         handovers = self._handovers
         marks = frozenset({*subject.marks, *handovers.marks_of(record)})
         on_way = [self._service, *handovers.topology.upstream_of(self._service)]

@@ -107,7 +107,7 @@ class Traces:
         return page is not None and self._expected_results.is_outdated(page, output)
 
     def has_line(self, output: Output, service: str) -> bool:
-        """Return True if the input of a result also has a line in a service's --results."""
+        """Return True if a service's --results command has a line for the input of `output`."""
         page = self._ledger.page_of(output)
         if page is None or (position := self._expected_results.owner_in(page, output)) is None:
             return False
@@ -115,10 +115,11 @@ class Traces:
         return any(self._expected_results.owner_in(page, each) == position for each in own)
 
     def is_left_over(self, observed: Observations, output: Output) -> bool:
-        """Return True if a duplicate may be a late effect of an earlier round's fault.
+        """Return True if a duplicate may be a late effect of the fault of an earlier scenario.
 
-        That fault must excuse duplicates, and the input record's last delivery must lie in that
-        round. For example, an outbox publishes a result again when a killed instance's lease ends.
+        That fault must excuse duplicates, and the input record must have been last delivered during
+        that scenario. For example, an outbox publishes a result again when a killed instance's
+        lease ends.
         """
         deliveries = self.behind(observed, [output], self.last_step_s(observed)).deliveries
         earlier = (each for each in self._start.rounds if each.number < observed.number)
@@ -149,7 +150,7 @@ class Traces:
         return {where: [*each.values()] for where, each in last.items()}
 
     def last_step_s(self, observed: Observations) -> float:
-        """Return the time up to which events count for a round: its end, or `EVER` for the last."""
+        """Return the end time of a test round, or `EVER` (no limit) if it is the last one."""
         return observed.ended_s if observed.number < self._round_count else EVER
 
     def at(self, observed: Observations, where: TopicPartition, offset: int) -> Trace:

@@ -1,1 +1,1 @@
-"""Checks the baseline run (no faults), and derives what all later rounds are compared with."""
+"""Checks the runs without faults, and derives from them the results to expect under faults."""

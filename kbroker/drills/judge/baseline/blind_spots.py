@@ -71,7 +71,7 @@ def unnoticed_harm(options: Options, run: BaselineRun, reference: Reference) -> 
 
 
 def _fails(options: Options, run: BaselineRun, reference: Reference, page: Page) -> bool:
-    """Return True if a round without faults would fail, given the results in `page`."""
+    """Return True if the drill would fail a service with the simulated results in `page`."""
     first = run.rounds[0].observed
     services = {name: ServiceRound(name=name) for name in first.services}
     observed = Observations(services=services, target=first.target)

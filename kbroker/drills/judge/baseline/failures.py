@@ -46,7 +46,7 @@ _NOT_RUN: Final = re.compile(
 
 
 def baseline_failure(options: Options, baseline: BaselineRound, topic: str) -> DrillFinding | None:
-    """Return an error if the service did not work properly in a baseline round, or else None.
+    """Return an error if the service did not work properly in a run without faults, or else None.
 
     `topic` names the input topics, for the message.
     """
@@ -71,7 +71,7 @@ def baseline_failure(options: Options, baseline: BaselineRound, topic: str) -> D
 
 
 def _with_slowest_as_target(observed: Observations) -> Observations:
-    """Make the first service that has not caught up the round's target, so that it is blamed."""
+    """Return `observed` with the first lagging service as its `target`, which gets the blame."""
     late = (name for name, each in observed.services.items() if not each.has_caught_up)
     name = next(late, None) if observed.is_system else None
     return observed if name is None else replace(observed, target=name, is_consumed=False)
@@ -148,9 +148,9 @@ def _stopped_fetching(baseline: BaselineRound) -> DrillFinding | None:
 
 
 def lost_after_start(first: BaselineRound, second: BaselineRound) -> DrillFinding | None:
-    """Return an error if the first baseline round had no results, although the second had some.
+    """Return an error if the first of two runs without faults had no results, but the second had.
 
-    Both rounds ran in the same process, so the service drops the first records after it starts.
+    Both runs used the same process, so the service drops the first records after it starts.
     """
     if first.outputs or not second.outputs:
         return None
@@ -168,7 +168,7 @@ def lost_after_start(first: BaselineRound, second: BaselineRound) -> DrillFindin
 def baseline_difference(
     expected_results: ExpectedResults, second: BaselineRound
 ) -> DrillFinding | None:
-    """Return an error if the two baseline rounds have different results, or else None.
+    """Return an error if the two runs without faults have different results, or else None.
 
     Fields that are not compared, such as timestamps, do not count.
     """
@@ -218,7 +218,7 @@ def baseline_difference(
 
 
 def _has_other_outcomes(expected_results: ExpectedResults, second: BaselineRound) -> bool:
-    """Return True if the same records have results in both baseline rounds, but some differ."""
+    """Return True if the same inputs have results in both runs without faults, but some differ."""
     owners = {expected_results.owner_in(second.page, each) for each in second.outputs}
     same = owners == {position for position, _ in expected_results.expected_places}
     return same and None not in owners and bool(expected_results.compare(second.page).missing)

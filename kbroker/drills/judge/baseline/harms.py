@@ -43,7 +43,7 @@ _MULTIPLIES: Final = (
 
 
 def losses(options: Options, run: BaselineRun, reference: Reference) -> Verdict | None:
-    """Return a verdict if records lack results in one baseline round but not the other, or None."""
+    """Return a verdict if inputs lack results in just one of two runs without faults, or None."""
     expected_results, (first, second) = reference.expected_results, run.rounds
     expected = expected_results.expected
     for one, other in ((first, second), (second, first)):
@@ -69,9 +69,9 @@ def losses(options: Options, run: BaselineRun, reference: Reference) -> Verdict 
 
 
 def duplicates(options: Options, run: BaselineRun, reference: Reference) -> list[DrillFinding]:
-    """Return findings for the outputs in which the baseline run has every result duplicated.
+    """Return findings for the outputs in which every result is duplicated even without faults.
 
-    The two baseline rounds must already be known to have equal results.
+    The two runs without faults must already be known to have equal results.
     """
     harm = Differences(duplicated=[*_copies(reference.expected_results, run)])
     return [*_findings(options, reference, run.rounds[0], harm, _MULTIPLIES)]
@@ -107,9 +107,9 @@ def _findings(
     harm: Differences,
     why: tuple[str, str],
 ) -> Iterator[DrillFinding]:
-    """Yield findings for the baseline run's losses or duplicates, with `why` as cause and fix.
+    """Yield findings for the losses or duplicates (`harm`) of a run without faults.
 
-    They are blamed and graded as in any round, but no fault can excuse or have caused them.
+    `why` is the cause and the fix that each finding states.
     """
     for part in Blame(options, reference, baseline.as_start()).parts(baseline.observed, harm):
         own, is_once = part.differences, part.promise.is_exactly_once

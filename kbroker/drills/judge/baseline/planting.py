@@ -23,11 +23,11 @@ _COLUMN: Final = re.compile(rb"[^\s|,;]+")
 
 
 def planted(harm: Planted, reference: Reference, page: Page, place: str) -> Iterator[Page]:
-    """Yield copies of `page` whose results in the output `place` have one simulated error each.
+    """Yield copies of an input batch and its results (`page`), each with one simulated error.
 
-    The error (`harm`) is simulated for each service that writes there, and a changed value in each
-    field in turn. Yields nothing if the error cannot happen, as with a swap where no key has two
-    results.
+    The error (`harm`) is put into the topic or --results output `place`, once for each service that
+    writes there, and for a changed value once per field. Yields nothing if the error cannot happen,
+    as with a swap where no key has two results.
     """
     expected_results, outputs = reference.expected_results, page.outputs
 
@@ -66,7 +66,7 @@ def _with_each_change(page: Page, chosen: Output) -> Iterator[Page]:
 
 
 def _changes_of(output: Output) -> Iterator[Output]:
-    """Yield a result with each field of its value changed in turn. Any id in it stays legible."""
+    """Yield copies of a result, each with one field of its value changed, but record ids intact."""
     if output.value_json is not None:
         for each in _with_one_member_changed(json.loads(output.value_json)):
             yield output._replace(value_json=json.dumps(each))
@@ -93,7 +93,7 @@ def _with_one_member_changed(value: object) -> Iterator[object]:
 
 
 def _with_outputs(page: Page, outputs: Sequence[Output]) -> Page:
-    """Return a copy of `page` with `outputs` as its results, dated to the round of its input."""
+    """Return a copy of an input batch (`page`) that has had `outputs` as its results all along."""
     return replace(
         page,
         records=[each for each in outputs if not is_of_lines(each.source)],

@@ -1,4 +1,4 @@
-"""Checks the two rounds of the baseline run, and derives the expected results from them."""
+"""Checks the two runs without faults, and derives the expected results from them."""
 
 from __future__ import annotations
 
@@ -35,9 +35,10 @@ if TYPE_CHECKING:
 
 
 def judge_baseline(options: Options, run: BaselineRun) -> tuple[Verdict, Reference | None]:
-    """Return the verdict on the baseline run, and the `Reference` to compare later rounds with.
+    """Return the verdict on the two runs without faults, and the `Reference` learned from them.
 
-    The reference is None if a baseline round has failed, or if the two have different results.
+    Runs with faults are compared with that reference. It is None if either run has failed, or if
+    the two have different results.
     """
     if failed := failed_round(options, run):
         return failed, None
@@ -71,9 +72,9 @@ def judge_baseline(options: Options, run: BaselineRun) -> tuple[Verdict, Referen
 
 
 def failed_round(options: Options, run: BaselineRun) -> Verdict | None:
-    """Return the verdict on the first baseline round that has an error of its own, or None.
+    """Return the verdict on the first run without faults that has failed by itself, or None.
 
-    This does not compare the rounds' results with each other, so it also works for a single round.
+    This does not require equal results in both runs, so it also works after only one.
     """
     if run.is_on_one_start and (lost := lost_after_start(run.rounds[0], run.rounds[-1])):
         return Verdict(run.rounds[0].observed, [lost])
@@ -88,7 +89,7 @@ def failed_round(options: Options, run: BaselineRun) -> Verdict | None:
 
 
 def _expected_results_of(options: Options, run: BaselineRun) -> ExpectedResults:
-    """Take the expected results from the first round, and the varying fields from the second."""
+    """Return the results of the first run without faults, minus fields that vary in the second."""
     (first, second), has_state = run.rounds, run.profile.has_state
     tables = {*run.compacted_topics}
     if has_state:
@@ -111,9 +112,10 @@ def _expected_results_of(options: Options, run: BaselineRun) -> ExpectedResults:
 def _reference_of(
     options: Options, run: BaselineRun, expected_results: ExpectedResults, differences: Differences
 ) -> Reference:
-    """Build the `Reference` that later rounds are compared with.
+    """Build the `Reference`: the results and behaviour to expect of the services under faults.
 
-    A service whose results came in different orders in the two baseline rounds is marked parallel.
+    A service whose results came in different orders in the two runs without faults is marked
+    parallel.
     """
     late = {each.late.source for each in differences.overtakings}
     parallel = {name for each in late for name in run.topology.writers_of(each)}
@@ -155,7 +157,7 @@ def _parts(
 def _of_checker(
     options: Options, run: BaselineRun, baseline: BaselineRound
 ) -> Iterator[DrillFinding]:
-    """Yield the checker's findings in a baseline round, graded by what each service promises."""
+    """Yield a finding for each misuse of Kafka seen in the requests of a run without faults."""
     for part in _parts(options, run, baseline, run.profile):
         yield from (explain(part, *each) for each in graded(options, checker_cases(part)))
 

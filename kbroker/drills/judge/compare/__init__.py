@@ -1,1 +1,1 @@
-"""Finds how the results of a round differ from those of the baseline run."""
+"""Finds how a service's results under faults differ from those of the run without faults."""

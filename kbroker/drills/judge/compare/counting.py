@@ -1,4 +1,4 @@
-"""Finds missing, duplicated and unexpected results by counting them against a baseline round's."""
+"""Finds missing, duplicated and unexpected results by counting them against the expected ones."""
 
 from __future__ import annotations
 

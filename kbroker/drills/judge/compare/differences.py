@@ -1,4 +1,4 @@
-"""Defines the ways in which the results of a round can differ from those of the baseline run."""
+"""Defines the ways in which a service's results can differ from those of the run without faults."""
 
 from __future__ import annotations
 
@@ -31,10 +31,10 @@ class Exempt(NamedTuple):
 
 @dataclass(slots=True)
 class Differences:
-    """How the results of a round differ from the expected results.
+    """How a service's results differ from the expected ones: missing, duplicated, wrong and so on.
 
-    All results listed here, even the missing ones, have the ids of the round and not those of the
-    baseline run.
+    All results listed, even the missing ones, have the record ids of the input under test, and not
+    those of the baseline run.
     """
 
     missing: list[Output] = field(default_factory=list)
@@ -59,10 +59,10 @@ class Differences:
     sets_end_aside: bool = False  # the last record has a dead letter, and not its results
 
     def add_new(self, now: Differences, before: Differences, final: Differences) -> None:
-        """Add the differences that one round caused in a batch of input, unless undone later.
+        """Add the differences that are in `now`, were not in `before`, and remain in `final`.
 
-        `now` are the batch's differences after the round, `before` those before the round, and
-        `final` those after the last round.
+        All three describe one batch of input: after a scenario, before it, and after the last
+        scenario.
         """
 
         def lasting(results: list[T], earlier: list[T], last: list[T]) -> list[T]:

@@ -1,7 +1,7 @@
-"""Keeps the results of the baseline run, and compares the results of later rounds with them.
+"""Keeps the results of the run without faults, and compares results under faults with them.
 
-Each round replays the input records of the --seed file with fresh ids. A `Page` holds one such
-batch of input and its results.
+Each test replays the input records of the --seed file with fresh ids. A `Page` holds one such batch
+of input and its results.
 """
 
 from __future__ import annotations
@@ -49,7 +49,7 @@ class ExpectedResults:
         *,
         may_differ: bool = False,
     ) -> None:
-        """Take the expected results from `page`, the input and results of a baseline round.
+        """Take the expected results from `page`, the input and results of a run without faults.
 
         `names` are the fields given with --identify, and `tables` the topics in which only the last
         record of each key counts. With `may_differ`, an input record that has a result unknown to
@@ -101,7 +101,7 @@ class ExpectedResults:
         self._use(replace(self.expected, tables={*self.expected.tables, *topics}))
 
     def learn(self, page: Page) -> None:
-        """Ignore from now on the fields, such as times, that differ in a second baseline round."""
+        """Stop comparing the fields, such as times, that vary in a second run without faults."""
         expected, identify = self.expected, self.expected.identify
         runs = map(expected.judged, (expected.outputs, self.translated(page, page.outputs)))
         masks = {source: set(fields) for source, fields in identify.masks.items()}
@@ -114,11 +114,11 @@ class ExpectedResults:
         self._use(replace(expected, identify=Identifier(identify.names, masks, self._ids_in)))
 
     def translated(self, page: Page, outputs: Iterable[Output]) -> list[Output]:
-        """Rewrite the record ids in `outputs` from those of `page` to the baseline round's."""
+        """Return `outputs` with their record ids changed to those of the baseline run."""
         return self._translate(outputs, page.copy.number, self.copy.number)
 
     def as_in(self, page: Page, outputs: Iterable[Output]) -> list[Output]:
-        """Rewrite the record ids in `outputs` from the baseline round's to those of `page`."""
+        """Return the baseline run's `outputs` with the record ids of the input batch `page`."""
         return self._translate(outputs, self.copy.number, page.copy.number)
 
     def owner_in(self, page: Page, output: Output) -> int | None:
@@ -249,9 +249,9 @@ class ExpectedResults:
     def differences_by_round(
         self, pages: Iterable[Page], read: Collection[str]
     ) -> dict[int, Differences]:
-        """Return all differences from the expected results, by the round that caused them.
+        """Return all differences from the expected results, by the number of their test round.
 
-        A result that was missing after one round but arrived in a later round is not counted.
+        A result that was missing at first, but arrived during a later test round, is not counted.
         """
         found: dict[int, Differences] = defaultdict(Differences)
         for page in pages:

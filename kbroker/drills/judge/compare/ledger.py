@@ -55,7 +55,7 @@ class Page:
         return self.records + self.lines
 
     def take_in_order(self, inputs: Sequence[Input]) -> Iterator[Input]:
-        """Yield `inputs` in their original order: first any records skipped so far, none twice.
+        """Yield the `inputs` not yet sent, preceded by any earlier records that were skipped.
 
         A fault may ask for its portion of the input while the previous portion is still being
         written. The order must hold all the same, since results such as running totals depend on
@@ -139,13 +139,13 @@ class Ledger:
                 self._note_change(page)
 
     def end_round(self, number: int) -> None:
-        """Snapshot the results of each changed input batch, as its state after round `number`."""
+        """Snapshot the results of each changed input batch at the end of test round `number`."""
         self.last_changed, self._changed = list(self._changed), {}
         for each in self.last_changed:
             each.history[number] = each.outputs
 
     def leave_round_unjudged(self) -> None:
-        """Exclude the batches of input that the current round added from all comparisons."""
+        """Exclude the input batches added since the last `end_round()` from all comparisons."""
         for page in self.pages.values():
             page.is_judged &= bool(page.history)  # only the pages of earlier rounds have a history
 

@@ -90,8 +90,8 @@ class Ordering:
     def scattered(self, outputs: Iterable[Output]) -> list[Output]:
         """Return the results of the first input key whose results lie in several partitions.
 
-        Output records that have a key count only in topics where the baseline run spread a key too,
-        because adding partitions moves keys even in a correct service.
+        Adding partitions moves keys even in a correct service. So keyed output records are checked
+        only in topics where a key's results lay in several partitions even without faults.
         """
         if None in self._keys:
             return []

@@ -52,7 +52,10 @@ def difference_text(wrong: Output, right: Output, identify: Identifier) -> str:
 def find_varying(
     first: Sequence[Output], second: Sequence[Output], identify: Identifier
 ) -> Iterator[Varying]:
-    """Yield one varying field per output whose results in two runs differ, but not in number."""
+    """Yield, per topic or --results command, a field whose values differ between two runs.
+
+    Outputs with a different number of results in the two runs are skipped.
+    """
     for source in dict.fromkeys(each.source for each in first):
         ones, others = (
             [dict(identify(each)[1]) for each in run if each.source == source]

@@ -1,6 +1,6 @@
-"""Corrects the checker's advice where the drill's own diagnosis knows better.
+"""Corrects advice that is based on Kafka requests alone, where the drill's diagnosis knows better.
 
-The checker sees only Kafka requests, whereas the drill also sees results, calls and exits.
+Such advice comes from the checker, which unlike the drill sees no results, calls or exits.
 """
 
 from __future__ import annotations

@@ -218,7 +218,7 @@ def _uncommitted(part: Part, _: Sequence[Output]) -> DrillFinding:
 def _held_back(observed: Observations, case: Case, waited: Waited, level: Level) -> DrillFinding:
     """Return the finding for work that waited because another input topic had no new records.
 
-    It blames the fault's target service only if the same work later ran without waiting.
+    The finding names a service only if the same work later ran without waiting.
     """
     what = count_text(len(waited.results), "result") if waited.results else "the commit"
     message = (

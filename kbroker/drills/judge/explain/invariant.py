@@ -1,4 +1,4 @@
-"""Writes the finding for a round after which the user's --invariant command has failed."""
+"""Writes the finding for a failure of the user's --invariant command."""
 
 from __future__ import annotations
 

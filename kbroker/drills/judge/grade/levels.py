@@ -1,8 +1,9 @@
 """Decides the severity (level) of each finding, by the first row of `TABLE` that matches it.
 
-An error fails the drill, a warning flags it, and a note is only listed. A problem that the fault
-excuses is a warning too. With `--fail-on warning`, an excused problem is an error that the drill
-tries to reproduce, and any other warning fails its drill unless the baseline run had it as well.
+An error fails the drill, a warning flags it, and a note is only listed. A problem that an injected
+fault excuses is a warning too. With `--fail-on warning`, an excused problem is an error that the
+drill tries to reproduce, and any other warning fails its drill unless the baseline run had it as
+well.
 """
 
 from __future__ import annotations
@@ -141,7 +142,7 @@ def regraded(finding: DrillFinding, fact: Fact) -> DrillFinding:
 def new_warnings(
     findings: Iterable[DrillFinding], baseline: Sequence[DrillFinding]
 ) -> list[DrillFinding]:
-    """Return the warnings that the baseline run did not have, and all about lost records."""
+    """Return the warnings that the baseline run did not have. A loss always counts as new."""
     old = {mistake_of(each) for each in baseline if each.rule != "lost"}
     return [each for each in findings if each.level == "warning" and mistake_of(each) not in old]
 
@@ -149,6 +150,9 @@ def new_warnings(
 def failing_warnings(
     options: Options, findings: Iterable[DrillFinding], baseline: Sequence[DrillFinding]
 ) -> list[DrillFinding]:
-    """Return the new warnings as errors if `--fail-on warning` is set, or else an empty list."""
+    """Return, as errors, the warnings that `--fail-on warning` makes fatal, if it is set.
+
+    Those are losses, and the warnings that the baseline run did not have.
+    """
     failing = new_warnings(findings, baseline) if options.fail_on == "warning" else []
     return [replace(each, level="error") for each in failing]

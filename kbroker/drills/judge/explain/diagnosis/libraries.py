@@ -51,7 +51,7 @@ def unless_of_library(harm: str) -> Callable[[Diagnosis[P]], Diagnosis[P]]:
 
 
 def _met(evidence: Evidence, bug: KnownBug) -> Mistake | None:
-    """Return a known bug as a Mistake if the round shows it, and otherwise None."""
+    """Return a known client library bug as a `Mistake` if the evidence matches it, or else None."""
     sign, observed = bug.sign, evidence.observed
     if sign is None or observed.unreached is not None:
         return None
@@ -89,7 +89,7 @@ def _versions_of(evidence: Evidence, product: Product) -> list[str]:
 
 
 def _is_like(scenario: Scenario, known: Scenario, sign: Sign) -> bool:
-    """Return True if a round had the faults that provoke a known bug, and no others.
+    """Return True if `scenario` has the same faults as `known`, which provokes a library's bug.
 
     Faults that only add load are ignored. Further faults are allowed if the bug is recognized by
     what the service prints.

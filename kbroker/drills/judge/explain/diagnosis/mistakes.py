@@ -112,6 +112,6 @@ def missing_topic(evidence: Evidence, advice: str = "") -> Mistake | None:
 
 
 def of_checker(evidence: Evidence, rules: Sequence[str]) -> Mistake | None:
-    """Return the checker's finding for the first of `rules` broken, as a `Mistake`, or None."""
+    """Return a `Mistake` for the first Kafka usage rule in `rules` that was broken, or None."""
     found = (each for rule in rules for each in evidence.service.findings if each.rule == rule)
     return next((Mistake(each.rule, each.cause, each.fix) for each in found), None)
