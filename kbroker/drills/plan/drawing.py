@@ -67,9 +67,9 @@ def _with(scenario: Scenario, load: Fault) -> Scenario:
 
 
 def _resized(scenario: Scenario, target: Target | None = None) -> Iterator[list[Scenario]]:
-    """Yield a list per numeric fault parameter, with a scenario for each non-default value.
+    """Yield, for each numeric fault parameter, the scenario's variants with non-default values.
 
-    With `target`, only the fault with that target is varied.
+    With `target`, only faults that act on that target are varied.
     """
     for fault in scenario.faults:
         # A kill ends the fault of a call, however long that would last.

@@ -1,6 +1,8 @@
-"""Plans the scenarios that run whatever the time budget is: essential and `[[keep]]` ones.
+"""Plans the scenarios that every run must try, whatever its time budget is.
 
-The plan depends on which calls the baseline run has made, and not on how long they took.
+These are a built-in set of faults, and the earlier failures that the user lists under `[[keep]]` in
+the options file. The plan depends on which calls the baseline run has made, and not on how long
+they took.
 """
 
 from __future__ import annotations
@@ -24,9 +26,9 @@ if TYPE_CHECKING:
 
 
 class Fixed(NamedTuple):
-    """An essential fault, or a failure that the user reruns with `[[keep]]`, with its scenarios.
+    """A built-in fault or a user's regression test that every run must try, with its scenarios.
 
-    If it cannot happen to this service, `scenarios` is empty and `reason` says why.
+    If it cannot happen to the service under test, `scenarios` is empty and `reason` says why.
     """
 
     name: str
@@ -38,7 +40,7 @@ class Fixed(NamedTuple):
 def kept_scenarios(
     entry: str, links: Collection[str], services: Collection[str] = ()
 ) -> tuple[Scenario, ...]:
-    """Parse the comma-separated scenario names of a `[[keep]]` entry. Raises InvalidArgument."""
+    """Parse comma-separated scenario names into scenarios. Raises InvalidArgument."""
     scenarios = [scenario_named(each.strip(), links, services) for each in entry.split(",")]
     if None in scenarios:
         raise InvalidArgument(
@@ -50,9 +52,9 @@ def kept_scenarios(
 def fixed_part(
     profile: Profile, kept: Sequence[str], links: Collection[str], *, has_cluster: bool
 ) -> list[Fixed]:
-    """Return what every run must try: the essential faults, then the `[[keep]]` entries.
+    """Return what every run must try: a built-in set of faults, then the user's `kept` entries.
 
-    Raises InvalidArgument if an entry is not valid.
+    Each entry has comma-separated scenario names. Raises InvalidArgument if one is not valid.
     """
     found = [
         _derived(each, service, profile, has_cluster)
@@ -68,9 +70,9 @@ def fixed_part(
 def _kept(
     entry: str, scenarios: tuple[Scenario, ...], profile: Profile, has_cluster: bool
 ) -> list[Fixed]:
-    """Expand a `[[keep]]` entry for each service, group, producer or topic that it can target.
+    """Return a `Fixed` for each service, group, producer or topic that `scenarios` can target.
 
-    If there is none, return one item that has the reason.
+    If there is none, return a single `Fixed` that says why.
     """
     reasons = {
         each: next(filter(None, (why_impossible(e, profile, has_cluster) for e in each)), "")

@@ -54,7 +54,7 @@ class Planned(NamedTuple):
 
 
 class Skipped:
-    """The scenarios that --skip excludes: by name, by service, or by a skipped drill's fault."""
+    """The scenarios that --skip excludes: by their name, their service or their fault's drill."""
 
     def __init__(
         self, skip: Sequence[str], links: Collection[str], services: Collection[str]
@@ -372,7 +372,7 @@ def _moments(profile: Profile, phase: Phase) -> Iterator[CallMoment]:
 
 
 def _comes_again(callee: Callee, phase: Phase, profile: Profile) -> bool:
-    """Return True if later rounds will also make a call that the baseline run made in `phase`."""
+    """Return True if a request seen in `phase` of the baseline run will recur in later runs."""
     if callee is Site.LIST_OFFSETS:  # a later start has committed offsets, unless it never commits
         return phase is Phase.START and profile.pace.commit_s is None
     if callee in OF_ADMINS:  # a later start may find its topics, and create none
@@ -385,10 +385,10 @@ def _comes_again(callee: Callee, phase: Phase, profile: Profile) -> bool:
 
 
 def link_moments(profile: Profile) -> list[CallMoment]:
-    """Choose one call on each --link proxy at which to inject a fault, the same in every run.
+    """Return, for each proxied server (--link), one of the service's calls to inject a fault at.
 
-    The call is one that the service makes while it processes input. If several records share a
-    call, the first call is chosen, since the number of batches varies.
+    The call is one that the service makes while it processes input, and is the same in every run.
+    If several records share a call, the first call is chosen, since the number of batches varies.
     """
     found = []
     for (phase, callee), count in profile.calls.items():

@@ -1,11 +1,11 @@
 """Puts scenarios in a weighted random order, since the time budget seldom covers them all.
 
-The order ignores whether a fault led to a new sequence of calls, since that did not find known bugs
-sooner. Preferring the other timings, parameters and pairs of such a fault took 1.2 times as long to
-reach the bug, and only postponing those of the other faults 1.1 times, although the first rule did
-help with a bug that needs a pair of faults. These are geometric means over three buggy Python
-services on which neither rule was tuned, from a replay of 40 orders with the times of `cost_s`, in
-which 366 scenarios had recorded outcomes and calls, and the others took those of similar scenarios.
+Favoring faults that made the service send a new sequence of calls did not find known bugs sooner.
+Moving their variants forward took 1.2 times as long, though it helped with a bug that needs a pair
+of faults. Only postponing the variants of other faults took 1.1 times as long. (Geometric means
+over three buggy Python services that were not used for tuning, from 40 orders simulated with
+`cost_s`. 366 scenarios had recorded outcomes and calls, and the others took those of similar
+scenarios.)
 """
 
 from __future__ import annotations
@@ -64,13 +64,12 @@ def in_order(
 def _shuffled(
     scenarios: Collection[Scenario], profile: Profile, number: int, tried: Collection[Scenario]
 ) -> list[Scenario]:
-    """Order the scenarios so that each kind of fault is tried early.
+    """Return the scenarios in a weighted random order that tries each kind of fault early.
 
-    First comes one scenario of each kind that is not among `tried`, by yield (the estimated chance
-    to find a bug) per second. Then come the faults with larger parameters, such as a longer outage,
-    mixed with all other scenarios, whose chance to come next is their yield per second. The random
-    numbers are hashes of the scenarios' names, so one more planned scenario hardly moves the
-    others.
+    First comes one scenario of each kind that is not in `tried`. Faults with larger parameters,
+    such as a longer outage, follow, mixed with all other scenarios. The weight is the estimated
+    chance per second of finding a bug. The random numbers are hashes of `number` and each name, so
+    adding a scenario hardly moves the others.
     """
     usual = replace(profile, pace=_USUAL_PACE)
     named = {scenario for each in NAMED.values() for scenario in each.scenarios}
@@ -101,7 +100,7 @@ def _shuffled(
 def _firsts(scenarios: Sequence[Scenario], tried: Collection[Scenario]) -> list[Scenario]:
     """Return the first scenario of each kind of fault that is not in `tried`.
 
-    A scenario is added for each fault that appears in neither those nor `tried`.
+    If a fault is then still in no chosen or tried scenario, one that contains it is added.
     """
     by_kind: dict[object, Scenario | None] = dict.fromkeys([None, *map(_kind, tried)])
     for each in scenarios:
@@ -120,12 +119,11 @@ def is_long_wait(scenario: Scenario) -> bool:
 
 
 def _kind(scenario: Scenario) -> tuple[object, ...] | None:
-    """Return a key that identifies the scenario's kind of fault, or None if it has no own kind.
+    """Return a key that groups scenarios by their fault, and by which parameters are enlarged.
 
-    A kind is a single fault, together with which of its parameters exceed their defaults. Faults in
-    calls to different servers are different kinds, since different code of the service handles
-    them. A scenario with a parameter below its default gets None. So does a pair of faults, unless
-    it joins unusual input with a fault whose `leads_with` names that input.
+    Faults in calls to different servers get different keys, since different code handles them.
+    Returns None for a parameter below its default. Also returns None for several faults together,
+    except for a pair with unusual input that is marked to be tried early.
     """
     if (
         scenario.unusual_input
@@ -150,10 +148,10 @@ def _faults(scenario: Scenario) -> object:
 
 
 def _sizes(scenario: Scenario) -> object:
-    """Return the names of a scenario's non-default fault parameters, as a similarity key.
+    """Return the names of a scenario's non-default fault parameters.
 
-    All faults with a longer duration thus count as similar, and are spread out. Otherwise they
-    would use up the time of one job.
+    Scenarios with equal names, such as all with a longer duration, are spread out in the order, so
+    that they do not use up one parallel job's time.
     """
     return tuple(size.name for each in scenario.faults for size in each.chosen)
 
@@ -187,7 +185,7 @@ def with_clusters_together(scenarios: Sequence[Scenario]) -> list[Scenario]:
 
 
 def cost_s(scenario: Scenario, profile: Profile) -> float:
-    """Estimate how long a round takes."""
+    """Estimate how many seconds it takes to run a scenario once."""
     pace, callee = profile.pace, scenario.moment.callee
     starts = scenario.does(Does.RESTART) or scenario.moment.phase
     rebalances = 2 * scenario.does(Does.START_SECOND)

@@ -43,10 +43,10 @@ def in_fair_order(
 def _dealt(ranked: Sequence[list[Scenario]], number: int) -> Iterator[Scenario]:
     """Yield the scenarios of all lists interleaved, and remove each from its list.
 
-    Each list has scenarios that differ only in their target: the service, and the group, producer
-    or topic. The nth scenario of a list comes n times as late as its first. So new kinds of fault
-    get most of the time, and the most promising kinds still reach every service early. Each turn
-    goes to the target that has had the fewest turns, comparing services first.
+    The scenarios of a list differ only in their target: a service, group, producer or topic. The
+    nth pick from the kth list is due at position n * k. So new kinds of fault get most of the time,
+    and the most promising kinds still reach every service early. Each pick takes the target that
+    has been picked least often, comparing services first.
     """
     turns = [
         ((at + 1) * (n + 1), n, at) for at, each in enumerate(ranked) for n in range(len(each))

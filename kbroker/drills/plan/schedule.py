@@ -1,4 +1,4 @@
-"""Decides which scenarios a run tries: essential and `[[keep]]` ones first, then the others."""
+"""Decides which scenarios a run tries: first those that every run must try, then the others."""
 
 from __future__ import annotations
 
@@ -127,7 +127,7 @@ def _is_in_shard(scenario: Scenario, shard: Shard | None) -> bool:
 def _of_shard(fixed: Fixed, options: Options) -> tuple[Scenario, ...]:
     """Return those scenarios of `fixed` that belong to this run's shard.
 
-    A `[[keep]]` sequence stays together, in the shard of its first scenario.
+    A sequence that the user has listed stays together, in the shard of its first scenario.
     """
     deciding = [fixed.scenarios[0] if fixed.is_kept else each for each in fixed.scenarios]
     pairs = zip(fixed.scenarios, deciding, strict=True)

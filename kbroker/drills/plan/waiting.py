@@ -1,6 +1,6 @@
-"""Decides when a round is over, or the service is stuck.
+"""Decides when a service has finished processing its test input, or is stuck.
 
-A round that has all its output ends at once. A service counts as stuck or as having lost output
+The wait ends as soon as all output is there. A service counts as stuck or as having lost output
 only after a period of inactivity, which is longer if the baseline run was slow. The first try of a
 scenario uses short timeouts, and the rerun that confirms a failure waits as long as the user
 allows. So a busy machine does not make a service fail.
@@ -41,7 +41,7 @@ class Limits(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class State:
-    """A snapshot of a round's progress, from which the functions below decide whether it ends."""
+    """A snapshot of a service's progress on its test input, used to decide when to stop waiting."""
 
     quiet_s: float = 0.0  # since the service last did anything, even if it had done it before
     stalled_s: float = 0.0  # since its last new result or commit
@@ -80,10 +80,10 @@ def timeout_of(timeout_s: float | None, scenario: Scenario) -> float | None:
 
 
 def baseline_end(state: State, pace: Pace, stuck_s: float, silence_s: float) -> End | None:
-    """Return how a baseline round has ended, or None if the drill should keep waiting.
+    """Return how a run without faults has ended, such as "finished", or None to keep waiting.
 
-    `pace` is the service's speed in the round so far. Output may still come for `silence_s` seconds
-    after the last commit.
+    `pace` is the service's speed so far. Output may still come for `silence_s` seconds after the
+    last commit.
     """
     is_committed = state.is_committed and state.is_drained
     if is_committed and state.is_complete:
@@ -101,9 +101,9 @@ def baseline_end(state: State, pace: Pace, stuck_s: float, silence_s: float) -> 
 
 
 def round_end(state: State, pace: Pace, limits: Limits, *, needs_commit: bool) -> End | None:
-    """Return how a round with faults has ended, or None if the drill should keep waiting.
+    """Return how a fault scenario has ended, such as "finished", or None to keep waiting.
 
-    A round can finish while results are missing, since they may still come in a later round.
+    It can finish while output is missing, since that may still arrive during a later scenario.
     """
     pause_s = GAPS * pace.gap_s
     if state.is_complete:
@@ -123,7 +123,7 @@ def round_end(state: State, pace: Pace, limits: Limits, *, needs_commit: bool) -
 
 
 def last_end(state: State, limits: Limits) -> End | None:
-    """Return how the wait for late results after the last round has ended, or None to go on."""
+    """Return how the final wait for late output has ended, such as "finished", or None to go on."""
     if state.is_complete:
         return "finished"
     if state.is_drained and state.quiet_s >= limits.late_s and not state.is_rebalancing:

@@ -61,7 +61,7 @@ class Agenda:
             queue.remove(scenario)
 
     def take(self, fits: Callable[[Scenario], bool]) -> Scenario | None:
-        """Take the next short scenario that can end within the budget.
+        """Take the next scenario without a minutes-long wait that can end within the time budget.
 
         Returns None if there is none, or if `fits` says that the running service cannot run it.
         """
@@ -76,7 +76,7 @@ class Agenda:
     def take_long(self) -> Scenario | None:
         """Take the next scenario that waits for minutes and can end within the budget.
 
-        Returns None if there is none, or if this job is needed for the short scenarios.
+        Returns None if there is none, or if the calling parallel job is needed for shorter ones.
         """
         has_room = self._jobs > 1 and not self._turns.is_serial and self._waiting_jobs < self._quota
         is_needed = trio.lowlevel.current_task() in self._cluster_jobs
@@ -123,10 +123,10 @@ class Agenda:
         return False
 
     def _keep_to_own_brokers(self) -> None:
-        """Move to the front a scenario that suits the calling job's cluster or single broker.
+        """Move to the front of the queue a scenario for the kind of brokers that the caller runs.
 
-        Clusters are expensive, so only a few jobs run them: the first ones that find a cluster
-        scenario at the head of the queue.
+        Each parallel job runs a single broker or a cluster. Clusters are expensive, so only a few
+        jobs get them: the first ones that find a cluster scenario at the head of the queue.
         """
         head, job = self._short[0], trio.lowlevel.current_task()
         if self._jobs - self._waiting_jobs == 1 or head in self._essential:

@@ -31,6 +31,9 @@ class Announcer:
             self._tell(f"{SUSPECTED} {scenario}: {harm_clause(suspect.errors[0])}. Confirming it.")
 
     def close(self, scenario: Scenario, *, has_failed: bool) -> None:
-        """Tell the user that an announced bug was not confirmed, unless `has_failed`."""
+        """Tell the user that a suspected bug was not confirmed, if it was announced earlier.
+
+        Prints nothing if `has_failed`, which means that the scenario's failure was confirmed.
+        """
         if self._open.pop(scenario, None) and not has_failed:
             self._tell(f"{SUSPECTED} {scenario}, but not confirmed.")

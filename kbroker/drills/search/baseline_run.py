@@ -1,9 +1,9 @@
 """Makes the baseline run, which shows how a service behaves without any fault.
 
-The first round writes all input records at once, and the second writes them in portions. Together
-they give the expected output and the service's behavior and speed (`Profile`). If the records have
-`{{id}}` or `{{round}}` placeholders, both rounds run without restarting the service, which shows
-whether later rounds can do without restarts too.
+It sends test input twice: first all at once, and then in portions. This gives the expected output
+and the service's behavior and speed (`Profile`). If the input has `{{id}}` or `{{round}}`
+placeholders, the service is not restarted in between, which shows whether fault scenarios can do
+without restarts too.
 """
 
 from __future__ import annotations
@@ -103,7 +103,7 @@ async def baseline_run(options: Options, template: Template) -> Baseline:
 
 
 async def _attempt(system: System, usage: Usage | None) -> tuple[Baseline, list[str]]:
-    """Run both baseline rounds, restarting the service between them only if necessary.
+    """Run the test input twice without faults, restarting the service in between only if needed.
 
     Returns the outcome, and sentences for the report on what the drills cannot check.
     """
@@ -122,9 +122,9 @@ async def _attempt(system: System, usage: Usage | None) -> tuple[Baseline, list[
 
 
 async def learn_varying_fields(system: System) -> None:
-    """Run one more baseline round, and from now on ignore the result fields that differ in it.
+    """Run the test input without faults again, and ignore from now on output fields that changed.
 
-    A field such as the current minute is equal in the first two baseline rounds. When it changes
+    A field such as the current minute is constant during the short baseline run. When it changes
     later, it would look like a wrong result.
     """
     expected_results = system.reference.expected_results
@@ -137,7 +137,10 @@ async def learn_varying_fields(system: System) -> None:
 
 
 async def _on_one_start(system: System, usage: Usage | None) -> _OneStart:
-    """Run both baseline rounds without restarting the service, and return the outcome."""
+    """Run the test input twice without faults or a restart, and return the verdict.
+
+    If the service turns out to need a restart in between, the reason is returned instead.
+    """
     async with start_system(system, _first_limits(system), usage=usage) as live:
         first = await _at_once(live)
         rounds = [first]
@@ -164,11 +167,11 @@ async def _on_one_start(system: System, usage: Usage | None) -> _OneStart:
 async def _on_two_starts(
     system: System, usage: Usage | None, earlier: Sequence[BaselineRound]
 ) -> Baseline:
-    """Run each baseline round on a freshly started service, and return the outcome.
+    """Run the test input twice without faults, each time on a fresh service; return the verdict.
 
-    `earlier` has two rounds that ran without a restart and gave different output, perhaps because
-    the first left some state behind. If a fresh service's outcomes differ from both, the baseline
-    run fails without a second round.
+    `earlier` is empty, or has two previous runs whose output differed, perhaps because the service
+    was not restarted between them. If the first fresh service's outcomes differ from both, the
+    verdict is a failure and the second run is skipped.
     """
     async with start_system(system, _first_limits(system), usage=usage) as live:
         (first,) = await _stop(live, [await _at_once(live)])
@@ -185,7 +188,6 @@ async def _on_two_starts(
 
 
 def _observed(live: LiveSystem, rounds: Sequence[BaselineRound]) -> BaselineRun:
-    """Bundle the baseline rounds and the facts about the services for `judge_baseline`."""
     system = live.system
     return BaselineRun(
         rounds=rounds,
@@ -199,9 +201,9 @@ def _observed(live: LiveSystem, rounds: Sequence[BaselineRound]) -> BaselineRun:
 
 
 def _judged(live: LiveSystem, rounds: Sequence[BaselineRound]) -> Baseline:
-    """Compare both baseline rounds, and return the verdict with the system's description.
+    """Compare the two runs without faults, and return the verdict and the updated `System`.
 
-    If the rounds pass, the description includes the output that later rounds must produce.
+    If they pass, that `System` has the output that is expected under faults.
     """
     verdict, reference = judge_baseline(live.system.options, _observed(live, rounds))
     if reference is None:
@@ -222,9 +224,9 @@ def _first_limits(system: System) -> Limits:
 
 
 async def _at_once(live: LiveSystem, wanted: int | None = None) -> BaselineRound:
-    """Run a baseline round that writes all input at once, and record how each service behaves.
+    """Write all test input at once, without faults, and record how each service behaves.
 
-    `wanted` is the number of output records that completes the round, if it is known.
+    `wanted` is the number of output records to wait for, if it is known.
     """
     page, entry = _begin(live, wanted), live.entry
     early = {each: {topic for topic, _ in each.reading.positions} for each in live.services}
@@ -248,10 +250,10 @@ async def _at_once(live: LiveSystem, wanted: int | None = None) -> BaselineRound
 
 
 async def _in_portions(live: LiveSystem, first: BaselineRound) -> BaselineRound:
-    """Run a baseline round that writes its input in portions, as rounds with a fault do.
+    """Write the test input in portions, as fault scenarios do, but without any fault.
 
     The requests that each service makes for the middle portion are recorded in its `Profile`, since
-    later rounds inject their faults at those requests.
+    faults are later injected at those requests.
     """
     page, profile = _begin(live, len(first.outputs) or None), live.system.profile
     portions, tallies = portions_of(page.copy.inputs), live.round.tallies
@@ -279,15 +281,15 @@ async def _in_portions(live: LiveSystem, first: BaselineRound) -> BaselineRound:
 def _has_finished_portion(state: State) -> bool:
     """Return True if the input is committed, or is fetched and the service has gone silent.
 
-    Rounds with a fault go on sooner, but here all calls for the portion must be counted.
+    This waits longer than fault scenarios do, so that all requests for the input are counted.
     """
     return state.is_committed or (state.is_fetched and state.quiet_s >= TIMER_S)
 
 
 def _begin(live: LiveSystem, wanted: int | None) -> Page:
-    """Begin a baseline round, and return the `Page` that holds its input and collects its output.
+    """Begin a test round without faults, and return the `Page` that tracks its input and output.
 
-    `wanted` is the number of output records that completes the round, if it is known.
+    `wanted` is the number of output records to wait for, if it is known.
     """
     live.begin_round(live.limits)
     for each in live.readings:
@@ -305,7 +307,7 @@ def _begin(live: LiveSystem, wanted: int | None) -> Page:
 
 
 async def _finish(live: LiveSystem, page: Page, start_s: float, silence_s: float) -> BaselineRound:
-    """Wait until the service finishes a baseline round or is stuck, and return the observations."""
+    """Wait until the service has processed its input or is stuck, and return what was observed."""
     progress, readings = live.progress, live.readings
 
     def decide(state: State) -> End | None:
@@ -346,8 +348,8 @@ async def _finish(live: LiveSystem, page: Page, start_s: float, silence_s: float
 async def _stop(live: LiveSystem, rounds: Sequence[BaselineRound]) -> list[BaselineRound]:
     """Stop the services, and record in each `Profile` the requests made during shutdown.
 
-    Returns the rounds with any failure of the --results command added. Raises UserError if a --link
-    proxy or the --feed command has not worked.
+    Returns `rounds`, with any failure of the user's --results command noted in each. Raises
+    UserError if a --link proxy or the --feed command has not worked.
     """
     last = rounds[-1]
     killed = await live.stop(may_hurry=last.observed.end != "finished")

@@ -25,7 +25,7 @@ JOBS_EXPONENT: Final = 0.6  # jobs share the CPU: six are about three times as f
 
 
 class Budget:
-    """The time that --budget gives the search. It starts with the first non-essential scenario."""
+    """The time that --budget allows. Scenarios that every run must try do not start its clock."""
 
     def __init__(self, schedule: Schedule, profile: Profile, jobs: int, slowdown: float) -> None:
         """Create the time budget of a search.
@@ -48,9 +48,9 @@ class Budget:
         return self._began_s is not None
 
     def admits(self, scenario: Scenario) -> bool:
-        """Return True if a scenario is essential, or its round should end within the budget.
+        """Return True if a scenario should end within the time budget, or every run must try it.
 
-        The first call with a scenario that is not essential starts the budget's clock.
+        The first call with an optional scenario starts the budget's clock.
         """
         if scenario in self._schedule.essential:
             return True
@@ -62,19 +62,19 @@ class Budget:
         )
 
     def cut_s(self, scenario: Scenario) -> float:
-        """Return the time at which a round that begins now must stop waiting for its backlog."""
+        """Return the deadline for processing the input backlog of a scenario that begins now."""
         if scenario in self._schedule.essential or self.left_s == math.inf:
             return math.inf
         return trio.current_time() + min(self.left_s, BACKLOG_S if scenario.is_drawn else math.inf)
 
     def note_round(self, scenario: Scenario, seconds: float) -> None:
-        """Correct later estimates by how long a round has really taken on this machine."""
+        """Record how long a scenario really took, to correct later estimates for this machine."""
         if not scenario.backlog_copies:  # its time says more about the service
             self._estimated_s += self._cost_s(scenario) - _own_wait_s(scenario)
             self._taken_s += max(seconds - _own_wait_s(scenario), 0.0)
 
     def round_s(self, scenario: Scenario) -> float:
-        """Estimate a scenario's duration in seconds, corrected by the speed of earlier rounds."""
+        """Estimate a scenario's duration in seconds, corrected by how long earlier ones took."""
         wait_s, factor = _own_wait_s(scenario), max(self._taken_s / self._estimated_s, 1.0)
         return wait_s + (self._cost_s(scenario) - wait_s) * factor
 

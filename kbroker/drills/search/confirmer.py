@@ -1,4 +1,4 @@
-"""Gives a round with an error its final verdict, by rerunning it on fresh services.
+"""Reruns a failed scenario on fresh services, to decide whether the failure is real.
 
 This module skips bugs that are already confirmed, limits the time for each failure (`Allowance`),
 and tries milder faults, such as a shorter outage (`reducing.py`). The reruns themselves, and the
@@ -67,7 +67,7 @@ class Confirmer:
         worklog: Worklog,
         kept: Collection[tuple[Scenario, ...]],
     ) -> None:
-        """Create a confirmer. `kept` has the scenario sequences of `[[keep]]` entries."""
+        """Create a confirmer. `kept` has scenario sequences that the user wants in every run."""
         self.announcer, self._kept = Announcer(system.options.on_long_work), kept
         self._system, self._scenario_runner, self._suspicions = system, scenario_runner, suspicions
         self._verdicts, self._budget, self._worklog = verdicts, budget, worklog
@@ -146,7 +146,10 @@ class Confirmer:
         return rerun
 
     async def _confirm(self, suspect: Verdict, rerun: Rerunner, allowance: Allowance) -> Ruling:
-        """Rerun a failed scenario alone and, if it passes, after those that preceded it."""
+        """Rerun a failed scenario and return the final verdict.
+
+        If it passes by itself, it is rerun together with the scenarios that had preceded it.
+        """
         scenario, earlier, blamed = suspect.observed.scenario, suspect.observed.earlier, None
         turns, before_s = self._system.turns, self._worklog.seconds(scenario)
         self._worklog.begin(scenario, f"confirming the failure in {scenario}")
@@ -243,17 +246,17 @@ class Confirmer:
 
 
 def _shows_harm_of(suspect: Verdict, error: DrillFinding) -> bool:
-    """Return True if `error`, seen with a milder fault, counts as the failure of `suspect`.
+    """Return True if `error`, seen with a milder fault, is the same failure as in `suspect`.
 
-    The rules must be equal, unless `suspect` stalled in a backlog. A slow service looks stuck
-    there, which can hide lost or wrong output, so those errors count too.
+    It must be of the same kind, such as "lost". If `suspect` is a stall on an input backlog, lost
+    or wrong output counts too, since the stall may have hidden it.
     """
     is_hidden = suspect.observed.scenario.backlog_copies and is_stall(suspect)
     return error.rule in (suspect.errors[0].rule, *(("lost", "wrong") if is_hidden else ()))
 
 
 def _with_known(known: Sequence[tuple[DrillFinding, Scenario]], found: Verdict) -> Verdict:
-    """Add the errors of already confirmed bugs back to the verdict `found`."""
+    """Return the verdict `found` plus the `known` errors, which earlier scenarios confirmed."""
     if not known:
         return found
     others = found.findings[len(found.errors) :]

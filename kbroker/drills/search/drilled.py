@@ -59,8 +59,7 @@ async def drill_service(
 ) -> DrillReport:
     """Run all drills of a service and return their report. Raises UserError.
 
-    `on_result` gets the result of each drill as soon as it is known, and again if later rounds
-    change it.
+    `on_result` gets the result of each drill as soon as it is known, and again if it changes.
     """
     services = [each.name for each in options.named_services]
     chosen_drills(options.only, options.skip, options.link_names, services)

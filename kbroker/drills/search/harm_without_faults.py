@@ -50,7 +50,10 @@ class HarmWithoutFaults:
     repeat: str  # the shell command with which the user can see this failure again
 
     def in_place_of(self, system: System, baseline: Verdict) -> DrillResult:
-        """Return a failed result for the baseline run, to replace its pass in the report."""
+        """Return a result that fails the baseline run for losing or duplicating records.
+
+        In the report, it replaces the passing result `baseline`.
+        """
         own = self.verdict.observed
         transcript = replace(own.transcript, unchecked=baseline.observed.transcript.unchecked)
         observed = replace(own, transcript=transcript, unreached=None)
@@ -63,10 +66,10 @@ class HarmWithoutFaults:
         return replace(result, repeat=self.repeat, confirmed_in=None)
 
     def clear(self, verdicts: FinalVerdicts) -> None:
-        """Remove findings of this loss or duplication from the verdicts of fault scenarios.
+        """Remove from `verdicts` the losses or duplicates that also happen without any fault.
 
-        The faults did not cause it. A scenario still keeps its error if it failed in every rerun,
-        and sooner after the service started than the problem appeared without a fault.
+        A scenario keeps such an error if it failed in every rerun, and sooner after the service
+        started than the problem appeared without a fault.
         """
         rule, baseline = self.verdict.errors[0].rule, self.verdict.observed
         sure = {
@@ -138,7 +141,7 @@ def _is_unexplained(verdict: Verdict) -> bool:
 
 
 def _is_doubtful(verdict: Verdict) -> bool:
-    """Return True if a scenario failed only after earlier rounds, or in only some of its reruns."""
+    """Return True if a scenario failed only after other scenarios, or in only some reruns."""
     return bool(verdict.history) or verdict.failures < verdict.repeats
 
 
@@ -150,8 +153,8 @@ def _rereads(observed: Observations) -> bool:
 async def _first_harm(system: System, seconds: float) -> Verdict | None:
     """Run a fresh service without faults for `seconds`, and look for losses and duplicates.
 
-    Returns the verdict on the first round with a loss, or else on the first with unexplained
-    duplicates, or else None.
+    Returns a failed verdict for the first loss, or else for the first unexplained duplicates, or
+    else None.
     """
     limits = limits_of(system.profile.pace, system.options.patience_s, is_thorough=True)
     async with start_system(system, limits) as live:
@@ -177,9 +180,9 @@ async def _first_harm(system: System, seconds: float) -> Verdict | None:
 
 
 def _needless_duplicates(live: LiveSystem, verdicts: list[Verdict]) -> DrillFinding | None:
-    """Return the last round's finding on duplicated records, if it has one.
+    """Return the finding about duplicate records in the last of `verdicts`, or None.
 
-    Returns None if a failed request or an exit of the service explains the duplicates.
+    Also returns None if a failed request or an exit of the service explains the duplicates.
     """
     last = verdicts[-1]
     found = next((e for e in last.findings if e.rule == DUPLICATED and e.level != "note"), None)
@@ -209,6 +212,6 @@ def _failed(observed: Observations, finding: DrillFinding) -> Verdict:
 
 
 def _repeat_command(options: Options, suspect: Verdict) -> str:
-    """Return the shell command that reruns a suspect round, and the rounds that preceded it."""
+    """Return the shell command that reruns a failed scenario after those that preceded it."""
     scenarios = suspect.history or [*suspect.observed.earlier, suspect.observed.scenario]
     return history_command(options, [str(each) for each in scenarios])

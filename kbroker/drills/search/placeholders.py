@@ -50,7 +50,10 @@ def with_placeholders_left(options: Options, finding: DrillFinding) -> DrillFind
 
 
 def _in_single(options: Options, service: ServiceOptions) -> Iterator[_Left]:
-    """Yield the placeholders left in a lone service's commands because substitution is off."""
+    """Yield each unreplaced placeholder, such as {bootstrap}, in a single service's commands.
+
+    Placeholders are replaced only with --env, --link, --feed or --template.
+    """
     texts = {
         "the command": " ".join(service.command),
         "--setup": options.setup or "",

@@ -70,7 +70,7 @@ def _of_system(profiles: Mapping[str, Profile]) -> Profile:
 def after_first_round(
     live: LiveSystem, page: Page, early: Collection[str], service: LiveService, profile: Profile
 ) -> Profile:
-    """Return `profile` updated with the service's behavior in the first baseline round.
+    """Return `profile` updated with how the service behaved in its first run without faults.
 
     `early` has the topics that the service was fetching before any input was written.
     """
@@ -141,10 +141,10 @@ def after_second_round(
     service: LiveService,
     profile: Profile,
 ) -> Profile:
-    """Return `profile` updated with the service's behavior in the second baseline round.
+    """Return `profile` updated with how the service behaved in its second run without faults.
 
-    That round writes its input in portions. `of_work` counts the requests and calls that the
-    service made for the portion during which other rounds inject their fault.
+    That run writes its input in portions. `of_work` counts the service's requests and calls for the
+    middle portion, during which faults are later injected.
     """
     tally = live.round.of(service.name)
     calls = in_phase(Phase.WORKING, {each: of_work.get(each) or 1 for each in tally.calls})
@@ -194,8 +194,8 @@ def _with_aims(
 ) -> Profile:
     """Return `profile` with the groups, producers and topics that a fault can single out.
 
-    Only those that were active in both baseline rounds count, since the run fails if an essential
-    fault never triggers.
+    Only those that were active in both runs without faults count, since a required fault that never
+    triggers fails the drill.
     """
     second = live.round.of(service.name).summary
     members = {each.group_id for each in service.reading.groups if each.members}
@@ -234,7 +234,7 @@ def _with_aims(
 def topology_of(live: LiveSystem, page: Page) -> Topology:
     """Return the topics and calls that connect the services, and who wrote each output record.
 
-    `page` has the output of the first baseline round.
+    `page` holds the output records of the first run without faults.
     """
     if not live.system.options.named_services:
         return Topology()

@@ -64,8 +64,8 @@ def check_reached(live: LiveSystem, last: BaselineRound) -> None:
 
 
 def _has_callee(live: LiveSystem, last: BaselineRound) -> bool:
-    """Return True if each service that showed no activity is the target of a --link proxy.
+    """Return True if each service that stayed idle is meant to be called through a --link proxy.
 
-    An unused proxy may then be the reason.
+    Such a service may be idle only because its callers bypass the proxy.
     """
     return {*last.silent} <= {to for each in live.services for to in each.options.links.values()}

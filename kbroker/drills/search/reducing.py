@@ -18,8 +18,8 @@ if TYPE_CHECKING:
 def smaller_backlogs(scenario: Scenario) -> list[Scenario]:
     """Return variants of a scenario with smaller backlogs of input, smallest first.
 
-    Each backlog is below both the scenario's own and the default. The time of a round grows with
-    its backlog, so all variants together take less time than the original.
+    Each is smaller than both the scenario's backlog and the default one. Run time grows with the
+    backlog, so all variants together take less time than the original.
     """
     return [
         scenario.resized(fault, size, value)
@@ -50,11 +50,10 @@ async def smallest(scenario: Scenario, fails: Callable[[Scenario], Awaitable[boo
 async def _smallest_value(
     scenario: Scenario, fault: Fault, size: Size, fails: Callable[[Scenario], Awaitable[bool]]
 ) -> Scenario:
-    """Bisect for the smallest failing value of the fault parameter `size`.
+    """Return the scenario with the smallest value of the fault parameter `size` that still fails.
 
-    Returns the scenario with that value. If the default value fails, it is taken even if a smaller
-    one would, since every search includes the scenario with the default. A backlog below the
-    default is left to `smaller_backlogs`.
+    The default value is preferred if it fails, since every search tries it anyway. A scenario whose
+    input backlog is already below the default is returned unchanged.
     """
     value = fault.size(size)
     if size.unit is Unit.COPIES and value < size.default:

@@ -1,10 +1,10 @@
 """Reruns a failed scenario on fresh services, and counts how often it fails again.
 
-It also finds the fewest faults, and the fewest earlier rounds, that the failure needs. These
+It also finds the fewest faults, and the fewest preceding scenarios, that the failure needs. These
 functions know nothing of the time budget, parallel jobs or known bugs; `confirmer.py` adds those.
 
-A rerun begins only if the `Allowance` has time for it, except where a recurring failure would
-otherwise go unreported: the first rerun of each series, one replay of the rounds that preceded a
+A rerun begins only if its time limit (`Allowance`) permits, except where a recurring failure would
+otherwise go unreported: the first rerun of each series, one replay of the scenarios that preceded a
 failure other than a stall, and the reruns of `recurs`.
 """
 
@@ -58,7 +58,10 @@ def rerun_count(*scenarios: Scenario) -> int:
 
 
 def is_stall(suspect: Verdict) -> bool:
-    """Return True if a round has only stalled, which a busy machine can cause too."""
+    """Return True if a verdict's only errors are that the service was stuck or did not commit.
+
+    A busy machine can cause those too.
+    """
     return all(each.rule in _STALLS for each in suspect.errors)
 
 
@@ -85,13 +88,12 @@ async def reproduce(
 async def reproduce_history(
     suspect: Verdict, passes: int, rerun: Rerunner, allowance: Allowance
 ) -> Verdict | None:
-    """Rerun a failed scenario after those that had preceded it on the same running service.
+    """Rerun a failed scenario after the scenarios that had preceded it on the same service.
 
-    The scenario has passed `passes` times alone. Returns None if it still passes, or if there is no
-    time to try. Otherwise the verdict names the first earlier scenario that is needed, since that
-    one has left the service broken, and its `history` lists the sequence. If the last scenario
-    turns out to fail alone now and then, the verdict is on that scenario and its `history` is
-    empty.
+    By itself it has passed `passes` times. Returns None if it passes again or time runs out.
+    Otherwise returns a verdict that blames the first earlier scenario that the failure needs, with
+    the failing sequence in `history`. If the original scenario turns out to fail by itself now and
+    then, the verdict blames it instead, and `history` is empty.
     """
     last, earlier = suspect.observed.scenario, suspect.observed.earlier
 
@@ -209,7 +211,7 @@ async def _count_failures(
 
 
 def _cleared(suspect: Verdict, slow: Rerun, *, is_out_of_time: bool) -> Rerun:
-    """Return the slow but passing rerun, with a note that blames the first error on slowness.
+    """Return the passing rerun `slow`, with a note that blames `suspect`'s error on slowness.
 
     The report shows the note, since on a busy machine that error may have been a rare bug.
     """

@@ -36,10 +36,10 @@ SLOW_MARGIN: Final = 1.5  # times the longest silence from which the service has
 
 
 class Rounds:
-    """Runs and judges consecutive rounds on a service without restarting it.
+    """Runs and judges one scenario after another on a service, without restarting it.
 
-    Output may arrive after its round has ended, so each round is judged twice: at once, to choose
-    what to do next, and finally when the service has stopped.
+    Output may arrive late, so each scenario is judged twice: at once, to choose what to do next,
+    and finally when the service has stopped.
     """
 
     def __init__(self, system: System, live: LiveSystem, detailed: Collection[Scenario]) -> None:
@@ -63,7 +63,8 @@ class Rounds:
     async def run_round(self, scenario: Scenario, cut_s: float = math.inf) -> Verdict:
         """Run a scenario, and return a provisional verdict that is based on the results so far.
 
-        The round stops waiting for a backlog at the time `cut_s`. Raises UserError or ClientError.
+        `cut_s` is the deadline for the service to process an input backlog. Raises UserError or
+        ClientError.
         """
         observed = replace(await run_round(self._live, scenario, cut_s), earlier=self.scenarios)
         options = self._system.options
@@ -78,7 +79,7 @@ class Rounds:
         return verdict
 
     async def conclude(self) -> None:
-        """Wait for late results of all rounds, and stop the service."""
+        """Wait for any output that is still missing, and stop the service."""
         self._observations = await conclude(self._live, self._observations)
         self._stopped_s = trio.current_time()
 
@@ -91,7 +92,7 @@ class Rounds:
         return any(each.wrong or each.other_extra for each in differences.values())
 
     def judge_finally(self) -> None:
-        """Judge all rounds again with the results that came late, and store them in `verdicts`."""
+        """Judge each scenario again, now with its late output, and set `self.verdicts`."""
         differences = self._differences(self._live.ledger.pages.values())
         self.has_late_results = any(not differences[each].missing for each in self._lacking)
         start = self._observed(self._observations)
@@ -115,9 +116,9 @@ class Rounds:
         )
 
     def _slimmed(self, verdict: Verdict) -> Verdict:
-        """Drop the timeline and the service's output from a round that no report shows in detail.
+        """Return a verdict without its timeline and service logs, unless the report will show them.
 
-        Otherwise a long search would keep them in memory for thousands of rounds.
+        Otherwise a long search would keep them in memory for thousands of scenarios.
         """
         observed = verdict.observed
         has_finding = any(each.level != "note" for each in verdict.findings)
@@ -136,7 +137,7 @@ class ScenarioRunner:
     """Starts a fresh service to run scenarios on, and adapts the timeouts to its speed."""
 
     def __init__(self, system: System, detailed: Collection[Scenario]) -> None:
-        """Create a runner. Passing rounds keep their event timeline only if in `detailed`."""
+        """Create a runner. Scenarios in `detailed` keep their event timeline even if they pass."""
         self._system, self._detailed = system, detailed
         pace, patience_s = system.profile.pace, system.options.patience_s
         self._limits = limits_of(pace, patience_s, is_thorough=False)
@@ -169,8 +170,8 @@ class ScenarioRunner:
     ) -> Rerun:
         """Run scenarios in order on one fresh service, and return the verdict on the last.
 
-        If the service is still working through a backlog at the time `cut_s`, the round ends and
-        counts as not reached, which is neither a pass nor a failure.
+        If the service is still working through an input backlog at the time `cut_s`, the scenario
+        ends as "not reached", which is neither a pass nor a failure.
         """
         async with self.start(scenarios[0], is_thorough=is_thorough) as rounds:
             for scenario in scenarios:

@@ -52,7 +52,7 @@ class Search:
     ) -> None:
         """Prepare to try the scenarios of a schedule in order.
 
-        Rounds of `detailed` scenarios keep their event timeline for the report even if they pass.
+        Scenarios in `detailed` keep their event timeline for the report even if they pass.
         `on_verdict` is called with a scenario whenever its final verdict is added or changed.
         """
         self.verdicts = FinalVerdicts()  # each error in them has been confirmed
@@ -94,9 +94,9 @@ class Search:
         return self._budget.left_s
 
     async def run(self) -> None:
-        """Try the scenarios, and collect their final verdicts in `verdicts`. Raises UserError.
+        """Try the scenarios, and collect their final verdicts in `self.verdicts`. Raises UserError.
 
-        If it is cancelled, `verdicts` has the rounds that were run until then.
+        After a cancellation, `self.verdicts` covers the scenarios that were run until then.
         """
         options, tell = self._system.options, self._system.options.on_long_work
         if forecast := self._budget.forecast():
@@ -112,7 +112,7 @@ class Search:
                 self._settle(scenario, earlier, self._confirmer.without_reruns(verdict))
 
     async def _recheck_accepted(self) -> None:
-        """Rerun scenarios that passed although an `[[accept]]` entry expects them to fail.
+        """Rerun scenarios that passed although the user lists them as known failures.
 
         A single pass may be luck.
         """
@@ -159,10 +159,10 @@ class Search:
         await self._settle_all(verdicts)
 
     async def _try_history(self, scenarios: tuple[Scenario, ...]) -> None:
-        """Run a sequence of scenarios from a `[[keep]]` entry, without restarting the service.
+        """Run a scenario sequence that the user wants in every run, without restarting the service.
 
         If the service needs a restart midway, the remaining scenarios are queued again, and the
-        sequence is noted in `missed_histories`.
+        sequence is recorded as incomplete.
         """
         self._worklog.begin(scenarios[0], f"trying {scenarios[0]}")
         verdicts = await self._run_start(scenarios)
@@ -190,11 +190,11 @@ class Search:
     async def _run_giving_way(
         self, first: Scenario, limit_s: float, *, takes_more: bool
     ) -> list[Verdict]:
-        """Start the service and run scenarios, but stop if another job needs to run alone.
+        """Start the service, run scenarios from `first` on, and return their verdicts.
 
-        The run is cancelled `limit_s` seconds after that job asks. Returns the verdicts. After a
-        cancellation, it returns only those with an error or a lost record, and queues the last two
-        scenarios again unless they are among those.
+        If another parallel job asks to run alone, the run is cancelled `limit_s` seconds later.
+        Then only verdicts with an error or a lost record are returned, and the last two scenarios
+        are queued again unless they have such a verdict.
         """
         begun = [first]
         with self._system.turns.giving_way(limit_s):
@@ -274,7 +274,7 @@ class Search:
         return scenario.wants_cluster == first.wants_cluster or not has_choice
 
     def _needs_to_be_alone(self, scenario: Scenario) -> bool:
-        """Return True if other jobs must pause while an essential scenario gets another try."""
+        """Return True if other parallel jobs must pause, since this retries a required scenario."""
         is_retry = scenario in self._retried and scenario in self._essential
         return (is_retry and self._system.options.jobs > 1) or self._is_last_chance(scenario)
 
@@ -282,9 +282,9 @@ class Search:
         return ESSENTIAL_RETRIES if scenario in self._essential else 1
 
     def _is_last_chance(self, scenario: Scenario) -> bool:
-        """Return True if this is the last try to trigger an essential scenario's fault.
+        """Return True if this is the last retry of a required scenario whose fault never triggered.
 
-        If the fault does not happen this time either, the run fails. So this try waits as long as
+        If the fault does not trigger this time either, the run fails. So this try waits as long as
         the user allows.
         """
         return self._retried[scenario] == ESSENTIAL_RETRIES
@@ -316,7 +316,7 @@ class Search:
                 self._rerun_suspected()
 
     def _retry_if_missed(self, verdict: Verdict) -> None:
-        """Queue a scenario again if its round was inconclusive and it has retries left."""
+        """Queue a verdict's scenario again if it was inconclusive and has retries left."""
         observed, scenario = verdict.observed, verdict.observed.scenario
         is_missed = scenario in self._essential and not (verdict.is_reached or verdict.errors)
         if (observed.is_void or is_missed) and self._retried[scenario] < self._retries(scenario):
@@ -324,11 +324,10 @@ class Search:
             self._agenda.put_first(scenario)
 
     def _rerun_suspected(self) -> None:
-        """Queue the non-essential scenarios with unconfirmed errors again.
+        """Queue the optional scenarios that have unconfirmed errors again.
 
-        This is called when parallel jobs switch to running one at a time. They may have caused
-        those errors by disturbing each other, and confirming each error would use up the limited
-        number of confirmations.
+        This is called when parallel jobs switch to running one at a time. The jobs may have caused
+        those errors by disturbing each other, and only a limited number of failures get reruns.
         """
         for each in reversed(list(self._suspected)):
             observed = each.observed

@@ -1,12 +1,11 @@
-"""Decides which failed rounds are rerun, and what follows from their reruns. It does no I/O.
+"""Decides which failed scenarios are rerun, and what follows from their reruns. It does no I/O.
 
-An error in one round is only a suspicion, since a busy machine or a parallel job may have caused
-it. It fails the run once reruns on a fresh service show it again. Each bug is confirmed only once.
+A single failure is only a suspicion, since a busy machine or a parallel job may have caused it. It
+fails the run once reruns on a fresh service show it again. Each bug is confirmed only once.
 
-The outcome of the essential scenarios must not depend on the time budget, and a loss must not stay
-a warning because a hang was found first. So the reruns of essential scenarios, and those of each
-new kind of error, may exceed the budget. Other failures get reruns only if these should fit into
-it.
+Reruns may exceed the time budget for scenarios that every run must try, whose outcome must not
+depend on it. They may also for each new kind of error, so that a loss does not stay a warning
+because a hang was found first. Other failures get reruns only if these should fit into the budget.
 """
 
 from __future__ import annotations
@@ -83,10 +82,9 @@ class Suspicions:
         return len(self.known_errors(verdict)) < len(verdict.errors)
 
     def known_errors(self, suspect: Verdict) -> list[tuple[DrillFinding, Scenario]]:
-        """Return a round's already confirmed errors, each with the scenario that confirmed it.
+        """Return the already confirmed errors in `suspect`, each with the scenario that showed it.
 
         That scenario has shown the same bug, or the same kind of error with fewer or milder faults.
-        These errors need no reruns.
         """
         parts = self._verdicts_on_parts(suspect.observed.scenario) if suspect.errors else []
         of_parts = {
@@ -101,7 +99,7 @@ class Suspicions:
         return [(error, scenario) for error, scenario in found if scenario is not None]
 
     def note_known(self, scenario: Scenario) -> None:
-        """Count a round whose errors all belong to bugs that are already confirmed."""
+        """Count a failure of `scenario` that shows only bugs that are already confirmed."""
         self._occurrences[_faults_of(scenario)] += 1
 
     def time_to_confirm_s(self, suspect: Verdict, needed_s: float, left_s: float) -> float:
@@ -136,9 +134,10 @@ class Suspicions:
         return max(left_s - needed_s, 0.0 if self._bugs else REDUCTION_S)
 
     def note_attempt(self, scenario: Scenario, ruling: Ruling, left_s: float) -> None:
-        """Count an attempt to confirm a failure toward `CONFIRMATIONS_MAX`.
+        """Count an attempt to confirm a failure by reruns, since a run allows only so many.
 
-        An attempt that ran out of time counts too, but one for an essential scenario does not.
+        An attempt that ran out of time counts too. One for a scenario that every run must try does
+        not.
         """
         if scenario not in self._essential:
             self._confirmations += 1
@@ -171,7 +170,7 @@ class Suspicions:
         return Ruling(own, found)
 
     def blame_history(self, suspect: Verdict, alone: Verdict, blamed: Verdict) -> Ruling:
-        """Attribute a failure to the earlier round that caused it, and return both verdicts.
+        """Blame a failure on an earlier scenario, and return the verdicts on both scenarios.
 
         `alone` is the verdict on the suspect scenario's own reruns, which passed. `blamed` is the
         verdict on the sequence of scenarios that does fail.

@@ -60,7 +60,7 @@ class Worklog:
     async def telling(
         self, tell: Callable[[str], None], progress: Callable[[], str] | None = None
     ) -> AsyncIterator[None]:
-        """Pass a progress message, and one on each slow task, to `tell` every 30 s in the block."""
+        """Call `tell` every 30 s during the `with` block, with `progress()` and each slow task."""
         async with plain_nursery() as nursery:
             nursery.start_soon(self._tell, tell)
             if progress is not None:

@@ -75,9 +75,9 @@ class Ids:
         return self._count - 1
 
     def round_of(self, copy: int) -> int:
-        """Return the first number in a copy's block of ids, which replaces `{{round}}`.
+        """Return the number that replaces the `{{round}}` placeholder in one copy of the input.
 
-        The ids of that copy's input records follow it.
+        The numbers after it are the ids of that copy's records.
         """
         return self._first + copy * self._size
 
@@ -92,9 +92,10 @@ class Ids:
         return {each for each in found if self._copy_of(each) == copy}
 
     def translate(self, content: bytes, source: int, target: int) -> bytes:
-        """Replace the ids from block `source` in `content` with those from block `target`.
+        """Return `content` with the ids of one copy of the test input changed to those of another.
 
-        Each id keeps its encoding, such as decimal digits or a varint.
+        `source` and `target` number the two copies. Each id keeps its encoding, such as decimal
+        digits or a varint.
         """
         changed = bytearray(content)
         for position, number, encode in self._find(content):

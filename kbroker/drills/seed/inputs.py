@@ -60,7 +60,7 @@ class Copy(NamedTuple):
 
     @property
     def topics(self) -> list[str]:
-        """The topic of each of the `records`."""
+        """The topic of each input record, in the order of `self.records`."""
         return [each.topic for each in self.inputs for _ in each.positions]
 
 
@@ -72,15 +72,15 @@ class Portions(NamedTuple):
 
 
 class Template:
-    """The parsed --seed file, from which each round's input records are made with fresh ids."""
+    """The user's file of input records (--seed), parsed so that it can be reused with fresh ids."""
 
     def __init__(
         self, seed: Seed, encode: Callable[[Seed], Seed] | None, chosen: Sequence[str] = ()
     ) -> None:
-        """Choose the input topics: those in `chosen` or with id placeholders, else the largest.
+        """Choose which topics of the file of test records (`seed`) are the service's input.
 
-        Raises UserError if the --seed file has no records for the input, or a placeholder in a
-        topic's name.
+        They are those in `chosen` or with id placeholders, or else the largest. Raises UserError if
+        there are no input records, or a topic's name has a placeholder.
         """
         self._seed = seed
         self._encode = encode if seed.schemas and encode else lambda each: each
@@ -105,7 +105,10 @@ class Template:
         return list(self._seed.records)
 
     def tables(self, counts: Mapping[str, int]) -> dict[str, list[Entry]]:
-        """Return the records of the non-input topics. `counts` has each one's partition count."""
+        """Return by topic the records that are written before the input, such as a join's tables.
+
+        `counts` has each topic's partition count.
+        """
         others = {t: each for t, each in self._encoded.records.items() if t not in self.topics}
         # Older than the input, as they are written.
         start_ms = self._now_ms - self._size - sum(len(visible(each)) for each in others.values())
@@ -164,9 +167,10 @@ class Template:
 
 
 def portions_of(inputs: Sequence[Input]) -> Portions:
-    """Split a round's input into the portions that are written before, during and after a fault.
+    """Split test input into the portions that are written before, during and after a fault.
 
-    If there are too few records for all portions, `during` is filled first, and then `after`.
+    If there are too few records for all portions, the one during the fault is filled first, and
+    then the one after it.
     """
     size = sum(len(each.positions) for each in inputs)
     after_at = size - (ceil(AFTER * size) if size > 1 else 0)
@@ -230,7 +234,7 @@ def _input_topics(seed: Seed, wanted: Sequence[str]) -> list[str]:
 
 
 def _placed(entries: Iterable[Entry], partition_count: int, start_ms: int) -> list[Entry]:
-    """Give each record a partition and a timestamp if it has none, the same way in every round."""
+    """Return the entries with missing partitions and timestamps filled in deterministically."""
     numbers, keyless = count(), count()
 
     def place(record: GivenRecord) -> GivenRecord:
@@ -253,7 +257,7 @@ def _has_marks(content: object) -> bool:
 
 
 def _fill(content: Any, numbers: Mapping[str, str]) -> Any:
-    """Replace the placeholders' stand-ins with `numbers`, at any depth of a JSON value."""
+    """Return a JSON value with each key of `numbers` replaced by its value, at any depth."""
     match content:
         case str():
             for mark, number in numbers.items():

@@ -19,8 +19,8 @@ def drill_seed(
 ) -> Seed:
     """Read the --seed file of input records. Raises UserError if it is not valid.
 
-    For a service, the id placeholders are kept and JSON is not yet encoded with its schema, since
-    each round fills in its own ids first.
+    With `is_service`, placeholders such as `{{id}}` are kept and JSON is not yet encoded with its
+    schema, since fresh ids are filled in each time the records are written.
     """
     if not is_service:
         return read_seed(path, encode)

@@ -78,8 +78,9 @@ def texts_of(record: GivenRecord) -> Iterator[Text]:
 def with_insertion(record: GivenRecord, insertion: Insertion) -> GivenRecord:
     """Return a record with characters inserted into one of its strings, without splitting an id.
 
-    They go after the first lowercase letter, or at the end if the string has none or has escapes.
-    Raises ValueError if they stand for invalid UTF-8 and the string belongs to parsed JSON.
+    The characters go after the first lowercase letter, or at the end if the string has none or has
+    escapes. Raises ValueError if they stand for invalid UTF-8 and the string belongs to parsed
+    JSON.
     """
     place, characters = insertion
     letter = None if "\\" in place.text else _LETTER.search(place.text)

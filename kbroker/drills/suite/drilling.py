@@ -58,7 +58,7 @@ class DrillAccount(TypedDict):
 
 
 def named_drilling(hub: Hub, name: str) -> Drilling:
-    """Return the fault injector for the drill that kbroker.drill names. Raises InvalidArgument."""
+    """Return the fault injector for the drill called `name`. Raises InvalidArgument."""
     return Drilling(hub, find_drill(name))
 
 
@@ -101,7 +101,10 @@ class Drilling(Monitor):
             self._has_refusable_writes = is_refusable(event)
 
     async def account(self, *, is_final: bool = True) -> DrillAccount:
-        """Return the faults and findings so far. With `is_final`, assume the clients are done."""
+        """Return a report of the faults injected and the problems found so far.
+
+        With `is_final`, the clients are assumed to have finished.
+        """
         return self._account(await self._outcome(is_final=is_final), is_final)
 
     async def _outcome(self, *, is_final: bool) -> CheckOutcome:
@@ -139,7 +142,7 @@ class Drilling(Monitor):
         }
 
     async def save_in(self, directory: str) -> None:
-        """Keep saving the faults and findings to a new file, in case the broker is never stopped.
+        """Keep saving the drill's report to a new file, in case the broker is never stopped.
 
         The file exists before any client is served, so that `kbroker drill` knows to wait for it.
         """

@@ -48,7 +48,10 @@ _UNMET: Final[dict[SuiteNeed, str]] = {
 
 
 def checker_findings(options: Options, accounts: Sequence[DrillAccount]) -> list[DrillFinding]:
-    """Return the findings that the user has not allowed, with those of the same kind merged."""
+    """Return the findings in the brokers' reports, except those that the user has allowed.
+
+    Findings of the same kind are merged.
+    """
     texts = (each.strip() for each in options.settings.get(ALLOW_KEY, "").split(","))
     tally = Tally([parse_allowance(each) for each in texts if each])
     for account in accounts:
@@ -87,9 +90,10 @@ def judge(
     seconds: float,
     output: str = "",
 ) -> DrillResult:
-    """Return the result of one run of a test suite. `findings` must include `checker_findings`.
+    """Return the result of one run of a test suite, given the brokers' reports (`accounts`).
 
-    An error fails the run, even if the fault has not happened.
+    `findings` must already include those from the reports. A finding of level "error" fails the
+    run, even if the drill's fault was never injected.
     """
     ranked = sorted(findings, key=lambda each: LEVELS.index(each.level))
     # The brokers that have an error come first, then those that met the fault.

@@ -1,9 +1,8 @@
 """Defines the drills for test suites, and the requests at which their faults are injected.
 
-The effect on such a request follows from the definitions of the drill's faults.
-
-These drills avoid the same faults as --chaos, with two exceptions: `early-eviction` can make a
-consumer skip records, and `short-outage` also refuses the writes of idempotent producers.
+Like the --chaos option, these drills avoid faults that would break a correct application, with two
+exceptions: `early-eviction` can make a consumer skip records, and `short-outage` also refuses the
+writes of idempotent producers.
 """
 
 from __future__ import annotations
@@ -78,9 +77,9 @@ def _drill(
     questions: tuple[Question, ...] = (),
     lasts_s: float = 0.0,
 ) -> SuiteDrill:
-    """Build the test suite's version of a drill in `catalogue`, with its faults at `triggers`.
+    """Adapt the built-in drill `name` to test suites, with its faults injected at `triggers`.
 
-    `fault`, `questions` and `lasts_s`, if given, replace the values used for a service.
+    `fault`, `questions` and `lasts_s`, if given, override the built-in drill's values.
     """
     named = catalogue.NAMED[name]
     ways = [
@@ -108,7 +107,7 @@ def _drill(
 
 
 def _armed(trigger: Trigger, scenarios: Sequence[Scenario], lasts_s: float) -> list[Trigger]:
-    """Attach to a trigger the faults of the scenarios for its request type.
+    """Return copies of `trigger` that inject the faults of the scenarios for its request type.
 
     If no scenario is for that type, the faults of the first scenario are used.
     """
@@ -120,7 +119,7 @@ def _armed(trigger: Trigger, scenarios: Sequence[Scenario], lasts_s: float) -> l
 
 
 def _with(trigger: Trigger, fault: Fault, moment: CallMoment, lasts_s: float) -> Sequence[Trigger]:
-    """Add a fault's effect on one request to a trigger, and any extras in `fault.in_suites`."""
+    """Return the triggers that inject `fault` in addition to what `trigger` already injects."""
     way, call_fault, api = fault.in_suites, fault.call_fault, trigger.apis[0]
     assert way is not None, f"{fault} is only for services"
     lasts_s = lasts_s or fault.lasts_s

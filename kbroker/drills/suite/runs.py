@@ -108,7 +108,10 @@ async def drilled_sandbox(
 
 
 def time_limit_s(options: Options, baseline_s: float | None, hits: int) -> float:
-    """Return how long a run may take. `baseline_s` is None for the baseline run itself."""
+    """Return how many seconds a run of the test suite may take, after `hits` injected faults.
+
+    `baseline_s` is the duration of the run without faults, or None during that run.
+    """
     if options.timeout_s is not None:
         return options.timeout_s
     if baseline_s is None:
@@ -136,9 +139,10 @@ def read_accounts(directory: str) -> list[DrillAccount]:
 
 
 async def last_accounts(directory: str) -> list[DrillAccount]:
-    """Read the brokers' report files, waiting until each is final or its broker has exited.
+    """Return the brokers' reports from `directory`, once each is final or its broker has exited.
 
-    The wait ends after LAST_ACCOUNT_S. A report that is not final gets a note in `unchecked`.
+    The wait ends after LAST_ACCOUNT_S seconds. A report that is still not final gets a note that
+    the broker's last requests were not checked.
     """
     accounts = read_accounts(directory)
     with trio.move_on_after(LAST_ACCOUNT_S):

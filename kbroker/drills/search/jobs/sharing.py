@@ -124,9 +124,9 @@ def _of_usage(options: Options, usage: Usage) -> Iterator[str]:
 
 
 def _names_of_first_job(options: Options) -> set[str]:
-    """Return the configured paths and ports that contain {job}, with {job} replaced by 1.
+    """Return the configured paths and ports that have a {job} placeholder, with 1 filled in.
 
-    These are the names that the baseline run has used.
+    The baseline run has used these names, since it runs as parallel job number 1.
     """
     texts = (
         text.replace("{service}", each.name) if options.named_services else text
@@ -148,10 +148,10 @@ def _tells_service(options: Options, service: ServiceOptions) -> bool:
 
 
 def _may_know_job(options: Options, service: ServiceOptions) -> bool:
-    """Return True if there is no need to tell the user to pass {job} to this service.
+    """Return True if the user need not be told to pass the parallel job's number to a service.
 
-    Either its settings already contain {job}, or it uses an external server, for which `_of_links`
-    gives that advice.
+    Either its settings already contain the {job} placeholder, or it uses an external server, for
+    which the same advice is given separately.
     """
     return bool(_servers(service)) or _tells_service(options, service)
 
