@@ -289,7 +289,10 @@ class Reading:
 
     @property
     def is_drained(self) -> bool:
-        """True if all records are fetched, and those outside the input topics also committed."""
+        """True if the service has fetched all records of its topics.
+
+        Its groups that commit offsets must also have caught up in topics other than the input.
+        """
         committing = {group for group, _ in self.committed}
         left = (group for group, where, _ in self.behind() if where not in self.inputs)
         return committing.isdisjoint(left) and self.is_fetched

@@ -46,7 +46,7 @@ def parse_shard(text: str) -> Shard:
 
 
 def parse_links(texts: Iterable[str]) -> dict[str, tuple[str, int]]:
-    """Parse the values of --link. Raises InvalidArgument."""
+    """Parse each `--link NAME=HOST:PORT`, a server that a service calls. Raises InvalidArgument."""
     links = {}
     for text in texts:
         name, address = _split_link(text)

@@ -77,9 +77,10 @@ def _drill(
     questions: tuple[Question, ...] = (),
     lasts_s: float = 0.0,
 ) -> SuiteDrill:
-    """Adapt the built-in drill `name` to test suites, with its faults injected at `triggers`.
+    """Define how the built-in drill `name` runs on a test suite, with its faults at `triggers`.
 
-    `fault`, `questions` and `lasts_s`, if given, override the built-in drill's values.
+    It runs only if the tests do all of `needs`, and `unreached` is reported if no fault happens.
+    The last three arguments, if given, override the built-in drill's values.
     """
     named = catalogue.NAMED[name]
     ways = [

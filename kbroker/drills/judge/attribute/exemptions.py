@@ -57,7 +57,7 @@ def exemptions_in(part: Part) -> Fact:
 
 
 def hit_by_fault(part: Part, exemption: Exemption, outputs: Sequence[Output]) -> set[Output]:
-    """Return the `outputs` whose input records an injected fault may itself have lost or doubled.
+    """Return the `outputs` whose input records a fault may itself have lost or duplicated.
 
     Pass `Exemption.LOSS` to ask about lost records, or `Exemption.REPLAYS` about duplicated ones.
     """

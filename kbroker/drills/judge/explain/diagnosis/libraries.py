@@ -129,7 +129,7 @@ def _has_stopped_at_offset_fetch(evidence: Evidence) -> bool:
 
 
 def _is_untouched(evidence: Evidence) -> bool:
-    """Return True if an input record has led to no call or write, and no process has stopped."""
+    """Return True if the service did nothing with an input record, although it kept running."""
     trace = evidence.trace
     is_disturbed = trace.changes(*ENDS, ProcessChange.SIGTERM)
     return evidence.is_of_one_input and not any((trace.own_calls(), trace.of(Wrote), is_disturbed))
