@@ -138,6 +138,8 @@ def test_a_single_broker_listens_on_the_port_and_jobs_are_not_repeated(options_o
     }
     got = options_of("--jobs", "2", "x")
     assert (got.jobs, got.repeat, got.expect) == (2, ["kbroker", "drill"], "at-least-once")
+    for word in ("baseline", "calm"):
+        assert list(options_of("--only", word, "x").only) == ["calm"]
 
 
 @pytest.mark.parametrize(
@@ -145,6 +147,8 @@ def test_a_single_broker_listens_on_the_port_and_jobs_are_not_repeated(options_o
     [
         ("--", "No command was given"),
         ("--only evicton true", "Did you mean eviction"),
+        ("--skip baseline true", "The baseline run cannot be skipped"),
+        ("--list --skip baseline", "The baseline run cannot be skipped"),
         ("--ordered true", "Add --service"),
         pytest.param(
             "--service --signal-command kill true",

@@ -132,6 +132,7 @@ def test_a_failure_of_the_baseline_run_says_what_to_do_in_place_of_accepting_it(
         (EARLY, {"where": ["audit"], "cells": ["write+reset"]}, "its where lacks out"),
         (EARLY, {"id": "", "cause": EARLY_CAUSE, "where": ["audit"]}, "its where lacks out"),
         (EARLY, {"harm": "repeated"}, "its harm is duplicated, and this one is lost"),
+        (replace(EARLY, rule="repeated"), {}, "its harm is lost, and this one is duplicated"),
         (
             EARLY,
             {"id": ""},

@@ -205,6 +205,8 @@ def test_the_function_refuses_wrong_arguments():
         drill("true")
     with pytest.raises(InvalidArgument, match="Unknown drill"):
         drill(["true"], skip=["x"])
+    with pytest.raises(InvalidArgument, match="The baseline run cannot be skipped"):
+        drill(["true"], skip=["baseline"])
     with pytest.raises(BrokerFailed, match="Cannot run /no/such"):
         drill(["/no/such"])
     with pytest.raises(BrokerFailed, match="The seed"):
