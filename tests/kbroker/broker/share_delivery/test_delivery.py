@@ -75,6 +75,18 @@ async def test_a_waiting_share_fetch_returns_on_new_records_and_on_freed_record_
                 assert await two.fetch(max_wait_ms=60_000) == [(100, 100, 1)]
 
 
+async def test_a_stopping_broker_answers_a_waiting_share_fetch_at_once(autojump_clock):
+    async with trio.open_nursery() as nursery, running() as rig:
+        session = await rig.session()
+
+        async def wait():
+            with trio.fail_after(2):
+                assert await session.fetch(max_wait_ms=60_000) == []
+
+        nursery.start_soon(wait)
+        await trio.sleep(1)
+
+
 async def test_share_fetches_rotate_between_partitions(autojump_clock):
     async with running() as rig:
         session = await rig.session(indexes=(0, 1))
