@@ -289,7 +289,7 @@ def test_a_tests_own_broker_is_hit_anew_after_a_reset_and_reports_without_failin
     assert (account["hits"], account["is_reached"], account["is_final"]) == (2, True, True)
     assert [each["count"] for each in account["findings"] if each["rule"] == "stored-twice"] == [2]
     assert "got a lost response" in account["faults"][0]
-    assert {each[1] for each in account["moments"]} == {"fault", "write"}
+    assert {each[1] for each in account["moments"]} == {"trouble", "write"}
 
 
 async def test_the_hub_gets_the_connection_partition_and_batches_of_a_write():
