@@ -82,7 +82,7 @@ async def test_a_hit_is_recorded_as_a_spent_rule_and_in_the_timeline_and_marks_t
     assert (rule["api"], rule["delay"], rule["hits"], rule["active"]) == ("Produce", 1, 1, False)
     assert (account["hits"], account["is_reached"], account["is_final"]) == (1, True, True)
     assert [each[1:4] for each in account["moments"]] == [
-        ("fault", "app", "trial at Produce for t")
+        ("trouble", "app", "trial at Produce for t")
     ]
 
 
