@@ -3,12 +3,13 @@
 import json
 import re
 import tomllib
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from xml.etree import ElementTree
 
 import pytest
 
 from kbroker.drills.accepting.tables import REASON, read_accepted, read_kept
+from kbroker.drills.report_types import AcceptedResult
 from kbroker.drills.reports.files import json_text, junit_text
 from kbroker.drills.reports.text import brief, details, line
 from kbroker.harness.control.errors import InvalidArgument
@@ -65,6 +66,15 @@ def test_a_printed_entry_and_its_older_form_accept_and_keep_the_same_failure():
     assert (accepted, kept) == as_before
     assert report_of("example-system").has_failed
     assert not report_of("example-system", accepted=accepted).has_failed
+
+
+def test_an_accepted_duplicate_keeps_its_name_in_junit_and_is_printed_with_the_new_word():
+    fields = {"reason": "known", "harm": "repeated", "id": "redelivery:output", "cells": ["a+b"]}
+    entry = AcceptedResult(**fields, state="still fails", seen_in=["a+b"], passed_in=[])
+    report = replace(report_of("example-system"), accepted=[entry])
+    cases = ElementTree.fromstring(junit_text(report)).iter("testcase")
+    assert "repeated: redelivery:output" in {each.get("name") for each in cases}
+    assert "Accepted: duplicated: redelivery:output." in brief(report)
 
 
 def test_an_entry_with_both_names_of_a_key_is_refused():

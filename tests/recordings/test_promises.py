@@ -413,9 +413,7 @@ def test_exactly_once_can_be_checked_for_either_of_two_services_that_write_one_t
 
 
 def test_an_accepted_failure_does_not_blind_the_self_test():
-    entry = Accepted(
-        reason="known", harm="repeated", id="harm-after:calm", cells=["idle+sigkill"]
-    )
+    entry = Accepted(reason="known", harm="repeated", id="harm-after:calm", cells=["idle+sigkill"])
     assert not baseline_of("transactions", accepted=[entry]).errors
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
 from kbroker.common.text import count_text
@@ -118,11 +119,16 @@ def essential_text(fault: EssentialResult) -> str:
 
 
 def accepted_title(entry: AcceptedResult) -> str:
-    """Return an `[[accept]]` entry's title: its rule, and its id, cause, symptom or scenarios."""
+    """Return the name of an `[[accept]]` entry as people read it."""
+    return accepted_name(replace(entry, harm=printed(entry.harm)))
+
+
+def accepted_name(entry: AcceptedResult) -> str:
+    """Return an `[[accept]]` entry's name: its rule, and its id, cause, symptom or scenarios."""
     where = f" in {names_text(entry.where)}" if entry.where else ""
     name = entry.id or entry.cause or entry.symptom
     cause = f": {name}" if name else f", after {names_text(entry.scenarios)}"
-    return of_service(entry.service, one_line(f"{printed(entry.harm)}{where}{cause}"))
+    return of_service(entry.service, one_line(f"{entry.harm}{where}{cause}"))
 
 
 def accepted_state_text(entry: AcceptedResult) -> str:

@@ -10,7 +10,7 @@ from kbroker.common.markup import element, junit_document
 from kbroker.drills import wording
 
 from . import text
-from .coverage import accepted_state_text, accepted_title, coverage, essential_text
+from .coverage import accepted_name, accepted_state_text, coverage, essential_text
 
 if TYPE_CHECKING:
     from xml.etree.ElementTree import Element
@@ -69,7 +69,7 @@ def _undone_case(kind: str, name: str, state: str, reason: str) -> Element:
 
 
 def _accepted_case(entry: AcceptedResult) -> Element:
-    case = element("testcase", classname=f"{SUITE} accepted", name=accepted_title(entry), time="0")
+    case = element("testcase", classname=f"{SUITE} accepted", name=accepted_name(entry), time="0")
     state = f"{accepted_state_text(entry)} Reason: {wording.one_line(entry.reason)}"
     if entry.state == "no longer fails":
         case.append(element("system-out", state))

@@ -16,7 +16,7 @@ import trio
 
 from kbroker.common.jobs import keep_running
 from kbroker.drills.monitor import Monitor
-from kbroker.drills.old_words import FAULT
+from kbroker.drills.old_words import FAULT, printed
 from kbroker.drills.timeline import Noted
 from kbroker.harness.check.events import Written
 from kbroker.harness.control.reports import incident_text
@@ -51,7 +51,7 @@ class DrillAccount(TypedDict):
     seen: dict[str, int]
     has_refusable_writes: NotRequired[bool]  # the tests may start a broker of an older version
     findings: list[Fields]
-    faults: list[str]
+    troubles: list[str]  # the faults; other versions of kbroker read and write this key
     unchecked: list[str]
     moments: list[Noted]
     moment_count: int
@@ -135,7 +135,7 @@ class Drilling(Monitor):
             "seen": asdict(outcome.seen),
             "has_refusable_writes": self._has_refusable_writes,
             "findings": [asdict(each) for each in outcome.findings],
-            "faults": list(faults),
+            "troubles": list(faults),
             "unchecked": [*outcome.unchecked, *mishaps],
             "moments": self.timeline.moments(),
             "moment_count": self.timeline.count,
@@ -168,7 +168,7 @@ class Drilling(Monitor):
             # Blocking, so that an older account cannot overtake a newer one.
             _replace_file(path, json.dumps(account))
         except OSError as error:
-            log.error("Cannot report on the drill %s: %s", self.drill.name, error)
+            log.error("Cannot report on the drill %s: %s", printed(self.drill.name), error)
 
 
 def _replace_file(path: str, text: str) -> None:

@@ -98,7 +98,7 @@ def judge(
     ranked = sorted(findings, key=lambda each: LEVELS.index(each.level))
     # The brokers that have an error come first, then those that met the fault.
     accounts = sorted(accounts, key=lambda each: (not _has_error(each), not each["is_reached"]))
-    faults = list(dict.fromkeys(text for each in accounts for text in each["faults"]))
+    faults = list(dict.fromkeys(text for each in accounts for text in each["troubles"]))
     noted = [Noted(*fields) for each in accounts for fields in each["moments"]][:MOMENTS_MAX]
     moments = [
         Moment(time=max(time_s - began_s, 0.0), kind=kind, actor=actor, text=text, failure=failure)

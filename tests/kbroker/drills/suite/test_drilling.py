@@ -189,7 +189,7 @@ async def test_a_drill_without_triggers_is_reached_by_its_evidence_alone(autojum
         assert not await is_reached(drilling)
         hub.strict_refusals["Metadata with X"] += 1
         account = await drilling.account()
-    assert (account["is_reached"], account["faults"]) == (
+    assert (account["is_reached"], account["troubles"]) == (
         True,
         ["strict mode refused Metadata with X"],
     )

@@ -46,7 +46,7 @@ def account(*findings, unseen=(), **fields):
             {k: v for k, v in asdict(each).items() if k in CheckFinding.__slots__}
             for each in findings
         ],
-        "faults": [],
+        "troubles": [],
         "unchecked": [],
         "moments": [],
         "moment_count": 0,
@@ -59,7 +59,7 @@ def result_of(accounts, *findings, drill=EVICTION):
 
 IDLE = account(unseen=COUNTS[1:])
 MISSED = account(is_reached=False)
-WITH_FAULTS = account(faults=["g got offset 5 again", "other"])
+WITH_FAULTS = account(troubles=["g got offset 5 again", "other"])
 
 
 @pytest.mark.parametrize(
@@ -154,12 +154,12 @@ def test_a_shell_reads_the_command_that_repeats_a_drill_as_the_same_words():
 
 def test_the_brokers_with_an_error_and_then_those_with_the_fault_come_first():
     accounts = [
-        MISSED | {"faults": ["c", "a"]},
-        account(faults=["b"]),
-        account(TWICE, faults=["a"]),
+        MISSED | {"troubles": ["c", "a"]},
+        account(troubles=["b"]),
+        account(TWICE, troubles=["a"]),
     ]
     assert result_of(accounts).faults == ["a", "b", "c"]
-    assert len(result_of([account(faults=list(map(str, range(99))))]).faults) == FAULTS_MAX
+    assert len(result_of([account(troubles=list(map(str, range(99))))]).faults) == FAULTS_MAX
 
 
 def test_the_timelines_of_all_brokers_are_merged_by_the_time_since_the_start():

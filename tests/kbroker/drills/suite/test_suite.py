@@ -288,7 +288,7 @@ def test_a_tests_own_broker_is_hit_anew_after_a_reset_and_reports_without_failin
     (account,) = in_drill()
     assert (account["hits"], account["is_reached"], account["is_final"]) == (2, True, True)
     assert [each["count"] for each in account["findings"] if each["rule"] == "stored-twice"] == [2]
-    assert "got a lost response" in account["faults"][0]
+    assert "got a lost response" in account["troubles"][0]
     assert {each[1] for each in account["moments"]} == {"trouble", "write"}
 
 
