@@ -1,7 +1,7 @@
 """Run the faulty applications and their twins under kbroker, and print what it has found.
 
-The exit status is 1 if a twin was blamed, or a faulty application failed its test on a baseline
-broker.
+The exit status is 1 if a twin was blamed, or a faulty application failed its test on a broker
+without faults.
 """
 
 from __future__ import annotations
@@ -99,8 +99,8 @@ def print_table(mistakes, modes, runs):
         )
         verdicts = [each.verdict(mistake) for each in faulty.values()] or [NOT_RUN] * len(modes)
         twin = "; ".join(f"{mode}: {each.blame()}" for mode, each in twins.items() if each.blame())
-        scenarios = [mistake.id, mistake.family, *verdicts, twin or ("ok" if twins else NOT_RUN)]
-        print(f"| {' | '.join(scenarios)} |", flush=True)
+        cells = [mistake.id, mistake.family, *verdicts, twin or ("ok" if twins else NOT_RUN)]
+        print(f"| {' | '.join(cells)} |", flush=True)
         is_named = any(each.startswith("named") for each in verdicts)
         named += is_named
         errors += any(each.startswith("named (error") for each in verdicts)

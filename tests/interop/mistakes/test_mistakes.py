@@ -1,4 +1,4 @@
-"""The checker blames no twin, and each faulty application passes its test on a baseline broker."""
+"""The checker blames no twin, and each faulty application passes its test without faults."""
 
 import pytest
 
@@ -21,7 +21,7 @@ def test_the_corrected_application_passes_under_chaos_without_an_error_or_a_warn
 
 @pytest.mark.full
 @pytest.mark.parametrize("mistake", MISTAKES, ids=BY_ID)
-def test_both_variants_pass_on_a_baseline_broker_and_the_corrected_one_is_not_blamed(mistake):
+def test_both_variants_pass_without_faults_and_the_corrected_one_is_not_blamed(mistake):
     faulty, twin = checked(mistake, is_twin=False), checked(mistake, is_twin=True)
     assert not faulty.has_failed, faulty.output
     assert twin.blame() == "", twin.output
