@@ -38,10 +38,13 @@ class Fetchers:
             for fetcher in self._fetchers.values():
                 nursery.start_soon(fetcher.run)
             task_status.started()
-            while True:
-                await self._is_resized.wait()
-                self._is_resized = trio.Event()
-                await self._spread()
+            try:
+                while True:
+                    await self._is_resized.wait()
+                    self._is_resized = trio.Event()
+                    await self._spread()
+            finally:
+                self._nursery = None  # during a stop, the publisher may still call `follow`
 
     def resize(self, changed: Container[str]) -> None:
         """Redistribute the partitions if num.replica.fetchers is among the `changed` keys."""

@@ -283,3 +283,13 @@ async def test_an_offline_log_is_removed_from_the_fetch_session(
         asked.answer()
         await trio.sleep(60)
         assert (await rig.leader.asked()).positions == {}
+
+
+async def test_a_leader_can_still_be_published_after_the_fetchers_have_stopped(
+    autojump_clock: trio.testing.MockClock,
+) -> None:
+    async with following() as rig:
+        await rig.leader.asked()
+    other = LEADER + 1
+    await rig.publish(rig.cluster.add_topic("u", 1, replicas=[other, NODE_ID], leader_epoch=EPOCH))
+    assert rig.fetchers.is_right(rig.table.get("u", 0), other, EPOCH)
