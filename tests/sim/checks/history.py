@@ -419,7 +419,9 @@ class History:
 
     def _check_election(self, replica: Replica, partition: Partition) -> None:
         """Check a new leader that has lost records. If its end is lost, so is the partition's."""
-        epoch, end_offset = partition.leader_epoch, partition.epoch_start
+        epoch = partition.leader_epoch
+        # An offline replica begins no epoch, and appends nothing.
+        end_offset = partition.log_end_offset if partition.offline else partition.epoch_start
         is_short = end_offset < self.end_offset
         causes = {replica.destroyed.get(each) for each in self.lacking(replica) - self.gaps}
         if not (is_short or Cause.POWER_LOSS in causes):
