@@ -32,6 +32,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from .compression import Buffer
+    from .scanner import Columns
 
 HEADER = 61  # bytes before the records
 LOG_OVERHEAD = 12  # base offset and length, which the length does not count
@@ -412,6 +413,24 @@ def records_in(data: bytes, header: BatchHeader, *, with_headers: bool = True) -
             data[value_at : value_at + value_size] if value_size >= 0 else None,
             read_headers(data, headers_at, header_count) if header_count else (),
         )
+
+
+def columns_in(data: bytes, header: BatchHeader) -> Columns:
+    """Decode a decompressed payload at once, which is faster than `records_in`.
+
+    Raises InvalidRecord if any record is corrupt.
+    """
+    base_timestamp, append_time = time_base(header)
+    try:
+        columns = scanner.split(data, header.record_count, header.base_offset, base_timestamp)
+    except MALFORMED as error:
+        raise invalid_record(error) from error
+    times = columns[1]
+    if append_time is not None:
+        times[:] = [append_time] * len(times)
+    elif times and not INT64_MIN <= min(times) <= max(times) <= INT64_MAX:
+        raise InvalidRecord("the timestamp of a record is out of range")
+    return columns
 
 
 def timestamps(

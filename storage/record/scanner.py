@@ -1,4 +1,4 @@
-"""The loops over all records of an uncompressed payload: validation, search and compaction.
+"""The loops over all records of an uncompressed payload: validation, reading, search, compaction.
 
 The build compiles this module with mypyc, so it imports nothing of kbroker. Call it through
 `scanning`, which chooses the compiled copy if there is one. `record.spans` is the plain decoder,
@@ -30,6 +30,9 @@ Checked = tuple[int, bool, list[Rejected], bool]
 Retained = tuple[int, int, int]
 # A record's offset delta, timestamp delta and key, and the positions of the key's size and its end.
 Keyed = tuple[int, int, bytes | None, int, int]
+Headers = tuple[tuple[str, bytes | None], ...]
+# The offsets, timestamps, keys, values and headers of a batch's records.
+Columns = tuple[list[int], list[int], list[bytes | None], list[bytes | None], list[Headers]]
 
 
 def check(
@@ -71,6 +74,31 @@ def check(
     if end != len(data):
         raise ValueError("there are bytes after the last record")
     return largest, is_sequential, rejected, has_invalid_timestamp
+
+
+def split(data: bytes, count: i64, base_offset: int, base_timestamp: int) -> Columns:
+    """Validate and decode every record. Header keys that are not UTF-8 carry surrogate escapes."""
+    columns: Columns = ([], [], [], [], [])
+    offsets, timestamps, keys, values, headers = columns
+    no_headers: Headers = ()
+    end: i64 = 0
+    if count < 0:
+        raise ValueError("the number of records is negative")
+    for _index in range(count):
+        at, end, delta = _begin_record(data, end)
+        offset_delta, at = _varint(data, at)
+        key, at = _field(data, at)
+        value, at = _field(data, at)
+        if (_skip_headers(data, at) if data[at] else at + 1) != end:
+            raise ValueError("the fields of a record do not add up to its length")
+        offsets.append(base_offset + int(offset_delta))
+        timestamps.append(base_timestamp + delta)
+        keys.append(key)
+        values.append(value)
+        headers.append(_read_headers(data, at) if data[at] else no_headers)
+    if count and end != len(data):
+        raise ValueError("there are bytes after the last record")
+    return columns
 
 
 def find_newer(data: bytes, end: i64, count: i64, floor: int) -> tuple[int, int, int] | None:
@@ -208,6 +236,28 @@ def _skip_headers(data: bytes, at: i64) -> i64:
         if size > 0:
             at += size
     return at
+
+
+def _read_headers(data: bytes, at: i64) -> Headers:
+    """Decode the headers that `_skip_headers` has validated."""
+    headers: list[tuple[str, bytes | None]] = []
+    count, at = _varint(data, at)
+    for _ in range(count):
+        size, at = _varint(data, at)
+        key = data[at : at + size].decode("utf-8", "surrogateescape")
+        value, at = _field(data, at + size)
+        headers.append((key, value))
+    return tuple(headers)
+
+
+def _field(data: bytes, at: i64) -> tuple[bytes | None, i64]:
+    """Decode a size and that many bytes, and return them with the next position."""
+    size, at = _varint(data, at)
+    if size < 0:
+        return None, at
+    if at + size > len(data):
+        raise IndexError("a field exceeds the payload")
+    return data[at : at + size], at + size
 
 
 def _varint(data: bytes, at: i64) -> tuple[i64, i64]:

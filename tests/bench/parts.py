@@ -240,6 +240,18 @@ PARTS = {
             _row("check.keyed", "CPU if every record has a different key", "x", limit=2),
         ),
     ),
+    "reading": Part(
+        f"One partition has {_FULL.read_records:,} keyed JSON values of 150 B, in lz4 batches of "
+        "1,000. The commands take turns, and print to a file. A figure is the median of three "
+        "turns, and counts the CPU of the reader with its start, not that of the broker.",
+        (
+            _row("reading.kcat", "kcat prints the values", "CPU-s"),
+            _row("reading.consume", "`kbroker consume` prints them", "CPU-s"),
+            _row("reading.consume.ratio", "`kbroker consume`, over kcat", "x", limit=3),
+            _row("reading.kcat.json", "`kcat -J` prints the records as JSON", "CPU-s"),
+            _row("reading.consume.json", "`kbroker consume --json` prints them", "CPU-s"),
+        ),
+    ),
     "image": Part(
         "The image runs under Podman, and has Debian's Python, whichever one runs the "
         "benchmarks. Apache Kafka runs without a container.",

@@ -21,6 +21,7 @@ from tests.bench import (
     libraries,
     load,
     many,
+    reading,
     rolls,
     stalls,
     tls,
@@ -173,6 +174,7 @@ SCENARIOS = (
     Scenario(frozenset({"registry"}), web.registry),
     Scenario(frozenset({"control"}), control.operations),
     Scenario(frozenset({"check"}), checking.checker),
+    Scenario(frozenset({"reading"}), reading.reading),
     Scenario(frozenset({"series"}), series, starts_broker=True),
     Scenario(frozenset({"fresh-test"}), fresh_test, starts_broker=True),
 )

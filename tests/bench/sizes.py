@@ -31,6 +31,7 @@ class Sizes:
     transactions: int = 3_000  # measured, after as many to warm up
     keys: int = 100_000  # of a compacted log
     keyed_records: int = 600_000
+    read_records: int = 1_000_000  # by kcat and by our own tools
     searches: int = 300  # by time
     described_groups: int = 2_000
     rolled_partitions: int = 500
@@ -62,6 +63,7 @@ QUICK = Sizes(
     transactions=200,
     keys=1_000,
     keyed_records=20_000,
+    read_records=20_000,
     searches=10,
     described_groups=100,
     rolled_partitions=20,

@@ -5,6 +5,7 @@ from __future__ import annotations
 from contextlib import contextmanager
 from dataclasses import dataclass
 from enum import IntEnum
+from itertools import repeat
 from typing import TYPE_CHECKING, NamedTuple
 
 import trio
@@ -13,6 +14,7 @@ from kbroker.client.cluster import by_leader
 from kbroker.client.errors import BrokerError, ClientError, check, error_code, is_retriable
 from kbroker.storage.errors import StorageError
 from kbroker.storage.record import any_format
+from kbroker.storage.record.batch import MAGIC, columns_in, payload
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.fetch import FetchPartition, FetchRequest, FetchResponse, FetchTopic
 from kbroker.wire.messages.list_offsets import (
@@ -179,6 +181,34 @@ class FetchedBatch(NamedTuple):
             if record.offset >= self.position:
                 yield record
 
+    def payload(self) -> bytes | None:
+        """Return the decompressed records, in which each key, value and header stands unchanged.
+
+        Returns None for formats 0 and 1. Raises ClientError if the batch is corrupt.
+        """
+        with told_of(self.where):
+            return payload(self.content, self.header) if self.header.magic == MAGIC else None
+
+    def split(self, content: bytes | None) -> list[ConsumedRecord]:
+        """Return the records from `position` on, given the result of `payload` as `content`.
+
+        Raises ClientError if the batch is corrupt.
+        """
+        kind = self.header.timestamp_type
+        with told_of(self.where):
+            if content is None:
+                return [
+                    ConsumedRecord(
+                        *self.where, each.offset, each.timestamp, kind, each.key, each.value, ()
+                    )
+                    for each in self.records()
+                ]
+            offsets, timestamps, keys, values, headers = columns_in(content, self.header)
+        topics, partitions = repeat(self.where[0]), repeat(self.where[1])
+        columns = (topics, partitions, offsets, timestamps, repeat(kind), keys, values, headers)
+        position = self.position
+        return [each for each in map(ConsumedRecord, *columns) if each.offset >= position]
+
 
 @dataclass(frozen=True, slots=True)
 class _Fetched:
@@ -221,7 +251,8 @@ class Reader:
         Batches not taken from the iterator are fetched again. Raises ClientError if the fetch
         fails.
         """
-        return _consumed(await self.read_batches(max_wait_s))
+        batches = await self.read_batches(max_wait_s)
+        return filter(None, (batch.split(batch.payload()) for batch in batches))
 
     async def read_batches(self, max_wait_s: float) -> Iterator[FetchedBatch]:
         """Fetch like `read`, but return the batches as stored, possibly with offset gaps."""
@@ -360,26 +391,6 @@ class Reader:
                     yield FetchedBatch(where, position, header, batch)
             elif not (header.is_transactional and header.producer_id in aborting):
                 yield FetchedBatch(where, position, header, batch)
-
-
-def _consumed(batches: Iterator[FetchedBatch]) -> Iterator[list[ConsumedRecord]]:
-    for batch in batches:
-        timestamp_type = batch.header.timestamp_type
-        with told_of(batch.where):
-            records = [
-                ConsumedRecord(
-                    *batch.where,
-                    record.offset,
-                    record.timestamp,
-                    timestamp_type,
-                    record.key,
-                    record.value,
-                    tuple(record.headers),
-                )
-                for record in batch.records()
-            ]
-        if records:
-            yield records
 
 
 @contextmanager

@@ -48,6 +48,9 @@ def compare(compiled, data, count, limit=0, base=0):
         for other in (compiled, fallback_check):
             assert _outcome(other.check, data, count, *rules) == result
         assert isinstance(result, str) if found is None else result == _checked(found, *rules)
+    result = _outcome(_split, scanner, data, count, base)
+    assert _outcome(_split, compiled, data, count, base) == result
+    assert isinstance(result, str) if found is None else result == found
     # These read only some fields, so they may accept what the plain decoder refuses.
     for work, expected in ((_search, _searched), (_keys, _keyed), (_compact, _compacted)):
         result = _outcome(work, scanner, data, count, limit)
@@ -89,6 +92,15 @@ def _checked(found, base, earliest, latest, needs_key):
         rejected[:10_000],
         any(timestamp is not None for _, timestamp in rejected),
     )
+
+
+def _split(module, data, count, base):
+    return [
+        (offset - BASE_OFFSET, timestamp - base, *rest)
+        for offset, timestamp, *rest in zip(
+            *module.split(data, count, BASE_OFFSET, base), strict=True
+        )
+    ]
 
 
 def _search(module, data, count, floor):

@@ -6,6 +6,7 @@ Those that are accepted can be searched and recovered.
 from __future__ import annotations
 
 import struct
+from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -26,7 +27,10 @@ from kbroker.storage.record.batch import (
     LOG_OVERHEAD,
     RECORD_COUNT_AT,
     BatchHeader,
+    Record,
     batch_crc,
+    columns_in,
+    payload,
     records,
 )
 from kbroker.storage.record.builder import NewRecord, build_batch
@@ -133,6 +137,19 @@ def test_a_malformed_batch_is_refused_with_a_storage_error_or_is_readable() -> N
 
     check()
     assert outcomes >= {"taken", "InvalidRecord"}
+
+
+@settings(max_examples=200)
+@given(hostile_batches())
+def test_a_batch_decoded_at_once_has_the_same_records_or_is_refused_alike(batch: bytes) -> None:
+    view = memoryview(batch.ljust(HEADER))
+    header = BatchHeader(view)
+    one_by_one = at_once = None
+    with suppress(StorageError):
+        one_by_one = list(records(view))
+    with suppress(StorageError):
+        at_once = list(map(Record, *columns_in(payload(view, header), header)))
+    assert at_once == one_by_one
 
 
 def test_a_log_stays_usable_after_accepting_or_refusing_any_malformed_batch() -> None:

@@ -12,11 +12,13 @@ from .record_json import record_line
 
 if TYPE_CHECKING:
     import argparse
-    from collections.abc import Sequence
+    from collections.abc import Iterable, Sequence
 
     from rich.console import Console
 
     from kbroker.client.records.reading import ConsumedRecord
+
+_NULL = b"null"
 
 
 def add_format(parser: argparse.ArgumentParser) -> None:
@@ -69,9 +71,7 @@ class RecordOutput:
         if self._is_terminal and not self._as_json:
             self._draw(records)
             return records
-        line = record_line if self._as_json else self._line
-        lines = "".join(line(record) + "\n" for record in records)
-        rest = memoryview(lines.encode("utf-8", "surrogateescape"))
+        rest = memoryview(b"\n".join([*self._lines(records), b""]))
         self.size_bytes += len(rest)
         while rest:  # with PYTHONUNBUFFERED, a write may be partial
             rest = rest[sys.stdout.buffer.write(rest) :]
@@ -80,23 +80,30 @@ class RecordOutput:
     def flush(self) -> None:
         sys.stdout.buffer.flush()
 
-    def _line(self, record: ConsumedRecord) -> str:
-        return self._separator.join(text for text, _ in self._cells(record))
+    def _lines(self, records: Sequence[ConsumedRecord]) -> Iterable[bytes]:
+        if self._as_json:
+            return [_encode(record_line(each)) for each in records]
+        columns = [cells for cells, _ in self._columns(records)]
+        return map(_encode(self._separator).join, zip(*columns, strict=True))
 
-    def _cells(self, record: ConsumedRecord) -> list[tuple[str, str]]:
-        """Return (text, style) for each of a record's selected fields."""
-        cells = []
+    def _columns(self, records: Sequence[ConsumedRecord]) -> list[tuple[list[bytes], str]]:
+        """Return the cells and the style of each selected field."""
+        columns = []
         if self._timestamps:
-            cells.append((time_text(record.timestamp_ms), "dim"))
+            texts = {ms: time_text(ms).encode() for ms in {each.timestamp_ms for each in records}}
+            columns.append(([texts[each.timestamp_ms] for each in records], "dim"))
         if self._offsets:
-            cells.append((f"{record.partition}:{record.offset}", "cyan"))
+            columns.append(([b"%d:%d" % (each.partition, each.offset) for each in records], "cyan"))
         if self._headers:
-            headers = ",".join(f"{key}={_text(value)}" for key, value in record.headers)
-            cells.append((headers or "-", "magenta"))
+            columns.append(
+                ([_headers(each) if each.headers else b"-" for each in records], "magenta")
+            )
         if self._keys:
-            cells.append((_text(record.key), "yellow"))
-        cells.append((_text(record.value), ""))
-        return cells
+            columns.append(
+                ([_NULL if each.key is None else each.key for each in records], "yellow")
+            )
+        columns.append(([_NULL if each.value is None else each.value for each in records], ""))
+        return columns
 
     def _draw(self, records: Sequence[ConsumedRecord]) -> None:
         from rich.console import Console
@@ -104,15 +111,23 @@ class RecordOutput:
 
         if self._console is None:
             self._console = Console(highlight=False)
-        for record in records:
+        columns = self._columns(records)
+        for index in range(len(records)):
             parts: list[tuple[str, str]] = []
-            for text, style in self._cells(record):
+            for cells, style in columns:
                 parts += [(self._separator, "")] if parts else []
-                shown = text.encode("utf-8", "surrogateescape").decode("utf-8", "backslashreplace")
+                shown = cells[index].decode("utf-8", "backslashreplace")
                 parts.append((printable(shown), style))
             self._console.print(Text.assemble(*parts), soft_wrap=True)
 
 
-def _text(data: bytes | None) -> str:
-    """Decode UTF-8 so that invalid bytes are written out unchanged."""
-    return "null" if data is None else data.decode("utf-8", "surrogateescape")
+def _headers(record: ConsumedRecord) -> bytes:
+    return b",".join(
+        b"%b=%b" % (_encode(key), _NULL if value is None else value)
+        for key, value in record.headers
+    )
+
+
+def _encode(text: str) -> bytes:
+    """Encode text so that bytes that were not UTF-8 are written out unchanged."""
+    return text.encode("utf-8", "surrogateescape")

@@ -25,6 +25,8 @@ Row = "Mapping[str, Json]"
 JSON_HELP = "print JSON instead of a table"
 # Text from elsewhere must not move a terminal's cursor or change its colours.
 _CONTROLS = {code: f"\\x{code:02x}" for code in (*range(32), *range(127, 160)) if code != 9}
+# `json.dumps` would build an encoder for each line.
+_LINE_ENCODER = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"), check_circular=False)
 
 GOOD, WARNING, BAD, FAINT = "green", "yellow", "bold red", "dim"
 
@@ -56,7 +58,7 @@ def print_json(value: Json) -> None:
 
 
 def json_line(value: Json) -> str:
-    return json.dumps(value, ensure_ascii=False, separators=(",", ":"))
+    return _LINE_ENCODER.encode(value)
 
 
 def printable(text: str) -> str:
