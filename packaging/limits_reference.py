@@ -8,6 +8,7 @@ from pathlib import Path
 from kbroker.broker.node import strictness
 from kbroker.broker.server import address_quotas, tls
 from kbroker.client.record_json.input import VALUE_CHARACTERS_MAX
+from kbroker.common import descriptors
 from kbroker.common.text import count_text
 from kbroker.common.text_files import FILE_BYTES_MAX
 from kbroker.controller.quota_entities import ACCOUNT_NAME_LENGTH_MAX, ACCOUNTS_MAX
@@ -36,7 +37,7 @@ from kbroker.security.authorization import authorizer
 from kbroker.services.registry import formats, schema
 from kbroker.services.registry.api import app, call
 from kbroker.services.registry.formats.protobuf import parser as protobuf_parser
-from kbroker.services.web import guards
+from kbroker.services.web import connection, connection_quota, control, guards
 from kbroker.services.web.console import lag, rows, scan
 from kbroker.services.web.console.app import CALL_TIMEOUT_S
 
@@ -49,6 +50,7 @@ def tables() -> dict[tuple[str, str], str]:
     places = {
         ("checker.md", "chaos limits"): _chaos(),
         ("checker.md", "report limits"): _drill_reports(),
+        ("configuration.md", "limits"): _http(),
         ("console.md", "limits"): _console(),
         ("control.md", "limits"): _control(),
         ("drill-reference.md", "limits"): _drills(),
@@ -151,10 +153,37 @@ def _console() -> dict[str, str]:
     }
 
 
+def _http() -> dict[str, str]:
+    return {
+        "requests in progress in a service": f"{guards.REQUESTS_MAX:,}; others wait for their turn",
+        "requests in progress or waiting": (
+            f"{guards.PENDING_MAX:,}, whose bodies total at most {guards.REQUESTS_MAX:,} times the "
+            "service's limit for one; others get 503"
+        ),
+        "connections of all services": (
+            f"{descriptors.HTTP_SHARE_MAX:.0%} of the limit on open files, and at most "
+            f"{connection_quota.CONNECTIONS_MAX:,}; no more while the process uses over "
+            f"{descriptors.LOGS_SHARE_MAX:.0%} of that limit"
+        ),
+        "connections that a service can always have": (
+            f"1/{1 / connection_quota.GUARANTEED_SHARE:g} of that number"
+        ),
+        "an idle connection": (
+            f"{_time(connection.KEEP_ALIVE_S)}, or {_time(connection_quota.IDLE_MIN_S)} if a "
+            "client waits for its place"
+        ),
+    }
+
+
 def _control() -> dict[str, str]:
     return {
         "HTTP": (
-            f"{_size(guards.BODY_BYTES_MAX)} per body, {guards.REQUESTS_MAX:,} requests in progress"
+            f"{_size(guards.BODY_BYTES_MAX)} per body; each operation has its own "
+            "[limits on requests](configuration.md#http-limits)"
+        ),
+        "open waits over HTTP": (
+            f"{control.WAITS_SHARE_MAX:.0%} of the limit on connections; others get 503. A wait's "
+            "timeout starts with its turn"
         ),
         "a seed file": (
             f"{_size(FILE_BYTES_MAX)}; {_binary(VALUE_CHARACTERS_MAX)} characters per multi-line "

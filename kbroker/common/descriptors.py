@@ -17,6 +17,8 @@ UNLIMITED: Final = 1 << 30
 LOGS_SHARE_MAX: Final = 0.75
 # Above this share, connections are refused, so that descriptors remain for writing logs.
 CONNECTIONS_SHARE_MAX: Final = 0.875
+# HTTP connections may have this share, and are accepted only below the share for logs.
+HTTP_SHARE_MAX: Final = 0.5
 
 
 def limit() -> int:

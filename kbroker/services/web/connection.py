@@ -1,160 +1,146 @@
 """One HTTP connection, whose failure ends no other.
 
-Some malformed requests raise an exception that ends `hypercorn.trio.serve` with all its
-connections. And `serve` cannot be cancelled while it writes to a client that reads nothing. So each
-connection has its own `serve`, behind a proxy that can always disconnect from it. `serve` takes
-only listening sockets, so the proxy reaches it through a loopback port.
+Some malformed requests raise an exception that would end `hypercorn.trio.serve` with all its
+connections. So each accepted socket goes to Hypercorn's `TCPServer`. That is an inner API: only
+this module uses it, and pyproject.toml caps Hypercorn's version.
 """
 
 from __future__ import annotations
 
 import logging
+import math
 import sys
-from contextlib import contextmanager, suppress
+from functools import cache, partial
 from typing import TYPE_CHECKING, Any, Final, cast
 
 import trio
+from hypercorn.app_wrappers import ASGIWrapper
 from hypercorn.config import Config
-from hypercorn.trio import serve
+from hypercorn.events import Closed, Event, RawData
+from hypercorn.trio.tcp_server import TCPServer
+from hypercorn.trio.worker_context import TrioSingleTask, WorkerContext
 
 from kbroker.broker.node.broker import leaves
+from kbroker.common.containment import contained
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
-
     from starlette.types import ASGIApp, Message, Receive, Scope, Send
+
+    from .connection_quota import ConnectionQuota
 
 # Longer than the idle time of common connection pools, which would race with the server's close.
 KEEP_ALIVE_S: Final = 120
-LAST_REQUEST_S: Final = 0.1  # for Hypercorn to read what a client sent just before it closed
-SHUTDOWN_S: Final = 1.0  # for Hypercorn to close its socket, once no request is in progress
 
 log = logging.getLogger("kbroker.web")
 
 
-async def serve_connection(app: ASGIApp, client: trio.SocketStream) -> None:
+async def serve_connection(app: ASGIApp, quota: ConnectionQuota, client: trio.SocketStream) -> None:
     """Serve the requests of one connection until it ends."""
-    with trio.socket.socket() as listening, trio.socket.socket() as connecting:
-        await listening.bind(("127.0.0.1", 0))
-        listening.listen()
-        await connecting.connect(listening.getsockname())
-        connection = _Connection(app, client, trio.SocketStream(connecting))
-        try:
-            await connection.run(_config(listening.detach()))
-        except BaseExceptionGroup as group:
-            # Hypercorn switches to HTTP/2 with an exception that quotes the request and its token.
-            for error in leaves(group):
-                error.__suppress_context__ = True
-            raise
+    try:
+        await _Connection(app, quota, client).run()
+    except* Exception as group:
+        # These come from Hypercorn's parsers, since `_respond` contains those of the application.
+        # Their text may quote the request with its token.
+        for kind in {type(error).__name__ for error in leaves(group)}:
+            if quota.log_once.is_news(kind):
+                log.warning("closed an HTTP connection whose request is malformed (%s)", kind)
 
 
-def _config(descriptor: int) -> Config:
+@cache
+def _config() -> Config:
     config = Config()
-    config.bind = [f"fd://{descriptor}"]
     config.errorlog = log
     config.include_server_header = False
-    config.graceful_timeout = SHUTDOWN_S
-    config.keep_alive_timeout = KEEP_ALIVE_S
     # At this limit, Hypercorn ends an HTTP/2 connection without responding to its last request.
     config.keep_alive_max_requests = sys.maxsize
     return config
 
 
-class _Connection:
-    """The proxy between a client and its Hypercorn server."""
+class _NoIdleTimer(TrioSingleTask):
+    """Turns off Hypercorn's timer, which holds the socket of a client that has left."""
 
-    def __init__(self, app: ASGIApp, client: trio.SocketStream, server: trio.SocketStream) -> None:
+    async def restart(self, task_group: object, action: object) -> None:
+        """Start no task. The deadline of `_Connection` closes an idle connection."""
+
+
+class _Connection(TCPServer):
+    """A connection that can always be cancelled, and that tells the quota when it is idle.
+
+    A client that leaves does not interrupt an operation.
+    """
+
+    def __init__(self, app: ASGIApp, quota: ConnectionQuota, client: trio.SocketStream) -> None:
+        wrapper = ASGIWrapper(cast("Any", self._respond))
+        super().__init__(wrapper, _config(), WorkerContext(None), {}, cast("Any", client))
+        self.idle_task = _NoIdleTimer()
         self._app = app
-        self._client = client
-        self._server = server
-        self._requests = _Calls()
-        self._http2_sends = _Calls()
-        self._ended = trio.Event()
+        self._quota = quota
+        self._requests = 0
+        self._lifetime = trio.CancelScope()
+        self._reading = trio.CancelScope()
+        self._has_input_ended = False
+        self._http2_sends: set[trio.CancelScope] = set()
 
-    async def run(self, config: Config) -> None:
-        async with trio.open_nursery() as nursery:
-            nursery.start_soon(self._forward_requests)
-            nursery.start_soon(self._forward_responses)
-            await self._serve(config)
-            # The client may still be reading the last response.
-            nursery.cancel_scope.deadline = trio.current_time() + KEEP_ALIVE_S
+    async def run(self) -> None:
+        with self._quota.counted(self._lifetime), self._lifetime:
+            self._become_idle()
+            await super().run()
 
-    async def _serve(self, config: Config) -> None:
-        app = cast("Any", self._respond)
+    async def protocol_send(self, event: Event) -> None:
+        if isinstance(event, RawData) and event.data:
+            await self._write(event.data)
+        elif isinstance(event, Closed):
+            await super().protocol_send(event)
+            self._reading.cancel()  # it may be paused before a pipelined request
+
+    async def _write(self, chunk: bytes) -> None:
+        """Write without Hypercorn's shield, with which a client could prevent a stop."""
         try:
-            # A cancelled `serve` leaves its sockets open, so a cancellation sets `_ended` instead.
-            with trio.CancelScope(shield=True):
-                await serve(app, config, mode="asgi", shutdown_trigger=self._ended.wait)
-        except* trio.BusyResourceError:
-            log.debug("Hypercorn has closed a connection while it was writing to it")
+            async with self.send_lock:
+                await self.stream.send_all(chunk)
+        except (trio.BrokenResourceError, trio.ClosedResourceError, trio.BusyResourceError):
+            await self.protocol_send(Closed())  # a busy stream is being closed
+        except trio.Cancelled:
+            await self.protocol.handle(Closed())  # or Hypercorn would begin a second response
+            raise
 
-    async def _forward_requests(self) -> None:
-        try:
-            await _copy(self._client, self._server)
-            with suppress(trio.BrokenResourceError, trio.ClosedResourceError):
-                await self._server.send_eof()
-            # These would wait forever, and count toward the limit in `guards.py` for good.
-            self._http2_sends.cancel()
-            await trio.sleep(LAST_REQUEST_S)
-            await self._requests.wait()  # a client that leaves must not interrupt an operation
-        finally:
-            self._requests.cancel()
-            self._ended.set()
+    async def _read_data(self) -> None:
+        with self._reading:
+            await super()._read_data()
+        self._has_input_ended = True
+        # These would wait forever for flow control, and keep their turns in `guards.py`.
+        for each in self._http2_sends:
+            each.cancel()
 
-    async def _forward_responses(self) -> None:
-        async with self._client, self._server:
-            await _copy(self._server, self._client)
+    def _become_idle(self) -> None:
+        self._lifetime.deadline = trio.current_time() + KEEP_ALIVE_S
+        self._quota.mark_idle(self._lifetime)
 
     async def _respond(self, scope: Scope, receive: Receive, send: Send) -> None:
-        async def send_http2(message: Message) -> None:
-            with self._http2_sends.track():
-                # After one cancelled message, `send` would refuse the next.
-                await trio.lowlevel.checkpoint_if_cancelled()
-                try:
-                    await send(message)
-                except trio.BusyResourceError:  # Hypercorn is closing, as after a client's GOAWAY
-                    self._http2_sends.cancel()
+        sender = self._send_http2 if scope["http_version"] == "2" else self._send_http1
+        self._requests += 1
+        self._lifetime.deadline = math.inf
+        self._quota.mark_busy(self._lifetime)
+        try:
+            with contained("an HTTP request"):
+                await self._app(scope, receive, partial(sender, send))
+        finally:
+            self._requests -= 1
+            if self._requests == 0:
+                self._become_idle()
 
-        if scope["type"] == "lifespan":  # of this connection, and not of the application
-            for phase in ("startup", "shutdown"):
-                await receive()
-                await send({"type": f"lifespan.{phase}.complete"})
-            return
-        with self._requests.track():
-            await self._app(scope, receive, send_http2 if scope["http_version"] == "2" else send)
+    async def _send_http1(self, send: Send, message: Message) -> None:
+        if message["type"] == "http.response.start" and self._quota.has_waiting_clients():
+            headers = [*message.get("headers", ()), (b"connection", b"close")]
+            message = {**message, "headers": headers}
+        await send(message)
 
-
-class _Calls:
-    """Calls that run in Hypercorn's tasks, and that the proxy can cancel or wait for."""
-
-    def __init__(self) -> None:
-        self._running: dict[trio.CancelScope, trio.Event] = {}
-        self._is_cancelled = False
-
-    @contextmanager
-    def track(self) -> Iterator[None]:
-        with trio.CancelScope() as call:
-            if self._is_cancelled:
-                call.cancel()
-            self._running[call] = trio.Event()
+    async def _send_http2(self, send: Send, message: Message) -> None:
+        if self._has_input_ended:
+            return await trio.lowlevel.checkpoint()
+        with trio.CancelScope() as sending:
+            self._http2_sends.add(sending)
             try:
-                yield
+                await send(message)
             finally:
-                self._running.pop(call).set()
-
-    def cancel(self) -> None:
-        """Cancel the running calls and all later ones."""
-        self._is_cancelled = True
-        for call in self._running:
-            call.cancel()
-
-    async def wait(self) -> None:
-        while self._running:
-            await next(iter(self._running.values())).wait()
-
-
-async def _copy(source: trio.SocketStream, target: trio.SocketStream) -> None:
-    """Copy bytes until either stream ends."""
-    with suppress(trio.BrokenResourceError, trio.ClosedResourceError):
-        async for chunk in source:
-            await target.send_all(chunk)
+                self._http2_sends.remove(sending)

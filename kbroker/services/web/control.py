@@ -2,7 +2,7 @@
 
 An error has the status 400 for a wrong field (InvalidArgument), 401 for a missing or wrong token,
 403 for a foreign Host or Origin, 404 for an unknown operation, 409 for a failure (ControlError),
-413 for too large a body, 503 for too many requests in progress, and 504 for WaitTimeout.
+413 for too large a body, 503 for too many requests at once, and 504 for WaitTimeout.
 
 No operation takes a file path. `kill` and `pause` send no signal: the broker crashes or hangs
 inside its process. A node whose process was killed is reached again once it is started with
@@ -26,16 +26,22 @@ from kbroker.harness.control.errors import ControlError, InvalidArgument, WaitTi
 from kbroker.harness.control.operations import OPERATIONS, perform
 from kbroker.harness.control.signatures import http_path
 
-from .guards import error_response
+from .connection_quota import connections_max
+from .guards import Guarded, error_response
 from .openapi import describe
 
 if TYPE_CHECKING:
     from starlette.requests import Request
+    from starlette.types import ASGIApp, Scope
 
     from kbroker.harness.control.hub import Hub
     from kbroker.harness.control.messages import Fields
 
+    from .hosts import Hosts
+
+WAITS_SHARE_MAX: Final = 0.75  # of the connections, so that some remain for other calls
 _NAMES: Final = {http_path(name): name for name in OPERATIONS}
+_WAITS: Final = [name for name in OPERATIONS if name.startswith("wait.")]
 # Not 408 for a wait: some clients repeat a request that gets it.
 _STATUSES: Final = (
     (InvalidArgument, HTTPStatus.BAD_REQUEST),
@@ -44,8 +50,26 @@ _STATUSES: Final = (
 )
 
 
-def control_app(hub: Hub) -> Starlette:
-    """Create the application, which the caller must wrap in `Guarded`."""
+class _Guarded(Guarded):
+    """Guards under which no call waits behind the calls that it would end.
+
+    Any operation may take long, such as `produce` until `resume`. So each has its own queue.
+    """
+
+    def queue_name(self, scope: Scope) -> str:
+        return _NAMES.get(scope["path"], "")
+
+    def check_load(self, scope: Scope) -> Response | None:
+        if self.queue_name(scope) in _WAITS:
+            waits = sum(map(self.pending, _WAITS))
+            if waits >= connections_max() * WAITS_SHARE_MAX:
+                sentence = f"{waits} waits are open, and other calls need the other connections."
+                return self.refuse(HTTPStatus.SERVICE_UNAVAILABLE, sentence)
+        return super().check_load(scope)
+
+
+def control_app(hub: Hub, token: str, hosts: Hosts) -> ASGIApp:
+    """Create the application, which requires `token` and one of `hosts`."""
 
     async def operate(request: Request) -> Response:
         try:
@@ -59,7 +83,8 @@ def control_app(hub: Hub) -> Starlette:
 
     routes = [Route(path, operate, methods=["POST"]) for path in _NAMES]
     routes.append(Route("/openapi.json", _openapi))
-    return Starlette(routes=routes, exception_handlers={HTTPException: _no_route})
+    app = Starlette(routes=routes, exception_handlers={HTTPException: _no_route})
+    return _Guarded(app, token, hosts=hosts)
 
 
 def parse_arguments(body: bytes) -> Fields:

@@ -2,6 +2,9 @@
 
 A web page can make a browser send requests to any address. The check of Origin stops that, and the
 check of Host stops a page whose own name resolves to that address (DNS rebinding).
+
+An accepted request waits for its turn after its body is read. An unread body would block the other
+requests of an HTTP/2 connection, also those that have a turn.
 """
 
 from __future__ import annotations
@@ -10,6 +13,9 @@ import hmac
 import os
 import re
 import secrets
+from collections import defaultdict
+from contextlib import ExitStack
+from dataclasses import dataclass, field
 from http import HTTPStatus
 from typing import TYPE_CHECKING, Final
 
@@ -29,6 +35,7 @@ if TYPE_CHECKING:
 BODY_BYTES_MAX: Final = 16 << 20
 BODY_TIMEOUT_S: Final = 60.0
 REQUESTS_MAX: Final = 128  # in progress at a time
+PENDING_MAX: Final = 8192  # in progress, or waiting for their turn
 LOOPBACK: Final = Hosts()
 
 
@@ -53,6 +60,12 @@ def error_response(
     return JSONResponse(content, status, headers)
 
 
+@dataclass(slots=True)
+class _Queue:
+    turns: trio.Semaphore = field(default_factory=lambda: trio.Semaphore(REQUESTS_MAX))
+    pending: int = 0
+
+
 class Guarded:
     """An ASGI application that passes on only the HTTP requests that all guards accept."""
 
@@ -72,24 +85,43 @@ class Guarded:
         self._token = token
         self._hosts = hosts
         self._body_bytes_max = body_bytes_max
-        self._in_progress = 0
+        self._queues: defaultdict[str, _Queue] = defaultdict(_Queue)
+        self._free_bytes = REQUESTS_MAX * body_bytes_max  # for the bodies of all pending requests
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] != "http":
             return await send({"type": "websocket.close"})
         request = Request(scope, receive)
-        refusal = self._check(request.headers)
-        weight = int(refusal is None)  # or those without the token could lock out the others
-        self._in_progress += weight
-        try:
-            # Read even if it is refused: a client that is still sending would miss the response.
-            body = await _read_body(request, 0 if refusal else self._body_bytes_max)
-            if refusal is None and isinstance(body, bytes):
-                await self._app(scope, _replay(body, receive), send)
-            elif not isinstance(response := refusal or body, bytes):
-                await response(scope, receive, send)
-        finally:
-            self._in_progress -= weight
+        queue = self._queues[self.queue_name(scope)]
+        refusal = self._check(request.headers) or self.check_load(scope)
+        with ExitStack() as held:
+            if refusal is not None:  # not counted, or those without the token could lock out others
+                # A client that is still sending would miss the response.
+                await self._read_body(request, 0, held)
+                return await refusal(scope, receive, send)
+            queue.pending += 1
+            try:
+                body = await self._read_body(request, self._body_bytes_max, held)
+                if not isinstance(body, bytes):
+                    return await body(scope, receive, send)
+                async with queue.turns:
+                    await self._app(scope, _replay(body, receive), send)
+            finally:
+                queue.pending -= 1
+
+    def queue_name(self, scope: Scope) -> str:
+        """Name a request's queue, from a fixed set. Each queue has its own turns and limit."""
+        return ""
+
+    def pending(self, queue_name: str) -> int:
+        return self._queues[queue_name].pending
+
+    def check_load(self, scope: Scope) -> Response | None:
+        """Return the refusal of a request that may not even wait, or None."""
+        if self.pending(self.queue_name(scope)) < PENDING_MAX:
+            return None
+        sentence = f"{PENDING_MAX} requests are in progress or waiting already."
+        return self.refuse(HTTPStatus.SERVICE_UNAVAILABLE, sentence)
 
     def refuse(self, status: HTTPStatus, message: str) -> Response:
         return error_response(status, message)
@@ -107,32 +139,43 @@ class Guarded:
             return self.refuse(HTTPStatus.FORBIDDEN, "Requests from other origins are refused.")
         if self._token is not None and not _has_token(headers, self.scheme, self._token):
             return self.refuse(HTTPStatus.UNAUTHORIZED, self.unauthorized)
-        if self._in_progress >= REQUESTS_MAX:
-            sentence = f"{REQUESTS_MAX} requests are in progress already."
-            return self.refuse(HTTPStatus.SERVICE_UNAVAILABLE, sentence)
         return None
+
+    async def _read_body(
+        self, request: Request, bytes_max: int, held: ExitStack
+    ) -> bytes | Response:
+        """Return the body, or the response that refuses it. Bytes beyond a limit are discarded.
+
+        The others count as used until `held` is closed.
+        """
+        chunks, size, kept = [], 0, 0
+
+        @held.callback
+        def release() -> None:
+            self._free_bytes += kept
+
+        try:
+            with trio.fail_after(BODY_TIMEOUT_S):
+                async for chunk in request.stream():
+                    size += len(chunk)
+                    if size <= min(bytes_max, kept + self._free_bytes):
+                        chunks.append(chunk)
+                        kept += len(chunk)
+                        self._free_bytes -= len(chunk)
+        except (trio.TooSlowError, ClientDisconnect):
+            return error_response(HTTPStatus.REQUEST_TIMEOUT, "The body is incomplete.")
+        if size > bytes_max:
+            sentence = f"The body is larger than {bytes_max} bytes."
+            return error_response(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, sentence, "ContentTooLarge")
+        if size > kept:
+            sentence = f"The bodies of all requests exceed {REQUESTS_MAX * bytes_max} bytes."
+            return self.refuse(HTTPStatus.SERVICE_UNAVAILABLE, sentence)
+        return b"".join(chunks)
 
 
 def _has_token(headers: Headers, scheme: str, token: str) -> bool:
     kind, _, given = headers.get("authorization", "").partition(" ")
     return kind.lower() == scheme.lower() and hmac.compare_digest(given.encode(), token.encode())
-
-
-async def _read_body(request: Request, bytes_max: int) -> bytes | Response:
-    """Return the body, or the response that refuses it. Bytes beyond the limit are discarded."""
-    chunks, size = [], 0
-    try:
-        with trio.fail_after(BODY_TIMEOUT_S):
-            async for chunk in request.stream():
-                size += len(chunk)
-                if size <= bytes_max:
-                    chunks.append(chunk)
-    except (trio.TooSlowError, ClientDisconnect):
-        return error_response(HTTPStatus.REQUEST_TIMEOUT, "The body is incomplete.")
-    if size > bytes_max:
-        sentence = f"The body is larger than {bytes_max} bytes."
-        return error_response(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, sentence, "ContentTooLarge")
-    return b"".join(chunks)
 
 
 def _replay(body: bytes, receive: Receive) -> Receive:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import logging
 import socket
 from functools import partial
 from typing import TYPE_CHECKING, Any
@@ -14,7 +13,8 @@ from kbroker.common.network.binding import bind_sockets, failure_text, is_wildca
 from kbroker.harness.control.accepting import serve_socket
 from kbroker.local.cluster.layout import HOST, dialled_host
 
-from .connection import log, serve_connection
+from .connection import serve_connection
+from .connection_quota import CONNECTIONS_MAX, ConnectionQuota
 from .hosts import Hosts, is_loopback, parse_names
 
 if TYPE_CHECKING:
@@ -36,7 +36,7 @@ class WebServer:
         try:
             self._sockets = bind_sockets(socket.socket, host, port, both_families=both_families)
             for each in self._sockets:
-                each.listen()
+                each.listen(CONNECTIONS_MAX)  # the system lowers it to its own limit
         except OSError as error:
             self.close()
             raise UserError(f"Cannot listen on {failure_text(error, host, port)}.") from error
@@ -56,12 +56,12 @@ class WebServer:
     ) -> None:
         """Serve until cancelled."""
         sockets, self._sockets = self._sockets, []  # `close` may be called while they are served
-        log.setLevel(logging.WARNING)  # without Hypercorn's "Running on ..."
-        serve = partial(serve_connection, app)
+        quota = ConnectionQuota()
+        serve = partial(serve_connection, app, quota)
         try:
             async with trio.open_nursery() as nursery:
                 for each in sockets:
-                    nursery.start_soon(serve_socket, each, serve)
+                    nursery.start_soon(serve_socket, each, serve, quota.admit)
                 task_status.started()
         finally:
             for each in sockets:

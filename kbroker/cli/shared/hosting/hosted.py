@@ -88,12 +88,12 @@ class Hosted:
     def _bind_control(self, stack: ExitStack) -> Services:
         require_extra("--control")
         from kbroker.services.web.control import control_app
-        from kbroker.services.web.guards import Guarded, token_from
+        from kbroker.services.web.guards import token_from
 
         token = token_from(TOKEN_VARIABLE)
         server = self._bind(stack, "control")
         self._environment |= {URL_VARIABLE: server.url, TOKEN_VARIABLE: token}
-        return [(server, lambda hub: Guarded(control_app(hub), token, hosts=server.hosts))]
+        return [(server, lambda hub: control_app(hub, token, server.hosts))]
 
     def _bind_registry(
         self, stack: ExitStack, keys: Mapping[str, str], *, is_secure: bool

@@ -85,7 +85,10 @@ def test_a_python_method_sends_all_its_arguments_to_its_operation(name):
 
 def test_http_has_a_route_and_a_description_for_each_operation():
     paths = set(map(http_path, OPERATIONS))
-    assert {each.path for each in control_app(None).routes} == {*paths, "/openapi.json"}
+    assert {each.path for each in control_app(None, "token", None)._app.routes} == {
+        *paths,
+        "/openapi.json",
+    }
     assert describe(OPERATIONS)["paths"].keys() == paths
 
 

@@ -19,10 +19,15 @@ SMALL = "--set=offsets.topic.num.partitions=1"
 
 
 @contextmanager
-def started(*words, ready="KAFKA_BOOTSTRAP_SERVERS", **environment):
+def started(*words, ready="KAFKA_BOOTSTRAP_SERVERS", open_files=None, **environment):
     """Run a command until the end of the block, and yield the variables that it announces."""
+    limited = ["sh", "-c", f'ulimit -n {open_files} && exec "$@"', "sh"] if open_files else []
     with subprocess.Popen(
-        [*KBROKER, *words], stdout=subprocess.PIPE, text=True, env=os.environ | environment, **APART
+        [*limited, *KBROKER, *words],
+        stdout=subprocess.PIPE,
+        text=True,
+        env=os.environ | environment,
+        **APART,
     ) as process:
         try:
             variables = {}

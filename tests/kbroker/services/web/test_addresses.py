@@ -25,7 +25,7 @@ from kbroker.compat.kit.waiting import TIMEOUT_S
 from kbroker.local.cluster.layout import FreePorts
 from kbroker.services.registry.decoding import Decoder, Unreachable
 from kbroker.services.registry.login import configured_login
-from kbroker.services.web.guards import REQUESTS_MAX, Guarded
+from kbroker.services.web.guards import Guarded
 from kbroker.services.web.hosts import Hosts, parse_names
 from kbroker.services.web.server import WebServer
 from kbroker.testing import BrokerFailed, broker, cluster
@@ -114,7 +114,9 @@ def test_a_login_needs_a_user_and_a_password(monkeypatch, text):
 
 
 @pytest.mark.parametrize(("token", "status"), [("wrong", 200), ("right", 503)])
-async def test_only_unfinished_requests_with_the_token_count_towards_the_limit(token, status):
+async def test_only_unfinished_requests_with_the_token_count_towards_the_limit(
+    monkeypatch, token, status
+):
     def scope(token):
         headers = [(b"host", b"localhost"), (b"authorization", f"Bearer {token}".encode())]
         return {"type": "http", "headers": headers}
@@ -125,9 +127,10 @@ async def test_only_unfinished_requests_with_the_token_count_towards_the_limit(t
     async def send(message):
         sent.append(message)
 
+    monkeypatch.setattr("kbroker.services.web.guards.PENDING_MAX", 3)
     app, sent = Guarded(Response(), "right"), []
     async with trio.open_nursery() as nursery:
-        for _ in range(REQUESTS_MAX):
+        for _ in range(3):
             nursery.start_soon(app, scope(token), trio.sleep_forever, send)
         await trio.testing.wait_all_tasks_blocked()
         await app(scope("right"), whole_body, send)

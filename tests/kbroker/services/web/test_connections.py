@@ -13,8 +13,8 @@ import trio
 import trio.testing
 from starlette.responses import Response
 
-from kbroker.compat.kit.waiting import TIMEOUT_S, until
-from kbroker.services.web.connection import LAST_REQUEST_S
+from kbroker.compat.kit.waiting import TIMEOUT_S
+from kbroker.services.web.connection import KEEP_ALIVE_S
 from kbroker.services.web.guards import REQUESTS_MAX
 from kbroker.services.web.server import WebServer
 
@@ -53,14 +53,11 @@ def variables():
         yield announced
 
 
-def test_an_unescaped_http2_path_ends_only_its_connection(variables, pytestconfig):
+def test_an_unescaped_http2_path_ends_only_its_connection(variables):
     with closing(Http2(variables)) as other, closing(Http2(variables)) as failing:
         assert other.status_of("/subjects") == 200
         assert failing.status_of("/subjects/café-value/versions") is None
         assert other.status_of("/subjects") == 200
-    (traceback,) = until(pytestconfig.pluginmanager.get_plugin("tracebacks").take)
-    assert "UnicodeDecodeError" in traceback
-    assert "PRI * HTTP" not in traceback  # the request may hold a token
 
 
 @pytest.mark.slow
@@ -78,7 +75,6 @@ def test_http2_clients_that_leave_during_a_response_do_not_lock_out_others(varia
 
 
 @pytest.mark.slow
-@pytest.mark.logs_tracebacks
 def test_every_service_survives_malformed_requests():
     with started(*SERVE, **TOKENS) as variables:
         send_round(random.Random(1), variables)
@@ -105,10 +101,38 @@ async def test_a_client_that_reads_nothing_does_not_prevent_a_stop():
 
 async def test_a_client_that_closes_its_sending_side_gets_a_slow_response(nursery):
     async def app(*call):
-        await trio.sleep(2 * LAST_REQUEST_S)
+        await trio.sleep(0.2)
         await Response(b"done")(*call)
 
     async with await send_request(nursery, app) as client:
         await client.send_eof()
 
         assert b"".join([chunk async for chunk in client]).endswith(b"done")
+
+
+async def test_only_idle_time_counts_towards_the_close_of_a_connection(nursery, mock_clock):
+    async def app(*call):
+        mock_clock.jump(2 * KEEP_ALIVE_S)
+        await Response(b"done")(*call)
+        responded.set()
+
+    responded = trio.Event()
+    async with await send_request(nursery, app) as client:
+        await responded.wait()
+        mock_clock.jump(KEEP_ALIVE_S)
+
+        assert b"".join([chunk async for chunk in client]).endswith(b"done")
+
+
+async def test_a_stop_at_the_start_of_a_response_logs_nothing(caplog):
+    async def app(*call):
+        nursery.cancel_scope.cancel()
+        await Response(b"done")(*call)
+
+    server = WebServer("127.0.0.1", 0)
+    with socket.create_connection(("127.0.0.1", urlsplit(server.url).port)) as client:
+        client.sendall(b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n")
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(server.serve, app)
+
+    assert not caplog.messages
