@@ -15,6 +15,7 @@ from inspect import CO_ASYNC_GENERATOR, CO_COROUTINE, CO_GENERATOR
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 import kbroker
+import kbroker.broker.server
 import kbroker.controller
 import kbroker.storage
 import kbroker.wire
@@ -25,14 +26,14 @@ if TYPE_CHECKING:
 
     Part = str | int
 
-_PACKAGE: Final = os.path.dirname(kbroker.__file__) + os.sep
 # In a checkout without symbolic links, the last two are not below the first.
 _FOLDERS: Final = tuple(
     each.__path__[0] + os.sep for each in (kbroker, kbroker.controller, kbroker.storage)
 )
 _WIRE: Final = kbroker.wire.__path__[0] + os.sep  # messages: they hold values
 _RESUMED: Final = CO_COROUTINE | CO_GENERATOR | CO_ASYNC_GENERATOR
-_DISPATCH: Final = os.path.join(_PACKAGE, "broker", "server", "dispatch.py")
+# Every handler runs below this package, also when it continues after a wait.
+_SERVER: Final = kbroker.broker.server.__path__[0] + os.sep
 NO_SEAMS: Final = {
     "FetchPartition.__init__": "holds values",
     "Partition.add_listener": "puts into a set",
@@ -179,7 +180,7 @@ def _serves_a_request(frame: FrameType) -> bool:
     caller: FrameType | None = frame
     while caller is not None:
         code = caller.f_code
-        if code.co_filename == _DISPATCH:
+        if code.co_filename.startswith(_SERVER):
             return True
         if code.co_qualname in _REPLAYS:
             return False
