@@ -117,8 +117,6 @@ class MetadataCache:
         if entry is None:
             return None
         before, controller_ids, after = entry
-        if len(controller_ids) == 1:  # a random choice costs a system call or more
-            return [before + controller_ids[0], after]
         return [before + services.rng.choice(controller_ids), after]
 
     def put(self, key: Key, response: MetadataResponse, chunks: list[bytes], offset: int) -> None:
