@@ -26,11 +26,7 @@ _CONTENT_CHECKSUM = 0x04
 _RESERVED = 0x03
 _BLOCK_BYTES_MAX = {0x40: 1 << 16, 0x50: 1 << 18, 0x60: 1 << 20, 0x70: 1 << 22}
 _UNCOMPRESSED = 0x8000_0000
-
-# xxHash, 32 bits.
-_PRIMES = (2654435761, 2246822519, 3266489917, 668265263, 374761393)
-_MASK = 0xFFFF_FFFF
-_STRIPE = 16
+_FASTEST_LEVEL = -65536  # liblz4 then hardly looks for matches, and only copies
 
 
 def blocks(view: memoryview, *, checks_header: bool = True) -> Iterator[bytes]:
@@ -107,34 +103,10 @@ def _decompress(block: memoryview, bytes_max: int) -> bytes:
 def xxh32(data: bytes | memoryview) -> int:
     """Compute the 32-bit xxHash with seed 0.
 
-    This is slow, but only headers and block checksums need it, and no Kafka client writes those
-    checksums by default.
+    The lz4 package offers it only as the content checksum that ends a frame. Its frame reader
+    cannot check the blocks for us, since it refuses frames that Kafka accepts.
     """
-    first, second, third, fourth, fifth = _PRIMES
-    size = len(data)
-    position = 0
-    value = fifth
-    if size >= _STRIPE:
-        lanes = [(first + second) & _MASK, second, 0, -first & _MASK]
-        while position <= size - _STRIPE:
-            for index in range(4):
-                word = int.from_bytes(data[position : position + 4], "little")
-                lanes[index] = _rotate(lanes[index] + word * second, 13) * first & _MASK
-                position += 4
-        value = sum(_rotate(lane, bits) for lane, bits in zip(lanes, (1, 7, 12, 18), strict=True))
-    value += size
-    while position <= size - 4:
-        word = int.from_bytes(data[position : position + 4], "little")
-        value = _rotate(value + word * third, 17) * fourth
-        position += 4
-    for byte in data[position:]:
-        value = _rotate(value + byte * fifth, 11) * first
-    value &= _MASK
-    value = (value ^ value >> 15) * second & _MASK
-    value = (value ^ value >> 13) * third & _MASK
-    return value ^ value >> 16
+    import lz4.frame
 
-
-def _rotate(value: int, bits: int) -> int:
-    value &= _MASK
-    return (value << bits | value >> 32 - bits) & _MASK
+    frame = lz4.frame.compress(data, compression_level=_FASTEST_LEVEL, content_checksum=True)
+    return int.from_bytes(frame[-4:], "little")

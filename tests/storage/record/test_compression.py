@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import gzip
+import sys
 from contextlib import suppress
 from random import Random
 
@@ -87,6 +88,30 @@ def test_lz4_frames_with_checksums_written_by_the_lz4_library_are_read(
 ) -> None:
     content = bytes(index * 7 & 0xFF for index in range(size))
     assert decompress(Codec.LZ4, lz4_stream(content, **{flag: True})) == content
+
+
+@pytest.mark.parametrize(
+    ("codec", "stream"),
+    [
+        *(pytest.param(codec, compress(codec, TEXT), id=codec.name) for codec in COMPRESSED),
+        pytest.param(Codec.LZ4, lz4_stream(TEXT, block_checksum=True), id="LZ4 of aiokafka"),
+    ],
+)
+def test_decompression_runs_no_python_loop_over_the_bytes(codec: Codec, stream: bytes) -> None:
+    assert decompress(codec, stream) == TEXT  # which also imports the library
+    events = []
+
+    def trace(_frame, event, _argument):
+        events.append(event)
+        return trace
+
+    former = sys.gettrace()
+    sys.settrace(trace)
+    try:
+        decompress(codec, stream)
+    finally:
+        sys.settrace(former)
+    assert 0 < len(events) < 1000
 
 
 def test_a_bare_snappy_block_is_read() -> None:
