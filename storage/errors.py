@@ -41,7 +41,7 @@ class InvalidRecord(StorageError):
 
 
 class DecompressedBatchTooLarge(InvalidRecord):
-    """INVALID_RECORD: a batch needs more memory than its reader allows."""
+    """A batch needs more memory than its reader allows. A producer gets MESSAGE_TOO_LARGE."""
 
     def __init__(self, max_bytes: int) -> None:
         super().__init__(

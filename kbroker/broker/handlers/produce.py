@@ -29,7 +29,12 @@ from kbroker.broker.requests.produce_checks import (
     find_partition,
     topic_name,
 )
-from kbroker.broker.requests.produce_errors import add_leader_hint, close_if_failed, set_error
+from kbroker.broker.requests.produce_errors import (
+    add_leader_hint,
+    close_if_failed,
+    report_refusal,
+    set_error,
+)
 from kbroker.broker.requests.results import completed
 from kbroker.broker.requests.transactional import (
     TOPIC_IDS_VERSION,
@@ -223,6 +228,8 @@ class _Produce:
         error: Exception,
     ) -> None:
         set_error(result, error, topic, partition)
+        if partition is not None:
+            report_refusal(ErrorCode(result.error_code), error, partition, self._ctx)
         if result.error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER:
             ctx = self._ctx
             name = topic_name(topic, ctx) if partition is None else partition.topic

@@ -19,7 +19,6 @@ from typing import TYPE_CHECKING
 
 from kbroker.storage.append_origin import Origin
 from kbroker.storage.errors import (
-    DecompressedBatchTooLarge,
     DiskError,
     DiskFull,
     OutOfDescriptors,
@@ -258,12 +257,7 @@ class Partition:
 
     def validate(self, records: memoryview, now_ms: int, origin: Origin) -> ValidatedBatch:
         """Check one batch against the topic's config. Raises the errors of `validator.validate`."""
-        try:
-            return validate(records, self.log.config, now_ms, origin)
-        except DecompressedBatchTooLarge as error:
-            # librdkafka does not show the message in the response.
-            self._store.report_trouble(f"{self} refuses a batch", error)
-            raise
+        return validate(records, self.log.config, now_ms, origin)
 
     def append_validated(
         self,

@@ -44,6 +44,7 @@ _BATCH_LENGTH = Struct(">8xi")
 _BATCH_HEAD = Struct(">8xi4xb")  # length, magic
 _unpack_head = Struct(">8xi4xb4xh").unpack_from  # length, magic, attributes
 _NO_HEAD = (0, -1, 0)
+_NO_WHOLE_BATCH = "the records have no whole batch"
 
 
 class NothingToAppend(Exception):
@@ -94,22 +95,28 @@ def check_append(
     if not ACKS_ALL <= request.acks <= ACKS_LEADER:
         raise RequestError(ErrorCode.INVALID_REQUIRED_ACKS)
     if partition.topic in INTERNAL_TOPICS and ctx.client_id != ADMIN_CLIENT_ID:
-        raise RequestError(ErrorCode.INVALID_TOPIC_EXCEPTION)
+        raise RequestError(ErrorCode.INVALID_TOPIC_EXCEPTION, "the topic is internal")
     if type(records) is not memoryview:
         if isinstance(records, NoBatch):
             if request.acks == ACKS_ALL:
                 partition.check_min_isr()
             raise records.reason
-        raise RequestError(ErrorCode.INVALID_RECORD)
+        raise RequestError(ErrorCode.INVALID_RECORD, "the records are null")
     size = len(records)
     length, magic, attributes = _unpack_head(records) if size >= HEADER else _NO_HEAD
     if length + LOG_OVERHEAD != size or magic != MAGIC:
         records = _first_batch(records)
     if attributes & CODEC_MASK == _ZSTD and FORMAT_2_VERSION <= ctx.api_version < ZSTD_MIN_VERSION:
-        raise RequestError(ErrorCode.UNSUPPORTED_COMPRESSION_TYPE)
+        raise RequestError(
+            ErrorCode.UNSUPPORTED_COMPRESSION_TYPE,
+            f"zstd needs Produce v{ZSTD_MIN_VERSION}, not v{ctx.api_version}",
+        )
     if attributes & TRANSACTIONAL_MASK:
         if verified is None:
-            raise RequestError(ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
+            raise RequestError(
+                ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
+                "the batch is transactional, but the request has no transactional id",
+            )
         verified.check(partition)
     if request.acks == ACKS_ALL:
         partition.check_min_isr()
@@ -128,9 +135,9 @@ def _first_batch(records: memoryview) -> memoryview:
 
     Raises RequestError or CorruptBatch if there is none, or if a second one follows.
     """
-    # Kafka gives these errors no message, unless the bytes cannot be parsed.
+    # As in Kafka, only the messages of CORRUPT_MESSAGE reach the client. The others are logged.
     if len(records) < FRAME:
-        raise RequestError(ErrorCode.INVALID_RECORD)
+        raise RequestError(ErrorCode.INVALID_RECORD, _NO_WHOLE_BATCH)
     length, magic = _BATCH_HEAD.unpack_from(records)
     if length < LENGTH_MIN:
         raise RequestError(
@@ -140,12 +147,14 @@ def _first_batch(records: memoryview) -> memoryview:
     if not 0 <= magic <= MAGIC:
         raise RequestError(ErrorCode.CORRUPT_MESSAGE, f"Invalid magic found in record: {magic}")
     size = length + LOG_OVERHEAD
-    if size > len(records) or magic != MAGIC:
-        raise RequestError(ErrorCode.INVALID_RECORD)
+    if size > len(records):
+        raise RequestError(ErrorCode.INVALID_RECORD, _NO_WHOLE_BATCH)
+    if magic != MAGIC:
+        raise RequestError(ErrorCode.INVALID_RECORD, f"the batch has format {magic}, not {MAGIC}")
     if size < HEADER:
         raise CorruptBatch(f"a record batch of {size} bytes")
     if _has_batch(records[size:]):
-        raise RequestError(ErrorCode.INVALID_RECORD)
+        raise RequestError(ErrorCode.INVALID_RECORD, "the records have more than one batch")
     return records[:size]
 
 

@@ -25,6 +25,7 @@ from kbroker.wire.messages.produce import (
 
 from .leaders import Leader, leader_endpoints
 from .produce_checks import NothingToAppend
+from .refused_batches import RefusedBatch
 from .services import CloseConnection
 from .transactional import (
     VerificationFailed,
@@ -74,6 +75,8 @@ def _set_storage_error(
         # Kafka reports the log start offset only for errors found inside the batch.
         result.log_start_offset = partition.log_start_offset
     if isinstance(error, DecompressedBatchTooLarge):
+        # Java's producer then splits the batch and sends the parts.
+        set_error_code(result, ErrorCode.MESSAGE_TOO_LARGE)
         result.error_message = str(error)  # Kafka has no such limit, so nobody would guess it
     elif isinstance(error, InvalidRecord) and error.record_errors:
         # Kafka gives a message for invalid records, but not for an invalid batch.
@@ -84,6 +87,18 @@ def _set_storage_error(
             )
             for e in error.record_errors
         ]
+
+
+def report_refusal(
+    code: ErrorCode, error: Exception, partition: Partition, ctx: RequestContext
+) -> None:
+    """Report a failed append if the batch or its producer is at fault, and not the cluster."""
+    is_transient = code.retriable and code is not ErrorCode.CORRUPT_MESSAGE
+    if is_transient or code in (ErrorCode.NONE, ErrorCode.UNKNOWN_SERVER_ERROR):
+        return
+    client_id, host = ctx.client_id or "", ctx.connection.peer_host
+    refused = RefusedBatch(client_id, host, partition.topic, partition.index, code, str(error))
+    ctx.services.refused_batches.report(refused, ctx.services.clock.wall_ms())
 
 
 def add_leader_hint(

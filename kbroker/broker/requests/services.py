@@ -14,6 +14,8 @@ import trio
 
 from kbroker.broker.partitions.turns import Turns
 
+from .refused_batches import RefusedBatches
+
 if TYPE_CHECKING:
     import random
     from collections.abc import Awaitable, Callable, Mapping
@@ -107,6 +109,7 @@ class Services(NodeServices):
     stopping: trio.Event  # set when the broker begins to stop: long polls answer at once
     # Limits the requests that convert between record formats, each of which needs much memory.
     conversions: trio.CapacityLimiter = field(default_factory=lambda: trio.CapacityLimiter(2))
+    refused_batches: RefusedBatches = field(default_factory=RefusedBatches)
 
     @property
     def groups(self) -> GroupCoordinator:

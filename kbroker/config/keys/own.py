@@ -150,7 +150,7 @@ class OwnKeys(Keyed):
         at_least(1),
         doc="The largest size to which the broker decompresses a record batch in memory: to check "
         "its records, compact it or search it by timestamp. A Produce that needs more fails with "
-        "INVALID_RECORD. Use the same value on all brokers.",
+        "MESSAGE_TOO_LARGE. Use the same value on all brokers.",
     )
     kbroker_broker_suspect_ms = Key(
         "kbroker.broker.suspect.ms",

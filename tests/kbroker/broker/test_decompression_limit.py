@@ -41,7 +41,7 @@ async def test_a_produce_over_the_decompression_limit_is_refused_with_the_config
         for codec in (Codec.GZIP, Codec.SNAPPY, Codec.LZ4, Codec.ZSTD):
             assert (await produce(client, codec, 4900)).error_code == ErrorCode.NONE
             refused = await produce(client, codec, 5000)
-            assert refused.error_code == ErrorCode.INVALID_RECORD
+            assert refused.error_code == ErrorCode.MESSAGE_TOO_LARGE  # so Java splits it
             assert "5000 bytes" in refused.error_message
             assert KEY in refused.error_message
         assert (await produce(client, Codec.NONE, 5000)).error_code == ErrorCode.NONE

@@ -152,7 +152,7 @@ REFUSED = {
     "zstd": (around(PLAIN, Codec.ZSTD), None, "INVALID_RECORD"),
     "codec 5": (old_set(1, THREE[:1], 5), None, "UNSUPPORTED_COMPRESSION_TYPE"),
     "lz4": (wrapped(1, Codec.LZ4, THREE, lz4_header_is_wrong=True), None, "INVALID_RECORD"),
-    "bomb": (ZIPPED, LogConfig(max_decompressed_batch_bytes=len(PLAIN) - 1), "INVALID_RECORD"),
+    "bomb": (ZIPPED, LogConfig(max_decompressed_batch_bytes=len(PLAIN) - 1), "MESSAGE_TOO_LARGE"),
     "large before": (
         wrapped(1, Codec.GZIP, THREE, key=bytes(200)),
         LogConfig(max_message_bytes=200),

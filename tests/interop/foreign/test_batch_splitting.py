@@ -1,0 +1,23 @@
+"""Java's producer sizes batches by their compressed bytes, so they can decompress to any size."""
+
+from __future__ import annotations
+
+import pytest
+
+from kbroker.compat.brokers import Kbroker
+from tests.bench import load
+
+LIMIT = "kbroker.max.decompressed.batch.bytes"
+
+
+@pytest.mark.full
+def test_java_splits_a_batch_over_the_decompression_limit_and_loses_no_record(tmp_path):
+    broker = Kbroker(tmp_path)
+    broker.start()
+    config = {"compression_type": "zstd", "batch_size": "1000000", "linger_ms": "1000"}
+    try:
+        with load.producer(broker, acks="all", **config) as produce:
+            produce("documents", 15_000, 97_000)  # raises unless every record is acknowledged
+        assert LIMIT in broker.log.read_text("utf-8"), "no batch has reached the limit"
+    finally:
+        broker.wipe()
