@@ -13,6 +13,7 @@ import sys
 from functools import cache, partial
 from typing import TYPE_CHECKING, Any, Final, cast
 
+import h11
 import trio
 from hypercorn.app_wrappers import ASGIWrapper
 from hypercorn.config import Config
@@ -133,7 +134,12 @@ class _Connection(TCPServer):
         if message["type"] == "http.response.start" and self._quota.has_waiting_clients():
             headers = [*message.get("headers", ()), (b"connection", b"close")]
             message = {**message, "headers": headers}
-        await send(message)
+        try:
+            await send(message)
+        except h11.LocalProtocolError:
+            # Hypercorn has refused a WebSocket itself if its client sent data too early.
+            if message["type"] != "websocket.close":
+                raise
 
     async def _send_http2(self, send: Send, message: Message) -> None:
         if self._has_input_ended:

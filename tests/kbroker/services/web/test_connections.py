@@ -15,7 +15,7 @@ from starlette.responses import Response
 
 from kbroker.compat.kit.waiting import TIMEOUT_S
 from kbroker.services.web.connection import KEEP_ALIVE_S
-from kbroker.services.web.guards import REQUESTS_MAX
+from kbroker.services.web.guards import REQUESTS_MAX, Guarded
 from kbroker.services.web.server import WebServer
 
 from .odd_requests import SERVE, TOKENS, send_round
@@ -136,3 +136,19 @@ async def test_a_stop_at_the_start_of_a_response_logs_nothing(caplog):
             nursery.start_soon(server.serve, app)
 
     assert not caplog.messages
+
+
+async def test_data_before_a_websockets_refusal_is_no_error_of_the_service(nursery, caplog):
+    server = WebServer("127.0.0.1", 0)
+    await nursery.start(server.serve, Guarded(Response(), None))
+    for _ in range(20):  # the refusal races with Hypercorn's own
+        async with await trio.open_tcp_stream("127.0.0.1", urlsplit(server.url).port) as client:
+            await client.send_all(
+                b"GET / HTTP/1.1\r\nHost: localhost\r\nConnection: upgrade\r\n"
+                b"Upgrade: websocket\r\nSec-WebSocket-Key: secret\r\n"
+                b"Sec-WebSocket-Version: 13\r\n\r\nearly"
+            )
+            await client.receive_some()
+
+    assert "ERROR" not in caplog.text
+    assert "secret" not in caplog.text

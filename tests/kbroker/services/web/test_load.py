@@ -59,7 +59,7 @@ def statuses(connections):
     return Counter(each.getresponse().status for each in connections)
 
 
-def produce_to_new_topic(variables, topic):
+def produce(variables, topic):
     errors, producer = [], Producer(Served(variables).config)
     producer.produce(topic, b"value", on_delivery=lambda error, _: errors.append(error))
     producer.flush(TIMEOUT_S)
@@ -73,7 +73,7 @@ def test_idle_connections_stay_open_while_a_producer_writes(request, connect, se
     idle = connect(variables[REGISTRY], count)
     assert fetch(variables[REGISTRY], "/subjects")[0] == 200
 
-    produce_to_new_topic(variables, "beside-idle")
+    produce(variables, "beside-idle")
 
     for each in idle:
         each.request("GET", "/subjects")
@@ -87,12 +87,12 @@ def test_connections_beyond_the_quota_leave_descriptors_and_replace_idle_ones(
     limited, connect, kafka_count, http_count
 ):
     connect(f"//{limited['KAFKA_BOOTSTRAP_SERVERS']}", kafka_count)
-    produce_to_new_topic(limited, "accepted")  # so the broker has accepted those before it
+    produce(limited, "accepted")  # so the broker has accepted those before it
     oldest, *_ = connect(limited[REGISTRY], http_count)
 
     assert fetch(limited[REGISTRY], "/subjects")[0] == 200
     assert fetch(limited["KBROKER_METRICS_URL"], "/health")[0] == 200
-    produce_to_new_topic(limited, f"beside-{http_count}")
+    produce(limited, f"beside-{http_count}")
     assert oldest.sock.recv(1) == b""
 
 
@@ -110,12 +110,15 @@ def test_500_registrations_at_once_all_succeed(usual, connect):
 @pytest.mark.slow
 @needs_ulimit
 @pytest.mark.parametrize(("server", "expected"), [("usual", {200}), ("limited", {200, 503})])
-def test_waits_do_not_block_the_call_that_ends_them(request, connect, server, expected):
+def test_waits_do_not_block_a_call_that_they_depend_on(request, connect, server, expected):
     variables = request.getfixturevalue(server)
+    fault = json.dumps({"api": "Produce", "topic": "awaited", "delay": 0.001})
+    rule = json.loads(fetch(variables[CONTROL], "/v1/faults/add", fault, **HEADERS)[1])["id"]
     waits = connect(variables[CONTROL], REQUESTS_MAX + 20)
-    post(waits, "/v1/wait/topic", topic="awaited", timeout=2 * TIMEOUT_S)
+    post(waits, "/v1/wait/hits", rule=rule, timeout=2 * TIMEOUT_S)
 
     Served(variables | TOKENS).control("create_topics", topics=["awaited"])
+    produce(variables, "awaited")
 
     assert set(statuses(waits)) == expected
 
