@@ -5,7 +5,7 @@
     pytest compat --broker apache        # Apache Kafka itself, to check the tests
     pytest compat --bootstrap HOST:PORT  # any broker that runs already
 
-`-m ci` selects the tests that every change must pass. A missing tool is a failure, except with
+`-m 'not full'` leaves out the long tests. A missing tool is a failure, except with
 `--bootstrap`: a test that needs Java, or a broker of its own, is then reported as not judged.
 """
 

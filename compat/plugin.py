@@ -65,7 +65,7 @@ def pytest_configure(config: pytest.Config) -> None:
     os.environ.setdefault("KAFKA_OPTS", "-XX:TieredStopAtLevel=1")
     CHECKS.is_on = config.getoption("kafka_check")
     config.addinivalue_line("markers", "finds(*allowances, because): what --kafka-check accepts")
-    config.addinivalue_line("markers", "ci: added to every test that is not marked full")
+    config.addinivalue_line("markers", "ci: `-m ci` is an older spelling of `-m 'not full'`")
     config.addinivalue_line("markers", "item(*numbers): its entries in reports/items.py")
     config.addinivalue_line("markers", "client(name): the stock client that it uses")
     config.addinivalue_line("markers", "java: needs Java and Maven")

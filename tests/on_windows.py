@@ -7,8 +7,8 @@ import pytest
 
 _DEFINITIONS = "tests/kbroker/drills/faults/definitions"
 _OF_SERVICES = (
-    *("accepting", "events", "judge", "links", "outcomes", "plan", "run", "search", "seed"),
-    *("test_bug_keys.py", "test_verdicts.py"),
+    *("accepting", "events", "judge", "links", "plan", "report_building", "run", "search", "seed"),
+    *("test_bug_keys.py", "test_round_verdicts.py"),
 )
 SKIPPED = {
     "tests/kbroker/broker/test_network_shares.py": "the tests make calls of fcntl fail",

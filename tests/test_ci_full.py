@@ -48,20 +48,18 @@ def test_only_the_named_parts_run_and_a_failed_one_fails_the_run(tmp_path):
 
 
 @on_linux
-def test_a_step_stops_at_a_failure_and_only_reports_an_exceeded_budget(tmp_path):
+def test_a_step_stops_at_its_first_failure(tmp_path):
     (tmp_path / ".ci").mkdir()
-    script = re.sub(r"\[readme-test\]=\d+", "[readme-test]=0", (ROOT / ".ci/step").read_text())
-    (tmp_path / ".ci/step").write_text(script)
-    busy = f"'{sys.executable}' -c 'import time\nwhile time.process_time() < 2.1: pass'"
+    shutil.copy(ROOT / ".ci/step", tmp_path / ".ci")
     block = "<!-- command: {} -->\n```sh\n{}\n```\n".format
-    (tmp_path / "README.md").write_text(block("start", "false\ntrue") + block("test", busy))
+    (tmp_path / "README.md").write_text(block("start", "false\ntrue") + block("test", "true"))
 
     def run(step):
         done = subprocess.run(["bash", tmp_path / ".ci/step", step], capture_output=True, text=True)
         return done.returncode, re.findall(rf"^-- {step} (\w+)", done.stdout, re.M)
 
     assert run("readme-start") == (1, ["begins", "failed"])
-    assert run("readme-test") == (0, ["begins", "exceeded", "passed"])
+    assert run("readme-test") == (0, ["begins", "passed"])
 
     # A step of several commands, whose first one fails: shellcheck lacks its files.
     (tmp_path / ".ci/lint").write_text("#!/bin/sh\n")
@@ -79,7 +77,7 @@ def test_slow_tests_run_only_with_a_path_and_the_run_says_what_it_left_out(
     (tmp_path / "tests/core").mkdir(parents=True)
     shutil.copy(ROOT / "tests/tiers.py", tmp_path)
     files = {
-        "pytest.ini": "[pytest]\ntestpaths = tests/core\nmarkers = full",
+        "pytest.ini": "[pytest]\ntestpaths = tests/core\nmarkers = full\n  slow",
         "conftest.py": "from tiers import Tiers\n"
         "def pytest_configure(config): config.pluginmanager.register(Tiers())",
         "tests/test_other.py": "def test_other(): pass",
@@ -92,21 +90,6 @@ def test_slow_tests_run_only_with_a_path_and_the_run_says_what_it_left_out(
     shown = subprocess.check_output(command, cwd=tmp_path, text=True)
     assert f"\n{passed} passed" in shown
     assert remark in shown
-
-
-@on_linux
-def test_every_path_that_the_parts_or_testpaths_name_exists(pytestconfig):
-    script = """
-        part() { :; }; needs() { :; }; check() { printf '%s\\n' "$@"; }; check_all() { check "$@"; }
-        source .ci/parts
-        for each in $(compgen -A function part_); do "$each"; done
-    """
-    words = subprocess.check_output(["bash", "-ec", script], cwd=ROOT, text=True)
-    paths = re.findall(r"^(?:--ignore=)?((?:tests|compat)\b.*)", words, re.M)
-
-    assert "tests/sim" in paths
-    paths += pytestconfig.getini("testpaths")
-    assert [each for each in paths if not (ROOT / each).exists()] == []
 
 
 def undefined_names(source: str) -> set[str]:

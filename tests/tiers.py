@@ -5,9 +5,6 @@ import sys
 
 import pytest
 
-# These folders need Java and more, so they run only if they are named (see pyproject.toml).
-# Their tiers are the markers `ci` and `full`.
-WITH_OTHER_SOFTWARE = ("bench", "compat", "interop")
 NOT_IN_TESTPATHS = """\
 These were the core tests. Left out are the slow ones, and the other folders of tests/: simulated
 clusters, most releases' data, the commands, the drills, security, the registry and the docs.
@@ -21,19 +18,12 @@ class Tiers:
     def __init__(self):
         self.left_out = 0
 
-    def pytest_configure(self, config):
-        config.addinivalue_line("markers", "slow: runs only if pytest is given a path")
-        config.addinivalue_line(
-            "markers", "slow_seeds: all values of `seed` but the first are slow"
-        )
-
-    @pytest.hookimpl(tryfirst=True)  # before `-m` reads the marks
     def pytest_collection_modifyitems(self, config, items):
-        ours = [item for item in items if item.nodeid.startswith("tests/")]
-        ours = [item for item in ours if item.nodeid.split("/")[1] not in WITH_OTHER_SOFTWARE]
-        _mark_later_seeds(ours)
         if config.option.markexpr:
             return
+        # A folder that runs only if it is named runs whole.
+        named = ("compat/", *(f"{each}/" for each in config.getini("norecursedirs")))
+        ours = [item for item in items if not item.nodeid.startswith(named)]
         marks = ("full",) if _has_paths(config) else ("full", "slow")
         long = {item for item in ours if any(map(item.get_closest_marker, marks))}
         self.left_out = len(long)
@@ -64,12 +54,3 @@ def _own_command():
 
 def _has_paths(config):
     return config.args_source is pytest.Config.ArgsSource.ARGS
-
-
-def _mark_later_seeds(items):
-    first_seeds = {}
-    for item in items:
-        if item.get_closest_marker("slow_seeds"):
-            seed = item.callspec.params["seed"]
-            if first_seeds.setdefault(item.function, seed) != seed:
-                item.add_marker(pytest.mark.slow)

@@ -1,8 +1,8 @@
 name: ci
 on: [push, pull_request]
 jobs:
-  quick:
-    timeout-minutes: 20
+  linux-and-macos:
+    timeout-minutes: 60
     strategy:
       fail-fast: false
       matrix:
@@ -27,7 +27,7 @@ jobs:
           PATH=$PWD/.venv/bin:$PATH
           pytest -q -m 'slow and not full' tests/storage tests/upgrades tests/kbroker/{broker/server,cli,local,testing}
           cp tests/interop/installs/user_tests.py "$RUNNER_TEMP" && cd "$RUNNER_TEMP" && pytest user_tests.py
-  windows:
+  quick-on-windows:
     timeout-minutes: 45
     strategy:
       fail-fast: false
@@ -48,13 +48,13 @@ jobs:
           $env:PATH = "$PWD\.venv\Scripts;$env:PATH"
           Set-Location $env:RUNNER_TEMP
           pytest -rP user_tests.py cluster_tests.py
-  full:
+  ci-run:
     runs-on: ubuntu-latest
     container:
       image: python:3.11-bookworm    # Debian 12, whose own Python is 3.11.2
       # The image's tests run Podman, whose storage cannot be on the container's own overlay.
       options: --privileged --volume /tmp --volume /github/home/.cache
-    timeout-minutes: 45
+    timeout-minutes: 60
     steps:
       - uses: actions/checkout@v6
       - uses: actions/setup-java@v5

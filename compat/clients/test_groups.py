@@ -96,7 +96,7 @@ def assert_all_consumed_and_committed(
 @pytest.mark.parametrize(
     ("client", "assignor"),
     [
-        pytest.param(*pair, marks=pytest.mark.ci if pair in CI_ASSIGNORS else pytest.mark.full)
+        pytest.param(*pair, marks=() if pair in CI_ASSIGNORS else pytest.mark.full)
         for pair in ASSIGNORS
     ],
 )

@@ -12,6 +12,7 @@ from kbroker.broker.metadata_log.log import MetadataLogConfig
 from kbroker.storage.errors import StorageError
 from kbroker.wire.messages.create_topics import CreateTopicsRequest, CreateTopicsResponse
 from kbroker.wire.messages.delete_topics import DeleteTopicsRequest, DeleteTopicsResponse
+from tests.kit.seeds import slow_after_first
 from tests.sim.simulator.disk import PowerLoss
 
 from .parts import Machine, topic
@@ -76,8 +77,7 @@ async def live(machine: Machine, promises: Promises, rng: random.Random) -> None
         machine.directory.close()
 
 
-@pytest.mark.slow_seeds
-@pytest.mark.parametrize("seed", range(SEEDS))
+@pytest.mark.parametrize("seed", slow_after_first(range(SEEDS)))
 async def test_acknowledged_changes_survive_a_power_loss_at_any_disk_call(seed: int) -> None:
     rng = random.Random(seed)
     machine = Machine(seed)

@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from kbroker.storage.log.unified_log import Log
+from tests.kit.seeds import slow_after_first
 
 from .checks.audit import table, uncompared
 from .checks.model import Model, Violation
@@ -181,14 +182,13 @@ KEPT = {
 }
 
 
-@pytest.mark.full
+@pytest.mark.slow
 @pytest.mark.parametrize("storm", KEPT.values(), ids=KEPT.keys())
 def test_simulations_that_once_found_a_bug_now_pass(storm: RecordStorm) -> None:
     assert failure(storm) is None
 
 
-@pytest.mark.slow_seeds
-@pytest.mark.parametrize("seed", [3001, 3002])
+@pytest.mark.parametrize("seed", slow_after_first([3001, 3002]))
 def test_three_node_fault_simulations_violate_no_invariant(seed: int) -> None:
     assert failure(RecordStorm(seed, nodes=3)) is None
 
@@ -198,8 +198,7 @@ def test_a_three_node_fault_simulation_as_3_9_violates_no_invariant():
     assert failure(storm) is None
 
 
-@pytest.mark.slow_seeds
-@pytest.mark.parametrize("seed", [1, 2, 3])
+@pytest.mark.parametrize("seed", slow_after_first([1, 2, 3]))
 @pytest.mark.parametrize("first", [0, 15])
 def test_long_lives_with_damaged_files_violate_no_invariant(first, seed):
     assert failure(LongStorm(first + seed).with_drawn_features()) is None
@@ -255,8 +254,7 @@ if "KBROKER_STORM_S" in os.environ:
     KINDS["of a quorum as 3.9"] = lambda seed: replace(QuorumStorm.of(seed), release="3.9")
 
 
-@pytest.mark.slow_seeds
-@pytest.mark.parametrize("seed", [1, 2, 3])
+@pytest.mark.parametrize("seed", slow_after_first([1, 2, 3]))
 @pytest.mark.parametrize("kind", [QuorumStorm, RecordStorm])
 def test_quorum_and_record_simulations_with_fixed_seeds_violate_no_invariant(kind, seed):
     assert failure(kind.of(seed)) is None

@@ -65,7 +65,7 @@ TOPICS: dict[str, dict[int, list[Written]]] = {
 }
 ASIDE = ("aside-1-00000000000000000000.log-1476", "aside-2-leader-epoch-checkpoint-0")
 STATES = [
-    pytest.param(stop, indexes, marks=pytest.mark.ci if quick else pytest.mark.full)
+    pytest.param(stop, indexes, marks=() if quick else pytest.mark.full)
     for stop, indexes, quick in (
         ("unclean", "without", True),
         ("unclean", "with", False),

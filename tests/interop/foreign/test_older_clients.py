@@ -68,10 +68,7 @@ def name(release: Release) -> str:
 
 @pytest.mark.parametrize(
     "release",
-    [
-        pytest.param(one, marks=pytest.mark.ci if one.quick else pytest.mark.full)
-        for one in RELEASES
-    ],
+    [pytest.param(one, marks=() if one.quick else pytest.mark.full) for one in RELEASES],
     ids=name,
 )
 def test_older_client_releases_give_the_expected_result_at_every_step(

@@ -27,6 +27,7 @@ from kbroker.wire.messages.join_group import JoinGroupRequest
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
 from kbroker.wire.messages.produce import ProduceRequest
 from tests.kbroker.broker.hostile_requests import Hostile
+from tests.kit.seeds import slow_after_first
 from tests.sim.simulator.broker import Machine
 from tests.sim.simulator.clock import patient_clock
 
@@ -139,8 +140,7 @@ def _error_codes(value: object) -> Iterator[int]:
                 yield from _error_codes(getattr(value, name))
 
 
-@pytest.mark.slow_seeds
-@pytest.mark.parametrize("seed", range(SEEDS))
+@pytest.mark.parametrize("seed", slow_after_first(range(SEEDS)))
 async def test_any_request_gets_a_response_or_closes_its_connection(
     seed: int, clock: trio.testing.MockClock, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -161,8 +161,7 @@ async def test_any_request_gets_a_response_or_closes_its_connection(
     assert answered > REQUESTS // 2
 
 
-@pytest.mark.slow_seeds
-@pytest.mark.parametrize("seed", range(SEEDS))
+@pytest.mark.parametrize("seed", slow_after_first(range(SEEDS)))
 async def test_pipelined_random_requests_get_their_responses_in_order(
     seed: int, clock: trio.testing.MockClock, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -202,8 +201,7 @@ async def _send(stream: MemoryStream, packet: bytes) -> None:
         await stream.send_all(packet)
 
 
-@pytest.mark.slow_seeds
-@pytest.mark.parametrize("seed", range(SEEDS))
+@pytest.mark.parametrize("seed", slow_after_first(range(SEEDS)))
 async def test_damaged_requests_cause_no_logged_server_errors(
     seed: int, clock: trio.testing.MockClock, caplog: pytest.LogCaptureFixture
 ) -> None:

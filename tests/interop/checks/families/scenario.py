@@ -25,17 +25,17 @@ SETTINGS = {
 BROKER_SETTINGS = re.compile(r"\b(retention\.(ms|bytes)|cleanup\.policy)\b")
 
 
-def scenario(*, fix=None, ci=(), **broker):
+def scenario(*, fix=None, quick=(), **broker):
     """Make the tests of the row of `matrix.toml` that has the function's name, without "test_".
 
-    `fix` is a change that the finding must spell for the library. Only the libraries in `ci` are
+    `fix` is a change that the finding must spell for the library. Only those in `quick` are
     not marked `full`. Other arguments are for the broker.
     """
 
     def make_test(application):
         row = MATRIX["rows"][application.__name__.removeprefix("test_")]
         libraries = [
-            pytest.param(name, marks=() if name in ci else pytest.mark.full)
+            pytest.param(name, marks=() if name in quick else pytest.mark.full)
             for name in MATRIX["libraries"]
         ]
 

@@ -25,7 +25,7 @@ def retry_a_stored_batch(kafka, library, is_faulty, **fault):
     return values(kafka).count("secret") > 1
 
 
-@scenario(fix="idempotence", topics=["out"], ci=MATRIX["libraries"])
+@scenario(fix="idempotence", topics=["out"], quick=MATRIX["libraries"])
 def test_retry_after_a_lost_response(kafka, library, is_faulty):
     return retry_a_stored_batch(kafka, library, is_faulty, disconnect="after")
 
@@ -106,7 +106,7 @@ def test_write_without_idempotence(kafka, library, is_faulty):
     return values(kafka) and not kafka.requests(api="InitProducerId")
 
 
-@scenario(topics=["out"], registry=True, ci=["librdkafka"])
+@scenario(topics=["out"], registry=True, quick=["librdkafka"])
 def test_write_plain_text_to_a_topic_with_a_subject(kafka, library, is_faulty):
     assert Http(kafka.registry_url).register("out-value", '"bytes"') == 1
     library.producer().write("secret" if is_faulty else "\0\0\0\0\1secret")

@@ -18,6 +18,7 @@ from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
 from tests.kbroker.broker.broker_requests import one
 from tests.kbroker.broker.context import NOW_MS, TrioClock, pass_time
+from tests.kit.seeds import slow_after_first
 from tests.sim.simulator.broker import DATA, ConnectionEnded
 from tests.sim.simulator.disk import PowerLoss
 
@@ -329,8 +330,7 @@ async def test_a_move_to_a_full_disk_waits_and_completes_once_space_is_freed() -
         assert len(await admin.values("t")) == 31
 
 
-@pytest.mark.slow_seeds
-@pytest.mark.parametrize("seed", range(CRASH_SEEDS))
+@pytest.mark.parametrize("seed", slow_after_first(range(CRASH_SEEDS)))
 async def test_a_power_loss_during_a_move_loses_no_acknowledged_record(seed: int) -> None:
     """Each record must be there once and in order, and the partition in one directory."""
     machine = TwoDirs(seed)

@@ -41,6 +41,7 @@ from kbroker.wire.messages.offset_fetch import (
 )
 from tests.kbroker.broker.broker_requests import metadata, metadata_end, one, values
 from tests.kit.private import is_private
+from tests.kit.seeds import slow_after_first
 from tests.sim.simulator.broker import DATA, Client, ConnectionEnded, Machine
 from tests.sim.simulator.disk import PowerLoss
 from tests.storage.kills import lose_all_unsynced
@@ -219,8 +220,7 @@ async def test_a_flush_across_a_roll_keeps_the_records_of_both_segments_in_a_pow
         assert await values(client, "t") == written
 
 
-@pytest.mark.slow_seeds
-@pytest.mark.parametrize("seed", range(CRASH_SEEDS))
+@pytest.mark.parametrize("seed", slow_after_first(range(CRASH_SEEDS)))
 async def test_with_flush_messages_1_a_power_loss_loses_no_acknowledged_record(seed: int) -> None:
     """Every acknowledged record must be there exactly once and in order."""
     machine = Machine(seed)

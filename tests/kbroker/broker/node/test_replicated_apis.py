@@ -33,6 +33,7 @@ from kbroker.wire.messages.write_txn_markers import (
     WriteTxnMarkersRequest,
     WriteTxnMarkersResponse,
 )
+from tests.kit.seeds import slow_after_first
 from tests.sim.simulator.cluster import simulate
 
 from .replicated import (
@@ -74,8 +75,7 @@ async def delete_records(
     return (await ask(cluster, node_id, request, DeleteRecordsResponse)).topics[0].partitions[0]
 
 
-@pytest.mark.slow_seeds
-@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize("seed", slow_after_first(SEEDS))
 def test_a_new_leader_never_returns_a_lower_latest_offset_than_the_old_one(seed: int) -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -103,8 +103,7 @@ def test_a_new_leader_never_returns_a_lower_latest_offset_than_the_old_one(seed:
     simulate(story, nodes=NODES, settings=settings, seed=seed, limit_s=LIMIT_S)
 
 
-@pytest.mark.slow_seeds
-@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize("seed", slow_after_first(SEEDS))
 def test_delete_records_reaches_all_replicas_and_survives_a_failover(seed: int) -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -155,8 +154,7 @@ def in_racks(node_id: int) -> dict[str, str]:
     }
 
 
-@pytest.mark.slow_seeds
-@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize("seed", slow_after_first(SEEDS))
 def test_a_consumer_reads_from_the_replica_in_its_rack(seed: int) -> None:
     async def story(cluster: SimCluster) -> None:
         await cluster.ready()
@@ -279,9 +277,8 @@ def test_per_broker_configs_can_be_altered_on_every_node() -> None:
     simulate(story, nodes=NODES, settings=settings, limit_s=LIMIT_S)
 
 
-@pytest.mark.slow_seeds
 @pytest.mark.parametrize("replicas", [[3, 2, 4], [3, 4]], ids=["follows", "is gone"])
-@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize("seed", slow_after_first(SEEDS))
 def test_a_produce_waiting_for_replicas_gets_the_new_leader_after_a_reassignment(
     seed: int, replicas: list[int]
 ) -> None:

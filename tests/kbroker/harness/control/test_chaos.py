@@ -65,8 +65,14 @@ def group_story(kafka, rounds):
     return fates_of(kafka), kafka.groups()["g"].offsets
 
 
-@pytest.mark.slow_seeds
-@pytest.mark.parametrize(("story", "seed"), [(story, 1), (story, 3), (group_story, 3)])
+@pytest.mark.parametrize(
+    ("story", "seed"),
+    [
+        (story, 1),
+        pytest.param(story, 3, marks=pytest.mark.slow),
+        pytest.param(group_story, 3, marks=pytest.mark.slow),
+    ],
+)
 def test_the_commands_of_chaos_repeat_it_on_a_broker_without_chaos(story, seed):
     with broker(topics=["t", "u"], settings=SMALL, chaos=seed) as kafka:
         first, done = story(kafka, 40), kafka.chaos()
