@@ -1,4 +1,4 @@
-"""The commands with which setuptools compiles the record scanner. pyproject.toml names them.
+"""The commands with which setuptools builds wheels and the scanner. pyproject.toml names them.
 
 KBROKER_COMPILE says when: `auto` goes on without the compiled scanner if compiling fails, `always`
 fails then, and `never` builds a pure wheel.
@@ -30,6 +30,13 @@ class Wheel(bdist_wheel):
     def finalize_options(self) -> None:
         _add_scanner(self.distribution)
         super().finalize_options()
+
+    def run(self) -> None:
+        # setuptools packs whatever is in these folders, also modules that were deleted since.
+        for folder in (self.get_finalized_command("build").build_lib, self.bdist_dir):
+            if folder and os.path.isdir(folder):
+                shutil.rmtree(folder)
+        super().run()
 
 
 class EditableWheel(editable_wheel):
