@@ -4,12 +4,16 @@
 # Any Debian or Ubuntu image whose python3 is 3.11 or later and has the module venv.
 ARG BASE=python:3.13-slim
 
-# A stage of its own, so that the libraries are installed again only if this list changes.
+# A stage of its own, so that the libraries are installed again only if these lists change.
 FROM ${BASE} AS requirements
-COPY pyproject.toml /
+COPY pyproject.toml packaging/versions.txt /
+# Any value chooses the newest versions. With a new value, such as the time, they are installed again.
+ARG NEWEST=
+RUN [ -z "$NEWEST" ] || echo "# $NEWEST" > /versions.txt
 RUN python3 -c 'import tomllib; \
 project = tomllib.load(open("/pyproject.toml", "rb"))["project"]; \
-extras = [project["optional-dependencies"][x] for x in ("compat", "completion", "registry", "security", "web")]; \
+optional = project["optional-dependencies"]; \
+extras = [optional[x] for x in optional if f"kbroker[{x}]" in optional["all"]]; \
 print(*(x for x in sum(extras, project["dependencies"]) if not x.startswith("kbroker")), sep="\n")' \
     > /requirements.txt \
     && python3 -c 'import tomllib; \
@@ -22,13 +26,13 @@ FROM ${BASE} AS libraries
 RUN headers=$(python3 -c 'import sysconfig; print(sysconfig.get_path("include"))') \
     && apt-get update -q \
     && apt-get install -q -y --no-install-recommends gcc libc6-dev $([ -e "$headers/Python.h" ] || echo libpython3-dev)
-COPY --from=requirements /requirements.txt /build-requirements.txt /
+COPY --from=requirements /requirements.txt /build-requirements.txt /versions.txt /
 RUN --mount=type=secret,id=pip,target=/etc/pip.conf --mount=type=secret,id=ca,target=/etc/pip-ca.pem \
     python3 -m venv /build \
     && python3 -m venv --without-pip /opt/kbroker \
     && pip="/build/bin/pip --quiet --no-cache-dir --disable-pip-version-check" \
-    && $pip install --no-compile -r /build-requirements.txt \
-    && $pip --python /opt/kbroker/bin/python install --no-compile -r /requirements.txt \
+    && $pip install --no-compile -c /versions.txt -r /build-requirements.txt \
+    && $pip --python /opt/kbroker/bin/python install --no-compile -c /versions.txt -r /requirements.txt \
     && cd /opt/kbroker/lib/*/site-packages \
     # The libraries' own tests, and the 12 MB of zstandard's backend for PyPy.
     && rm -rf ./*/tests ./*/_tests trio/_core/_tests avro/test zstandard/_cffi.* \
@@ -73,6 +77,8 @@ RUN pip="/build/bin/pip --quiet --no-cache-dir --disable-pip-version-check" \
     # Testcontainers and start scripts write here. The group root is for platforms that choose the user.
     && chown -hR 1000:0 etc/kafka etc/confluent opt/kafka opt/bitnami/kafka \
     && chmod -R g+w etc/kafka etc/confluent opt/kafka opt/bitnami/kafka
+COPY packaging/smoke_test.py /check/
+RUN chmod -R a+rX /check
 
 FROM ${BASE}
 RUN if ! (command -v busybox && command -v curl && command -v jq && command -v nc); then \
@@ -105,6 +111,9 @@ COPY --from=program /out /
 ENV KAFKA_HOME=/opt/kafka KBROKER_HTTP_HOST=0.0.0.0 LANG=C.UTF-8
 USER 1000
 WORKDIR /home/appuser
+# An image that fails here gets no tag.
+RUN --mount=type=bind,from=program,source=/check,target=/check \
+    python3 /check/smoke_test.py /usr/local/bin/kbroker
 EXPOSE 9092
 VOLUME ["/etc/kafka/secrets", "/mnt/shared/config", "/var/lib/kafka/data"]
 HEALTHCHECK --interval=2s --start-period=2m --retries=5 CMD ["/etc/kafka/docker/health"]

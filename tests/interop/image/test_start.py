@@ -223,6 +223,14 @@ def test_build_uses_the_base_that_it_can_get(tmp_path, words, pull_status, base)
     assert "--format" not in calls["build"]
 
 
+@pytest.mark.parametrize(("versions", "is_pinned"), [("", True), ("newest", False)])
+def test_build_takes_the_newest_versions_only_if_asked(tmp_path, monkeypatch, versions, is_pinned):
+    monkeypatch.setenv("KBROKER_VERSIONS", versions)
+    _, calls = build(tmp_path, "docker", "tag")
+    assert "NEWEST=" in calls["build"]
+    assert ("NEWEST= " in calls["build"]) == is_pinned
+
+
 def test_build_with_a_local_base_pulls_nothing_and_keeps_the_health_check_with_podman(tmp_path):
     _, calls = build(tmp_path, "podman", "--local-base", "tag")
     assert "pull" not in calls

@@ -23,7 +23,7 @@ ROOT = Path(__file__).resolve().parents[3]
 LINKED = ("wire", "storage", "controller", "compat")
 # What a build or the tests read.
 SOURCES = (
-    *("kbroker", *LINKED, "packaging/python", "tests"),
+    *("kbroker", *LINKED, "packaging/python", "packaging/versions.txt", "tests"),
     *("pyproject.toml", "MANIFEST.in", "README.md", "LICENSE"),
 )
 # The first test fails if the command line has a command that these do not run.
@@ -286,7 +286,7 @@ def _copy(names: tuple[str, ...], target: Path) -> None:
             ignored = shutil.ignore_patterns("__pycache__", SCANNER)
             shutil.copytree(ROOT / name, target / name, symlinks=True, ignore=ignored)
         else:
-            shutil.copy(ROOT / name, target)
+            shutil.copy(ROOT / name, target / name)
 
 
 def _files(folder: Path) -> set[Path]:

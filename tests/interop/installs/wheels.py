@@ -28,7 +28,10 @@ TIMEOUT_S = 300
 
 
 def check_wheels(uv: Path, project: Path) -> None:
-    """Exit unless each platform has its wheels, for the oldest and the newest Python."""
+    """Exit unless each platform has its wheels, for the oldest and the newest Python.
+
+    It checks the pinned versions, which also lie in the ranges of pyproject.toml.
+    """
     settings = tomllib.loads((project / "pyproject.toml").read_text(encoding="utf-8"))
     to_build = "\n".join(settings["build-system"]["requires"])
 
@@ -37,6 +40,7 @@ def check_wheels(uv: Path, project: Path) -> None:
         command = [uv, "pip", "compile", project / "pyproject.toml", "-", "--only-binary=:all:"]
         command += [f"--python-platform={platform}", f"--python-version={python}"]
         command += [*(f"--extra={e}" for e in extras), *(f"--no-binary={e}" for e in built)]
+        command += ["--constraints", project / "packaging/versions.txt"]
         done = subprocess.run(
             command, input=to_build, capture_output=True, text=True, timeout=TIMEOUT_S
         )

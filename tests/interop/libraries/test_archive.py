@@ -1,8 +1,10 @@
 """The self-contained archive does everything without Python, for a user who is not root."""
 
 import json
+import re
 import subprocess
 import urllib.request
+from importlib.metadata import distributions
 from pathlib import Path
 
 import pytest
@@ -13,6 +15,7 @@ from tests.kbroker.testing.host.caller import Caller
 
 pytestmark = pytest.mark.full  # the build takes over a minute
 
+UNUSED_MODULES = r"\.(_?tests?|SelfTest|__pyinstaller|backend_cffi)\b"
 SCHEMAS = {
     "AVRO": '{"type": "record", "name": "R", "fields": [{"name": "a", "type": "int"}]}',
     "JSON": '{"type": "object", "properties": {"a": {"type": "integer"}}}',
@@ -41,6 +44,21 @@ def test_the_archive_has_the_version_of_the_source(user):
 
 def test_the_archives_modules_are_stored_uncompressed(archive):
     assert kbroker.__doc__.encode() in (archive / "kbroker").read_bytes()
+
+
+def test_the_archive_has_every_module_of_its_libraries_in_the_listed_versions(archive):
+    program = (archive / "kbroker").read_bytes()  # it ends with the names of its modules
+    versions = (archive / "_internal/versions.txt").read_text()
+    modules = set()
+    for library in distributions(path=[str(archive / "_internal")]):
+        name = library.name.lower().replace("_", "-")
+        assert name == "kbroker" or f"\n{name}=={library.version}" in versions
+        paths = re.findall(r"^([\w/]+?)(?:/__init__)?\.py,", library.read_text("RECORD"), re.M)
+        modules |= {each.replace("/", ".") for each in paths}
+
+    assert "attr.validators" in modules  # which attrs imports lazily
+    used = (each for each in modules if not re.search(UNUSED_MODULES, each))
+    assert [each for each in used if program.rfind(each.encode()) < 0] == []
 
 
 @pytest.mark.parametrize("options", [(), ("--nodes", "3", "--secure")], ids=["one", "secure"])

@@ -80,6 +80,14 @@ def test_the_release_workflow_builds_only_with_this_command():
     assert {each for each in scripts if not each.endswith(".yaml")} == {"packaging/build"}
 
 
+def test_the_parts_that_the_nightly_workflow_builds_with_the_newest_versions_exist():
+    workflow = (ROOT / ".github/workflows/nightly.yml").read_text()
+
+    named = set(re.findall(r"part: (\S+), versions: newest", workflow))
+    assert named
+    assert named <= set(output_of(attempt(ROOT, "bash", ".ci/full", "--list")).split())
+
+
 @pytest.mark.full
 def test_the_command_of_the_page_writes_every_artifact_with_its_checksum(clone):
     dist = clone / "dist"
@@ -101,9 +109,9 @@ def test_the_command_of_the_page_writes_every_artifact_with_its_checksum(clone):
 
 @pytest.mark.full
 def test_a_program_of_another_source_is_not_kept(clone, tmp_path):
-    # An interpreter that says who it is, but cannot build, shows whether a build begins.
+    # An interpreter that cannot create an environment shows whether a build begins.
     (python := tmp_path / "python").write_text(
-        f'#!/bin/sh\n[ "$1" = -VV ] && exec "{sys.executable}" -VV\necho building; exit 1\n'
+        f'#!/bin/sh\n[ "$1" = -m ] || exec "{sys.executable}" "$@"\necho building; exit 1\n'
     )
     python.chmod(0o755)
     command = (clone, "packaging/build", "dist", "program")

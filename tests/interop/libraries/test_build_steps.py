@@ -39,10 +39,16 @@ def imitate(*command):
             Path(output, "options").write_text(" ".join(options))
         case [_, "-m", "venv", work]:
             Path(work, "bin").mkdir()
-        case ["pip", "install", *_, "build"]:
+        case ["pip", *_, "install", "build"]:
             Path(command[0]).with_name("pyproject-build").touch()
         case ["pyproject-build", "--outdir", output, source] if Path(command[0]).exists():
             Path(output, "kbroker.whl").write_text(source)
+        case ["pip", *_, wheel] if wheel.endswith(".whl[all]"):
+            Path(command[0]).with_name("kbroker").touch()
+        case [_, tool, program] if tool.endswith("smoke_test.py") and Path(program).exists():
+            Path(program).write_text("tried")
+        case ["pip", *_, "uninstall", "--yes", "kbroker"]:
+            assert Path(command[0]).with_name("kbroker").read_text() == "tried"
         case ["build", "--engine", "podman", tag] if tag == f"kbroker:{__version__}":
             pass
         case ["podman", "save", "--output", path, _]:

@@ -212,6 +212,9 @@ def test_the_pages_commands_install_the_library_and_run_a_test(tmp_path, clone):
     run(tmp_path, "go", "mod", "init", "example.com/waiting")
     assert "ok  \texample.com/waiting" in follow("go.md", "install", tmp_path, clone=clone)
 
+
+@pytest.mark.full
+def test_the_built_module_has_the_path_that_was_given(clone):
     run(clone, sys.executable, "packaging/build", "dist", "go", "--go-module", "example.com/k")
     assert (clone / "dist/go/go.mod").read_text().startswith("module example.com/k\n")
 

@@ -32,7 +32,6 @@ JAVA_LIBS = (
     ("org.junit.platform", "junit-platform-console-standalone", "1.11.4"),
     ("org.apache.kafka", "kafka-clients", "4.4.0"),
 )
-BUILD_TOOLS = ("setuptools", "mypy>=2.4,<3", "pyinstaller>=6.11,<7")
 
 
 def once(name, make, *inputs):
@@ -80,23 +79,23 @@ def python():
 def wheels():
     """Return a folder from which pip can install kbroker with its extras, and build it."""
     project = REPOSITORY / "pyproject.toml"
-    extras = ["--extra=test", "--extra=compat"]
+    versions = REPOSITORY / "packaging/versions.txt"  # with the build tools
+    extras = ["--extra=test", "--extra=all"]
 
     def make(folder):
         # pip would evaluate the markers of requirements for Linux, so uv resolves them.
         folder.mkdir()
-        (more := folder / "more.in").write_text("\n".join(BUILD_TOOLS))
         pinned = folder / "requirements.txt"
         uv = [environments.virtualenv("{}.{}".format(*sys.version_info), "uv"), "-m", "uv"]
         target = ["--python-platform=windows", f"--python-version={PYTHON}", "--only-binary=:all:"]
-        _run(*uv, "pip", "compile", *target, *extras, project, more, "--output-file", pinned)
+        _run(*uv, "pip", "compile", *target, *extras, project, versions, "--output-file", pinned)
         target[0] = "--platform=win_amd64"
         pip = [sys.executable, "-m", "pip", "download", "--no-deps", "--dest", folder]
         _run(*pip, *target, "--requirement", pinned)
         _patch(next(folder.glob("trio-*.whl")), "trio/_core/_io_windows.py", TRIO_PATCH)
 
     requirements = project.read_text().partition("\ndependencies")[2].partition("[project.scripts]")
-    return once("wheels", make, PYTHON, requirements[0], BUILD_TOOLS, TRIO_PATCH)
+    return once("wheels", make, PYTHON, requirements[0], versions.read_text(), TRIO_PATCH)
 
 
 def examples():
