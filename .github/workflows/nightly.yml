@@ -4,7 +4,7 @@ on:
     - cron: "17 2 * * *"
   workflow_dispatch:
 jobs:
-  parts:
+  list-parts:
     runs-on: ubuntu-latest
     outputs:
       names: ${{ steps.list.outputs.names }}
@@ -12,12 +12,20 @@ jobs:
       - uses: actions/checkout@v6
       - id: list
         run: echo "names=$(.ci/full --list | jq -Rcn '[inputs]')" >> "$GITHUB_OUTPUT"
-  full:
-    needs: parts
+  run-part:
+    name: ${{ matrix.part }}${{ matrix.versions == 'newest' && ', built with the newest versions' || '' }}
+    needs: list-parts
     strategy:
       fail-fast: false
       matrix:
-        part: ${{ fromJSON(needs.parts.outputs.names) }}
+        part: ${{ fromJSON(needs.list-parts.outputs.names) }}
+        versions: [pinned]
+        include:    # the parts that build the archive or the image run twice
+          - { part: packages, versions: newest }
+          - { part: java, versions: newest }
+          - { part: image, versions: newest }
+    env:
+      KBROKER_VERSIONS: ${{ matrix.versions }}
     runs-on: ubuntu-latest
     timeout-minutes: 40    # 20 for a part, and the installs
     steps:

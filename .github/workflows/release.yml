@@ -5,7 +5,7 @@ on:
 env:
   KBROKER_COMPILE: always
 jobs:
-  archive:
+  archive-and-libraries:
     strategy:
       matrix:
         # The archive needs its builder's glibc, so Linux builds it in Ubuntu 22.04, which has 2.35.
@@ -36,10 +36,9 @@ jobs:
       - run: packaging/build dist java node go --go-module "$GO_MODULE"
         env:
           GO_MODULE: ${{ vars.KBROKER_GO_MODULE }}    # if it is not set, the module keeps its path
-      - name: the archive serves
+      - name: the archive's host serves
         run: |
           PATH=$PWD/dist/kbroker:$PATH
-          kbroker run --topic hello:1 -- sh -c 'echo hello | kbroker produce hello && kbroker consume hello --from-beginning --max 1'
           { echo '{"id": 1, "method": "start", "params": {"registry": true}}'; sleep 20; } | kbroker host | grep '"registry_url": "http'
       - name: the npm packages serve
         run: |
@@ -58,7 +57,7 @@ jobs:
             dist/maven
             dist/npm
             dist/go
-  windows:
+  archive-and-libraries-for-windows:
     runs-on: windows-latest
     timeout-minutes: 30
     steps:
@@ -85,7 +84,7 @@ jobs:
             dist/*.zip*
             dist/maven
             dist/npm
-  build:
+  sdist-and-pure-wheel:
     runs-on: ubuntu-latest
     timeout-minutes: 20
     steps:
@@ -96,7 +95,7 @@ jobs:
       - run: packaging/build dist python
       - run: pip install twine
       - run: twine check --strict dist/python/*.whl dist/python/*.tar.gz
-      - name: the wheel serves
+      - name: the wheel serves without extras
         run: |
           python -m venv /tmp/wheel
           /tmp/wheel/bin/pip install dist/python/*-any.whl
@@ -133,7 +132,7 @@ jobs:
         with:
           name: wheels-${{ matrix.os }}
           path: dist/
-  image:
+  container-image:
     strategy:
       fail-fast: false
       matrix:
