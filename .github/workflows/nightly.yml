@@ -22,7 +22,7 @@ jobs:
         versions: [pinned]
         include:    # the parts that build the archive or the image run twice
           - { part: packages, versions: newest }
-          - { part: java, versions: newest }
+          - { part: java-library, versions: newest }
           - { part: image, versions: newest }
     env:
       KBROKER_VERSIONS: ${{ matrix.versions }}
