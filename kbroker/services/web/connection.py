@@ -42,7 +42,7 @@ async def serve_connection(app: ASGIApp, quota: ConnectionQuota, client: trio.So
     except* Exception as group:
         # These come from Hypercorn's parsers, since `_respond` contains those of the application.
         # Their text may quote the request with its token.
-        for kind in {type(error).__name__ for error in leaves(group)}:
+        for kind in (type(error).__name__ for error in leaves(group)):
             if quota.log_once.is_news(kind):
                 log.warning("closed an HTTP connection whose request is malformed (%s)", kind)
 
@@ -80,7 +80,7 @@ class _Connection(TCPServer):
         self._lifetime = trio.CancelScope()
         self._reading = trio.CancelScope()
         self._has_input_ended = False
-        self._http2_sends: set[trio.CancelScope] = set()
+        self._http2_sends: list[trio.CancelScope] = []
 
     async def run(self) -> None:
         with self._quota.counted(self._lifetime), self._lifetime:
@@ -145,7 +145,7 @@ class _Connection(TCPServer):
         if self._has_input_ended:
             return await trio.lowlevel.checkpoint()
         with trio.CancelScope() as sending:
-            self._http2_sends.add(sending)
+            self._http2_sends.append(sending)
             try:
                 await send(message)
             finally:
