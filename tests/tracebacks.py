@@ -17,6 +17,8 @@ from kbroker.local.traceback_file import SEPARATOR, TRACEBACKS_VARIABLE, copy_tr
 class Tracebacks:
     def pytest_configure(self, config):
         config.addinivalue_line("markers", "logs_tracebacks: provokes an unexpected exception")
+        # This plugin judges the same exceptions, and knows which of them are planted.
+        config.addinivalue_line("filterwarnings", "ignore:kbroker failed:UserWarning")
         descriptor, path = tempfile.mkstemp(prefix="tracebacks-")
         self._file = os.fdopen(descriptor, "rb", buffering=0)
         config.add_cleanup(Path(path).unlink)

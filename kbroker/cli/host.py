@@ -7,6 +7,7 @@ import os
 import signal
 import sys
 import threading
+import warnings
 from typing import TYPE_CHECKING
 
 from kbroker.common.inputs import UserError
@@ -17,7 +18,7 @@ from kbroker.system.processes import (
     leave_group,
     raise_descriptor_limit,
 )
-from kbroker.testing import BrokerFailed
+from kbroker.testing import BrokerFailed, BrokerWarning
 from kbroker.testing.host import PROTOCOL
 from kbroker.testing.launcher import end_all, prepare
 from kbroker.testing.verdicts import end_drills
@@ -72,6 +73,7 @@ def _converse(parent: Parent) -> None:
     from kbroker.testing.host.brokers import Brokers
     from kbroker.testing.host.lines import Conversation
 
+    warnings.simplefilter("ignore", BrokerWarning)  # the result of `stop` has the text
     brokers = Brokers()
     logging.getLogger().addHandler(brokers.logs)
     # Threads use these until the process exits, so they are never closed.

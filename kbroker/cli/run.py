@@ -17,6 +17,7 @@ import trio
 
 from kbroker.broker.node.errors import BrokerStopped
 from kbroker.cli.serve import serve_file
+from kbroker.common.failures import Failures, failures_text
 from kbroker.common.inputs import UserError, address_text, parse_topic
 from kbroker.local.cluster.layout import dialled_host, with_default_listener
 from kbroker.local.environment import client_environment, command_environment
@@ -122,13 +123,15 @@ def run(arguments: argparse.Namespace) -> int:
     command = command_words(arguments, "kbroker run -- pytest")
     keys = with_test_defaults(broker_keys(arguments))
     start = _run_with_broker if arguments.nodes is None else _run_with_cluster
-    with temporary_secure_setting(arguments) as secure:
+    with temporary_secure_setting(arguments) as secure, Failures().collecting() as failures:
         keys |= secure
         companions = Companions(arguments)
         wrapped = _Command(command, client_environment(keys), companions, commands.Starter())
         status = start(arguments, keys, wrapped)
     if status != 0 and companions.account:
         print(companions.account, file=sys.stderr)
+    if failures.texts:
+        print(f"Warning: {failures_text(failures.texts)}", file=sys.stderr)
     return CHECK_FAILED_STATUS if status == 0 and companions.has_errors else status
 
 

@@ -9,7 +9,7 @@ spread the damage to other replicas. That is an assertion that fails during a ca
 in `FATAL_MODULES`, or any exception in the quorum's own tasks, which contain nothing.
 
 A contained exception is still a bug. It is logged as an error with its traceback, and such a record
-fails kbroker's own tests and simulations.
+fails kbroker's own tests and simulations. `failures.py` tells a user's test or drill of it.
 """
 
 from __future__ import annotations
@@ -20,6 +20,8 @@ from traceback import walk_tb
 from typing import TYPE_CHECKING, Final
 
 from kbroker.wire.errors import ErrorCode, RequestError
+
+from .failures import report_failure
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -46,10 +48,11 @@ def is_fatal(error: BaseException) -> bool:
 
 
 def contain(error: Exception, what: str, logger: logging.Logger = log) -> None:
-    """Log the unexpected exception that has ended `what`, or raise it again if it is fatal."""
+    """Report the unexpected exception that has ended `what`, or raise it again if it is fatal."""
     if is_fatal(error):
         raise error
     logger.error("%s failed", what, exc_info=error)
+    report_failure(error, what)
 
 
 @contextmanager

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from kbroker.broker.node.errors import BrokerStopped
+from kbroker.common.failures import failures_text
 from kbroker.common.inputs import UserError, address_text
 from kbroker.harness.check.events import SERVICE_LISTENER
 from kbroker.harness.control.hosting import HubPort, open_hub, plant, single_broker
@@ -119,6 +120,7 @@ async def open_sandbox(
             if options.beside is not None:
                 await stack.enter_async_context(options.beside(hub, variables))
             servers = await _own_servers(hub, dialled_host(host), listeners) if listeners else {}
+            await stack.enter_async_context(_ending_at_failure(hub))
             yield Sandbox(
                 hub=hub,
                 monitor=monitor,
@@ -132,6 +134,26 @@ async def open_sandbox(
             )
     except (BrokerStopped, BrokerFailed) as error:
         raise UserError(str(error)) from error
+
+
+def check_no_failures(texts: Collection[str]) -> None:
+    """Raise UserError if a broker has contained an exception, which may be behind any harm."""
+    if texts:
+        raise UserError(f"The drills stopped without a verdict, because {failures_text(texts)}")
+
+
+@asynccontextmanager
+async def _ending_at_failure(hub: Hub) -> AsyncIterator[None]:
+    """Cancel the block when a broker contains an exception, and raise UserError."""
+    check_no_failures(hub.failures.texts)
+    try:
+        with trio.CancelScope() as scope:
+            hub.failures.listeners.append(lambda _: scope.cancel())
+            yield
+    except Exception:  # it may blame a command of the user
+        check_no_failures(await hub.known_failures())
+        raise
+    check_no_failures(await hub.known_failures())
 
 
 async def _own_servers(hub: Hub, host: str, services: Collection[str]) -> dict[str, str]:

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Final
 
 from kbroker.system.processes import raise_descriptor_limit
 
+from .failure_file import saving_failures
 from .late_imports import reserve_for_imports
 from .traceback_file import copy_tracebacks
 
@@ -36,7 +37,7 @@ def broker_process() -> Iterator[None]:
     # startup time with 10,000 partitions, and in a fork it copies the parent's pages.
     gc.disable()
     try:
-        with reserve_for_imports():
+        with reserve_for_imports(), saving_failures():
             yield
     finally:
         gc.enable()

@@ -28,6 +28,7 @@ from kbroker.harness.control.errors import (
 )
 
 from .context import KafkaContext
+from .failures import BrokerWarning
 from .faults import Fault, Rule
 from .kafka import BrokerFailed, Kafka
 from .nodes import KafkaCluster, KafkaNode
@@ -57,6 +58,7 @@ else:
 __all__ = [
     "Acl",
     "BrokerFailed",
+    "BrokerWarning",
     "Chaos",
     "CheckFailed",
     "ControlError",

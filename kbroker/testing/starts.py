@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 from kbroker.local.cluster.layout import dialled_host
 from kbroker.local.secure import SECURE_DIR
 
+from .failures import warning_of_failures
 from .kafka import Kafka, starting
 from .nodes import KafkaCluster, new_directory
 from .process import Processes
@@ -75,6 +76,7 @@ class BrokerStart:
             if plan.seed is not None:
                 _plant(remote, plan)
             with (
+                warning_of_failures(remote),
                 drilling(remote, plan.settings),
                 reporting(remote, kafka.bootstrap),
                 judging(remote, plan.settings),
@@ -118,6 +120,7 @@ class ClusterStart:
                 _start_registry(cluster.remote, cluster, *cluster.nodes)
             _plant(cluster.remote, plan)
             with (
+                warning_of_failures(cluster.remote),
                 drilling(cluster.remote, plan.settings),
                 reporting(cluster.remote, cluster.bootstrap),
                 judging(cluster.remote, plan.settings),

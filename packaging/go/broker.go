@@ -165,8 +165,11 @@ func (b *Broker) Close() (err error) {
 		b.closed.Store(true)
 		ctx, cancel := context.WithTimeout(context.Background(), patience)
 		defer cancel()
-		var text string
-		if text, err = b.text(ctx, "stop"); text != "" {
+		var result fields
+		result, err = b.host.request(ctx, "stop", fields{"broker": b.started.Broker})
+		if text, _ := result["text"].(string); result["has_failures"] == true {
+			log.Print(text) // the log of a test that passes is shown only with -v
+		} else if text != "" {
 			b.log("%s", text)
 		}
 	})
@@ -175,7 +178,9 @@ func (b *Broker) Close() (err error) {
 
 // Report describes the last errors, the groups and the log. It is "" if there is nothing to say.
 func (b *Broker) Report(ctx context.Context) (string, error) {
-	return b.text(ctx, "report")
+	result, err := b.host.request(ctx, "report", fields{"broker": b.started.Broker})
+	text, _ := result["text"].(string)
+	return text, err
 }
 
 // ReportOnFailure logs the [Broker.Report] at the end of a test, if the test has failed.
@@ -195,12 +200,6 @@ func (b *Broker) ReportOnFailure(t testing.TB) {
 			t.Log(text)
 		}
 	})
-}
-
-func (b *Broker) text(ctx context.Context, method string) (string, error) {
-	result, err := b.host.request(ctx, method, fields{"broker": b.started.Broker})
-	text, _ := result["text"].(string)
-	return text, err
 }
 
 func (b *Broker) log(format string, values ...any) {

@@ -50,6 +50,7 @@ class DrillAccount(TypedDict):
     is_reached: bool
     seen: dict[str, int]
     has_refusable_writes: NotRequired[bool]  # the tests may start a broker of an older version
+    failures: NotRequired[list[str]]  # the contained exceptions
     findings: list[Fields]
     troubles: list[str]  # the faults; other versions of kbroker read and write this key
     unchecked: list[str]
@@ -73,7 +74,7 @@ class Drilling(Monitor):
         self._kinds: set[str] = set()
         self._faults: dict[str, None] = {}  # from before the last reset
         self._path: str | None = None
-        self._saved = (0, 0)
+        self._saved = (0, 0, 0)
         self.intercept(self.firing.decide)
         self.listen(self._note_write)
 
@@ -89,6 +90,7 @@ class Drilling(Monitor):
         await self.firing.begin(self.drill.opening)
 
     async def end(self) -> None:
+        await self._hub.known_failures()
         await self.save(is_final=True)
 
     def _note_hit(self, request: Facts, began_s: float) -> None:
@@ -134,6 +136,7 @@ class Drilling(Monitor):
             "is_reached": is_reached,
             "seen": asdict(outcome.seen),
             "has_refusable_writes": self._has_refusable_writes,
+            "failures": self._hub.failures.texts,
             "findings": [asdict(each) for each in outcome.findings],
             "troubles": list(faults),
             "unchecked": [*outcome.unchecked, *mishaps],
@@ -153,7 +156,11 @@ class Drilling(Monitor):
     async def _keep_saving(self) -> None:
         while self._path is not None:
             await trio.sleep(SAVE_S)
-            if self._saved != (self.firing.hits, self.timeline.count):
+            if self._saved != (
+                self.firing.hits,
+                self.timeline.count,
+                len(self._hub.failures.texts),
+            ):
                 await self.save(is_final=False)
 
     async def save(self, *, is_final: bool) -> None:
@@ -163,7 +170,7 @@ class Drilling(Monitor):
             return
         if is_final:
             self._path = None
-        self._saved = (account["hits"], account["moment_count"])
+        self._saved = (account["hits"], account["moment_count"], len(account["failures"]))
         try:
             # Blocking, so that an older account cannot overtake a newer one.
             _replace_file(path, json.dumps(account))

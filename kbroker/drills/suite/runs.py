@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from kbroker.drills.own_findings import own_finding
-from kbroker.drills.sandbox import open_sandbox
+from kbroker.drills.sandbox import check_no_failures, open_sandbox
 from kbroker.harness.control.link import plain_nursery
 from kbroker.local.temporary import make_temporary_directory
 from kbroker.system.processes import is_running
@@ -81,6 +81,7 @@ class Suite:
                 accounts = [await drilling.account(), *await last_accounts(directory.path)]
         finally:
             directory.remove()
+        check_no_failures([text for each in accounts for text in each.get("failures", ())])
         # The checker's come first, since they say why the tests have failed.
         findings = checker_findings(options, accounts) + _own_findings(status, seconds)
         text = output.decode(errors="replace")

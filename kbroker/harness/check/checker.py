@@ -9,6 +9,8 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
+from kbroker.common.failures import report_failure
+
 from .census import Census
 from .events import Event
 from .findings import LEVELS, CheckFinding, TracedFinding, untraced
@@ -241,6 +243,7 @@ class Checker:
     def _fail(self, rule: CheckRule, error: Exception) -> None:
         if rule.NAME not in self._reasons_off:
             log.error("The rule %s has failed, and is switched off.", rule.NAME, exc_info=error)
+            report_failure(error, f"the rule {rule.NAME}")
             self._collect(rule)  # what it claimed before is still true
             self._switch_off([rule], f"kbroker has a bug in a rule ({type(error).__name__})")
 

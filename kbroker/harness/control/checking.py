@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, Final
 import trio
 
 from kbroker.common.clock import monotonic_s
+from kbroker.common.failures import report_failure
 from kbroker.config.parsers.allowances import parse_allowance
 from kbroker.harness.check.checker import Checker
 from kbroker.harness.check.events import (
@@ -115,6 +116,7 @@ class Checking:
         if not self._has_failed:
             self._has_failed = True
             log.error("The checker has failed, and is switched off.", exc_info=error)
+            report_failure(error, "the checker")
             self._checker.give_up(f"kbroker has a bug in the checker ({type(error).__name__})")
 
     async def _check_new_events(self) -> bool:

@@ -101,11 +101,12 @@ async def open_hub(
     copy_tracebacks()
     hub = Hub(**hooks)
     hub.make_interceptor = make_interceptor
-    async with plain_nursery() as hub.nursery:
-        if port is not None:
-            hub.nursery.start_soon(port.serve, hub)
-        yield hub
-        hub.nursery.cancel_scope.cancel()
+    with hub.failures.collecting():
+        async with plain_nursery() as hub.nursery:
+            if port is not None:
+                hub.nursery.start_soon(port.serve, hub)
+            yield hub
+            hub.nursery.cancel_scope.cancel()
 
 
 @asynccontextmanager
@@ -187,8 +188,10 @@ async def _serve_call(hub: Hub, caller: Call, name: str, arguments: Fields) -> A
             if is_first:
                 await _attach_parts(hub)
             return state
-        case "take" | "hold" | "provoke" | "refused":
+        case "take" | "hold" | "provoke" | "refused" | "failed":
             return await hub.serve_agent(caller, name, arguments)
+        case "failures":
+            return await hub.known_failures()
         case "plant":
             return await _plant_file(hub, **arguments)
         case "start_service":

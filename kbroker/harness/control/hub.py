@@ -5,13 +5,14 @@ from __future__ import annotations
 from collections import Counter
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field, fields
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 import trio
 
 from kbroker.client.cluster import connect
 from kbroker.client.connection import LAUNCHER_CLIENT_ID
 from kbroker.client.errors import BrokerError, Disconnected
+from kbroker.common.failures import Failure, Failures, current_listener
 from kbroker.common.releases.release import DEFAULT, NAMES, RELEASES
 
 from .calls import Calls
@@ -37,6 +38,8 @@ if TYPE_CHECKING:
     from .link import Call
     from .messages import Fields
     from .rules import CountedRule
+
+FAILURES_WAIT_S: Final = 2.0  # for a node that hangs
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,6 +98,7 @@ class Hub:
         # Creates the interceptor that the nodes' keys name, unless one was set before they joined.
         self.make_interceptor: Callable[[Hub, str], RequestInterceptor] | None = None
         self.strict_refusals: Counter[str] = Counter()  # by API and error
+        self.failures = Failures(current_listener())  # its own and its nodes'; a reset keeps them
         self.clock = Clock()
         self.snapshots: dict[str, Snapshot] = {}
         self.snapshots_taken = 0
@@ -119,8 +123,8 @@ class Hub:
         """Handle a call from a node. `call` is the way to call that node back.
 
         "join" registers the node, "take" counts a match of a fault rule, "hold" waits until a held
-        request is released, "provoke" asks whether to inject a fault into a request, and "refused"
-        counts a refusal by strict mode.
+        request is released, "provoke" asks whether to inject a fault into a request, "refused"
+        counts a refusal by strict mode, and "failed" reports a contained exception.
         """
         if name == "take":
             rule = self.rules.by_id.get(arguments["rule"])
@@ -139,6 +143,9 @@ class Hub:
             return None if rule is None else rule.fields()
         if name == "refused":
             self.strict_refusals[arguments["kind"]] += 1
+            return None
+        if name == "failed":
+            self.failures.add(Failure(**arguments))
             return None
         node_id = arguments["node"]
         if not self.nodes:
@@ -220,6 +227,12 @@ class Hub:
                 status["state"] = "paused" if node.is_paused else "isolated"
             found[node] = status
         return found
+
+    async def known_failures(self) -> list[str]:
+        """Describe the contained exceptions, including those that nodes are just reporting."""
+        with trio.move_on_after(FAILURES_WAIT_S):
+            await self.statuses()  # a node's response follows its earlier reports
+        return self.failures.texts
 
     async def running(self) -> dict[Node, AgentStatus]:
         """Return the status of each running node that is neither isolated nor paused.

@@ -9,6 +9,8 @@ from typing import TYPE_CHECKING, Any
 
 import trio
 
+from kbroker.common.failures import report_failure
+
 from .errors import BY_NAME, ControlError
 from .messages import CALL, ERROR, LENGTH, RESULT, decode, encode, result_of
 
@@ -100,6 +102,7 @@ class Link:
             encoded = encode((ERROR, call_id, kind.__name__, str(error)))
         except Exception as error:
             log.exception("the operation %s failed", name)
+            report_failure(error, f"the operation {name}")
             encoded = encode((ERROR, call_id, ControlError.__name__, f"{name} failed: {error!r}"))
         await self._outbox.send(encoded)
 

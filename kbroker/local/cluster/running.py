@@ -12,6 +12,7 @@ import trio
 
 from kbroker.broker.node.broker import leaves
 from kbroker.common.inputs import address_text
+from kbroker.local.failure_file import FAILURES_FILE, FAILURES_VARIABLE, report_saved_failures
 from kbroker.local.stop_signals import receiving_stop_signals
 from kbroker.local.temporary import make_temporary_directory
 from kbroker.local.variables.environment import CLUSTER_ID
@@ -65,6 +66,7 @@ def run_cluster(
     if (path := directory) is None:
         temporary = make_temporary_directory()
         path = temporary.path
+        variables = {**(variables or {}), FAILURES_VARIABLE: f"{path}/{FAILURES_FILE}"}
     try:
         cluster_id = cluster_id_of(path, node_ids(ports)) or new_cluster_id
         cluster_id = cluster_id or uuid_text(random_uuid(random.SystemRandom()))
@@ -83,6 +85,7 @@ def run_cluster(
         raise next(leaves(group)) from None
     finally:
         if temporary is not None:
+            report_saved_failures(f"{path}/{FAILURES_FILE}")
             temporary.remove()
 
 

@@ -18,14 +18,15 @@ from kbroker.local.secure.clients import CA_FILE, MECHANISM
 from kbroker.testing import Kafka, KafkaCluster
 from kbroker.testing.clients import CLIENTS, passwords
 from kbroker.testing.defaults import defaults_from_variables
+from kbroker.testing.failures import failures_of
 from kbroker.testing.plans import Plan, make_plan
 from kbroker.testing.process import Surroundings, pass_on_logs, surroundings
 from kbroker.testing.report import report_lines
 from kbroker.testing.spares import Spares
-from kbroker.testing.verdicts import is_checked, verdicts
+from kbroker.testing.verdicts import CheckFailed, is_checked, verdicts
 
 from .callers import inputs_of, surroundings_of
-from .messages import Login, NodeAddress, Report, Started
+from .messages import Login, NodeAddress, Report, Started, Stopped
 
 BROKERS_MAX: Final = 128  # at a time; a cluster counts as one
 LOG_LINES_MAX: Final = 50
@@ -153,7 +154,7 @@ class Brokers:
     def report(self, broker: BrokerId) -> Report:
         """Describe the last errors, the groups and the log, for the report of a failed test."""
         kafka, _, log = self._find(broker)
-        lines = report_lines(kafka._remote)
+        lines = failures_of(kafka._remote).splitlines() + report_lines(kafka._remote)
         lines += filter(None, (each.preview() for each in verdicts(kafka._remote)))
         with self.logs.into(log):
             pass_on_logs(kafka._remote.address)
@@ -161,8 +162,8 @@ class Brokers:
             lines += ["Log:", *log]
         return {"text": "\n".join([f"Kafka at {kafka.bootstrap}", *lines]) if lines else ""}
 
-    def stop(self, broker: BrokerId) -> Report:
-        """Stop a broker or cluster, and delete its data. Return the checker's warnings.
+    def stop(self, broker: BrokerId) -> Stopped:
+        """Stop a broker or cluster, and delete its data. Return the warnings about it.
 
         Raises BrokerFailed if it has failed, and CheckFailed if the checker has found errors.
         """
@@ -170,7 +171,14 @@ class Brokers:
         if self._running.pop(broker, None) is None:
             raise _not_running(broker)
         with running.stack:
-            return {"text": "".join(each.judge() for each in verdicts(running.kafka._remote))}
+            remote = running.kafka._remote
+            try:
+                text = "".join(each.judge() for each in verdicts(remote))
+            except CheckFailed as error:
+                raise CheckFailed(f"{failures_of(remote)}\n{error}".lstrip()) from None
+            if failures := failures_of(remote):
+                return {"text": f"Warning: {failures}\n{text}".rstrip(), "has_failures": True}
+            return {"text": text}
 
     def _find(self, broker: int) -> _Running:
         try:
@@ -190,7 +198,7 @@ METHODS: Final = {
     "start": Operation(Brokers.start, Started),
     "call": Operation(Brokers.call),
     "report": Operation(Brokers.report, Report),
-    "stop": Operation(Brokers.stop, Report),
+    "stop": Operation(Brokers.stop, Stopped),
 }
 
 

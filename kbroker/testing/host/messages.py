@@ -1,6 +1,6 @@
 """The results of the host's own methods, in the terms of `kbroker.harness.control.results`."""
 
-from typing import TypedDict
+from typing import NotRequired, TypedDict
 
 
 class NodeAddress(TypedDict):
@@ -43,3 +43,9 @@ class Report(TypedDict):
     """Lines for the person who reads the test's output. They may be empty."""
 
     text: str
+
+
+class Stopped(Report):
+    """The warnings at a broker's end. With `has_failures`, they name a bug in kbroker."""
+
+    has_failures: NotRequired[bool]

@@ -12,6 +12,7 @@ import trio
 
 from kbroker.broker.partitions.turns import Turns
 from kbroker.common.containment import is_fatal
+from kbroker.common.failures import report_failure
 from kbroker.common.text import count_text
 from kbroker.storage.errors import DiskError, OutOfDescriptors, StorageError
 from kbroker.wire.errors import ErrorCode
@@ -131,6 +132,8 @@ class Loader(Generic[ShardT]):
                 error,
                 exc_info=not isinstance(error, StorageError),
             )
+            if not isinstance(error, StorageError):
+                report_failure(error, f"the load of {partition}")
             if isinstance(error, DiskError):
                 partition.replica.note_unreadable(error)
             self._renew_shard(partition)

@@ -194,6 +194,7 @@ class Hosted:
 
     async def _report(self, hub: Hub) -> None:
         """Print what chaos has done and what the checker has found, on standard error."""
+        await hub.known_failures()  # for `kbroker run`, before the nodes are killed
         if hub.modes.chaos is not None or hub.strict_refusals:
             print(chaos_text(await perform(hub, "chaos", {})), file=sys.stderr)
             self.account = NO_ACCOUNT

@@ -17,6 +17,7 @@ from kbroker.broker.node.broker import Broker, make_data_directory, socket_netwo
 from kbroker.broker.node.directories.formatting import check_release
 from kbroker.broker.node.directories.log_paths import is_all_temporary, log_paths
 from kbroker.common.containment import contained
+from kbroker.common.failures import Failures, failures_text
 from kbroker.config import BrokerConfig, ConfigError
 from kbroker.config.parsers.listeners import (
     client_listeners,
@@ -60,6 +61,8 @@ if TYPE_CHECKING:
 # the batches of one as duplicates of the other's. So each reset begins a new range of ids.
 PRODUCER_IDS_A_RESET: Final = 1_000_000_000
 FORMATTED_BYTES_MAX: Final = 64 << 20
+# The results of these calls say which of their items have failed, and the others are still good.
+_WITH_ERRORS_IN_RESULT: Final = (Calls.exchange.__name__, Calls.look_up.__name__)
 
 
 def _live_brokers(parts: Parts) -> set[int]:
@@ -100,6 +103,10 @@ class Agent(Calls):
         self._settings = settings
         self._node_id = settings.config.node_id
         self._call_hub = call_hub
+        # The hub is told at once, because this process may be killed.
+        self._failures = Failures(
+            lambda failure: self._nursery.start_soon(self._tell_hub, "failed", failure._asdict())
+        )
         is_temporary = is_temporary or is_all_temporary(settings.config, settings.data_dir)
         self._disk = ControlledDisk(is_temporary=is_temporary)
         self._network = ControlledNetwork(socket_network(settings.config))
@@ -166,8 +173,20 @@ class Agent(Calls):
         return await self._parts.peers.connect(host, port)
 
     async def handle(self, name: str, arguments: Fields) -> Any:
-        """Serve a remote call from the test hub: run this object's method called `name`."""
-        return await getattr(self, name)(**arguments)
+        """Serve a remote call from the test hub: run this object's method called `name`.
+
+        Raises ControlError if the broker has contained an exception in the work of this call.
+        """
+        with Failures(self._failures.add).collecting() as failures:
+            try:
+                result = await getattr(self, name)(**arguments)
+            except ControlError as error:
+                if failures.texts:
+                    raise ControlError(f"{error} {failures_text(failures.texts)}") from error
+                raise
+        if failures.texts and name not in _WITH_ERRORS_IN_RESULT:
+            raise ControlError(failures_text(failures.texts))
+        return result
 
     def _find_directories(self, stack: ExitStack) -> bool:
         """Find the log directories. Return True if a temporary one had to be made."""
@@ -190,7 +209,7 @@ class Agent(Calls):
     async def _live(self, run: _Run) -> None:
         self._network.begin_run()
         try:
-            with run.scope:
+            with run.scope, self._failures.collecting():
                 async with run.broker:
                     self.addresses = run.broker.addresses
                     self._apply_state()

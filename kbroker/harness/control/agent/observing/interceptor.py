@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from kbroker.client.connection import CLIENT_ID, LAUNCHER_CLIENT_ID, NODE_CLIENT_ID
 from kbroker.common.clock import monotonic_s
+from kbroker.common.failures import report_failure
 from kbroker.common.security.principal import CONTROL
 from kbroker.harness.check.events import Disturbed, Evicted, Origin
 
@@ -115,7 +116,8 @@ class Interceptor:
             return None
         try:
             return step(*arguments)
-        except Exception:
+        except Exception as error:
+            report_failure(error, f"the checker's observation of {api}")
             log.exception("The checker has failed to observe a %s request.", api)
             self._observer.unobserved[api] = [kind.__name__ for kind in _WATCHES[api].EVENTS]
             return None

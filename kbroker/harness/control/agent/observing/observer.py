@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 import trio
 
 from kbroker.common.clock import monotonic_s
+from kbroker.common.failures import report_failure
 from kbroker.harness.check.events import Disturbed, Origin, Place, pack
 from kbroker.wire.errors import ErrorCode
 
@@ -84,7 +85,8 @@ class Observer:
             parts = self._parts
             try:
                 found.append(parts and look_up(parts.services, Place(*place), start, end))
-            except Exception:
+            except Exception as error:
+                report_failure(error, "the checker's reading of a log")
                 if not self._has_failed_look_up:
                     log.exception("The checker has failed to look into a log.")
                 self._has_failed_look_up = True
