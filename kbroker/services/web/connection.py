@@ -37,14 +37,15 @@ log = logging.getLogger("kbroker.web")
 
 async def serve_connection(app: ASGIApp, quota: ConnectionQuota, client: trio.SocketStream) -> None:
     """Serve the requests of one connection until it ends."""
+    failure: BaseExceptionGroup[Exception] | None = None
     try:
         await _Connection(app, quota, client).run()
     except* Exception as group:
-        # These come from Hypercorn's parsers, since `_respond` contains those of the application.
-        # Their text may quote the request with its token.
-        for kind in (type(error).__name__ for error in leaves(group)):
-            if quota.log_once.is_news(kind):
-                log.warning("closed an HTTP connection whose request is malformed (%s)", kind)
+        failure = group  # of Hypercorn's parsers, since `_respond` contains the application's
+    for error in leaves(failure) if failure else ():
+        kind = type(error).__name__  # its text may quote the request with its token
+        if quota.log_once.is_news(kind):
+            log.warning("closed an HTTP connection whose request is malformed (%s)", kind)
 
 
 @cache
