@@ -40,7 +40,7 @@ def check_wheels(uv: Path, project: Path) -> None:
         command = [uv, "pip", "compile", project / "pyproject.toml", "-", "--only-binary=:all:"]
         command += [f"--python-platform={platform}", f"--python-version={python}"]
         command += [*(f"--extra={e}" for e in extras), *(f"--no-binary={e}" for e in built)]
-        command += ["--constraints", project / "packaging/versions.txt"]
+        command += ["--constraints", project / "packaging/versions.txt", "--no-python-downloads"]
         done = subprocess.run(
             command, input=to_build, capture_output=True, text=True, timeout=TIMEOUT_S
         )
