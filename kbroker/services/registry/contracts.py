@@ -53,20 +53,28 @@ def check_rules(rule_set: Fields | None) -> None:
     for phase, modes in _MODES.items():
         for rule in (rule_set or {}).get(phase, ()):
             name = rule.get("name", "")
-            if len(name) > RULE_NAME_MAX or not re.fullmatch(r"[^\W\d][\w-]*", name):
-                reason = f"needs a name of up to {RULE_NAME_MAX} letters, digits, '_' and '-'"
+            if not name:
+                reason = "Empty rule name" if "name" in rule else "Missing rule name"
+            elif len(name) > RULE_NAME_MAX:
+                reason = "Rule name too long"
+            elif not re.match(r"[^\W\d]", name):
+                reason = f"Illegal initial character in rule name: {name}"
+            elif not re.fullmatch(r"[\w-]+", name):
+                reason = f"Illegal character in rule name: {name}"
             elif name in names:
-                reason = "has the name of another rule"
+                reason = f"Found rule with duplicate name '{name}'"
             elif "type" not in rule:
-                reason = "needs a type"
+                reason = "Missing rule type"
             elif rule["kind"] not in ("TRANSFORM", "CONDITION"):
-                reason = "needs the kind TRANSFORM or CONDITION"
+                reason = f"The rule '{name}' needs the kind TRANSFORM or CONDITION."
             elif rule["mode"] not in modes:
-                reason = f"is among the {phase}, whose modes are {', '.join(modes)}"
+                reason = (
+                    f"{phase.removesuffix('Rules').title()} rules can only be {', '.join(modes)}"
+                )
             else:
                 names.add(name)
                 continue
-            raise RegistryError(Code.INVALID_RULE_SET, f"The rule '{name:.100}' {reason}.")
+            raise RegistryError(Code.INVALID_RULE_SET, reason)
 
 
 def merged_metadata(*layers: Fields | None) -> Fields | None:

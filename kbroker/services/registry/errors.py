@@ -1,4 +1,8 @@
-"""The registry's errors, with the codes of Confluent's REST API."""
+"""The registry's errors, with the codes of Confluent's REST API.
+
+Test suites compare messages. So where Confluent's registry has a fixed one, ours is the same, even
+in its mistakes of grammar and spacing.
+"""
 
 from __future__ import annotations
 
@@ -48,8 +52,12 @@ class RegistryError(Exception):
 
 
 class InvalidSchema(RegistryError):
-    def __init__(self, reason: str) -> None:
-        super().__init__(Code.INVALID_SCHEMA, f"Invalid schema: {reason:.1000}")
+    def __init__(self, reason: str, prefix: str = "Invalid schema: ") -> None:
+        super().__init__(Code.INVALID_SCHEMA, f"{prefix}{reason:.1000}")
+
+
+def subject_not_found(subject: str) -> RegistryError:
+    return RegistryError(Code.SUBJECT_NOT_FOUND, f"Subject '{subject}' not found.")
 
 
 def unsupported(what: str) -> RegistryError:

@@ -64,10 +64,12 @@ class Schema(NamedTuple):
 def schema_from(fields: Fields) -> Schema:
     """Read the fields of a schema. Raises RegistryError if one is malformed."""
     text, kind = fields.get("schema"), fields.get("schemaType") or AVRO
-    if not isinstance(text, str) or not text.strip():
-        raise InvalidSchema("the field 'schema' must be a string that is not empty.")
+    if not isinstance(text, str | None):
+        raise InvalidSchema("the field 'schema' must be a string.")
+    if text is None or not text.strip():
+        raise InvalidSchema("Empty schema", prefix="")
     if kind not in TYPES:
-        raise InvalidSchema(f"schemaType must be one of {', '.join(TYPES)}.")
+        raise InvalidSchema(f"Invalid schema type {kind}", prefix="")
     listed = fields.get("references") or []
     if not isinstance(listed, list):
         raise InvalidSchema("the field 'references' must be a list.")
@@ -79,7 +81,7 @@ def check_size(text: str) -> None:
     """Raise RegistryError if a schema's text is too large."""
     if len(text.encode()) > SCHEMA_BYTES_MAX:
         raise RegistryError(
-            Code.SCHEMA_TOO_LARGE, f"The schema is larger than {SCHEMA_BYTES_MAX} bytes."
+            Code.SCHEMA_TOO_LARGE, "Register operation failed because schema is too large"
         )
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 import json
 from typing import Any, Final, NamedTuple, TypeAlias
 
-from .errors import Code, InvalidSchema, RegistryError
+from .errors import Code, InvalidSchema, RegistryError, subject_not_found
 from .schema import LATEST, Fields, Reference, Schema, compact_json, schema_from
 from .spelling import outline
 from .subjects import DEFAULT_CONTEXT, GLOBAL_CONTEXT, context_of, in_context, is_within
@@ -179,7 +179,7 @@ class State:
         """List versions like `versions`. Raises RegistryError if there are none."""
         if found := self.versions(subject, deleted=deleted):
             return found
-        raise RegistryError(Code.SUBJECT_NOT_FOUND, f"Subject '{subject}' not found.")
+        raise subject_not_found(subject)
 
     def version(self, subject: str, number: int, *, deleted: bool = False) -> Version:
         """Find a version by its number or LATEST. Raises RegistryError if there is none."""
@@ -195,7 +195,7 @@ class State:
         else:
             found = self.uses.get((context, schema_id))
         if found is None:
-            raise RegistryError(Code.SCHEMA_NOT_FOUND, f"Schema {schema_id} not found.")
+            raise RegistryError(Code.SCHEMA_NOT_FOUND, f"Schema {schema_id} not found")
         return list(found.values())
 
     def resolve(self, reference: Reference) -> Schema:

@@ -69,7 +69,7 @@ class Call:
         name = self._unaliased(self._checked_name(self.path["subject"]))
         context, rest = split_subject(name)
         if context == GLOBAL_CONTEXT or rest in ("", "__GLOBAL", "__EMPTY"):
-            raise RegistryError(Code.INVALID_SUBJECT, f"The name '{name}' is not a subject's.")
+            raise _invalid_subject(name)
         return name
 
     @property
@@ -92,7 +92,10 @@ class Call:
         text = self.path["version"].strip()
         number = LATEST if text.lower() == "latest" else _integer(text)
         if number is None or not (number == LATEST or 0 < number <= NUMBER_MAX):
-            message = f"The version '{text}' is neither 'latest' nor from 1 to {NUMBER_MAX}."
+            message = (
+                f"The specified version '{text}' is not a valid version id. Allowed values are "
+                'between [1, 2^31-1] and the string "latest"'
+            )
             raise RegistryError(Code.INVALID_VERSION, message)
         return number
 
@@ -100,7 +103,7 @@ class Call:
         """List the versions with the path's id, those of the parameter `subject` first."""
         number = _integer(self.path["id"])
         if number is None:
-            raise RegistryError(Code.SCHEMA_NOT_FOUND, f"Schema {self.path['id']} not found.")
+            raise RegistryError(Code.SCHEMA_NOT_FOUND, f"Schema {self.path['id']} not found")
         subject = self._unaliased(in_context(self.context, self.query.get("subject", "")))
         for name in self._in_each_context(subject):
             uses = self.state.uses.get((context_of(name), number), {}).values()
@@ -116,8 +119,13 @@ class Call:
 
     def check_writable(self) -> None:
         if self.mode.startswith("READONLY"):
-            what = "The registry" if self.scope is None else f"Subject {self.scope}"
-            raise RegistryError(Code.NOT_PERMITTED, f"{what} is in read-only mode.")
+            raise self.mode_error("is in read-only mode")
+
+    def mode_error(self, problem: str) -> RegistryError:
+        """Build the error for a request that the mode forbids. The default context is blank."""
+        context = in_context(context_of(self.scope), "")
+        message = f"Subject {self.scope or 'null'} in context {context} {problem}"
+        return RegistryError(Code.NOT_PERMITTED, message)
 
     def flag(self, name: str) -> bool:
         return self.query.get(name, "").lower() == "true"
@@ -147,8 +155,10 @@ class Call:
 
     def _checked_name(self, given: str) -> str:
         name = in_context(self.context, given)
-        if not given or len(name) > SUBJECT_LENGTH_MAX or not name.isprintable():
-            message = f"A subject must have 1 to {SUBJECT_LENGTH_MAX} printable characters."
+        if not given or not name.isprintable():
+            raise _invalid_subject(name)
+        if len(name) > SUBJECT_LENGTH_MAX:
+            message = f"A subject must have at most {SUBJECT_LENGTH_MAX} characters."
             raise RegistryError(Code.INVALID_SUBJECT, message)
         return name
 
@@ -160,6 +170,10 @@ class Call:
         if context_of(name) != DEFAULT_CONTEXT:
             return [name]
         return [in_context(each, name) for each in sorted(self.state.contexts)]
+
+
+def _invalid_subject(name: str) -> RegistryError:
+    return RegistryError(Code.INVALID_SUBJECT, f"The specified subject '{name}' is not a valid.")
 
 
 def _integer(text: str) -> int | None:

@@ -58,7 +58,7 @@ def get_latest_with_metadata(call: Call) -> Fields:
         metadata = each.schema.metadata
         if metadata is not None and all(property_of(metadata, k) == v for k, v in wanted):
             return call.version_fields(each)
-    raise RegistryError(Code.SCHEMA_NOT_FOUND, "Schema not found.")
+    raise RegistryError(Code.SCHEMA_NOT_FOUND, "Schema not found")
 
 
 def list_referrers(call: Call) -> list[int]:

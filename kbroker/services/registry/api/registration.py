@@ -47,7 +47,7 @@ def register(call: Call) -> Fields:
     if is_import:
         number = wanted_number or number
     elif wanted_id is not None:
-        raise RegistryError(Code.NOT_PERMITTED, f"Subject {subject} is not in import mode.")
+        raise call.mode_error("is not in import mode")
     else:
         schema = _completed(call, schema, live)
         is_numbered = wanted_number is not None or call.body.get("version") == LATEST
@@ -63,7 +63,7 @@ def register(call: Call) -> Fields:
                 f'"{subject}", details: {"; ".join(reasons)}',
             )
         if wanted_number not in (None, number):
-            raise InvalidSchema(f"the next version is {number}, not {wanted_number}.")
+            raise InvalidSchema("Version is not one more than previous version", prefix="")
     return call.version_fields(_add(call, schema, number, wanted_id))
 
 
@@ -82,7 +82,7 @@ def look_up(call: Call) -> Fields:
             if found := find_version(call, each, versions):
                 return call.version_fields(found)
     call.state.existing_versions(call.subject, deleted=deleted)
-    raise RegistryError(Code.SCHEMA_NOT_FOUND, "Schema not found.")
+    raise RegistryError(Code.SCHEMA_NOT_FOUND, "Schema not found")
 
 
 def check_compatibility(call: Call) -> Fields:
@@ -224,9 +224,10 @@ def _add(call: Call, schema: Schema, number: int, wanted_id: int | None) -> Vers
 def _check_import(call: Call, version: Version, wanted_id: int | None, *, is_shared: bool) -> None:
     taken = call.state.subjects.get(call.subject, {}).get(version.number)
     if wanted_id is None:
-        reason = f"Subject {call.subject} is in import mode, which needs an id."
-    elif not is_shared and (version.context, version.id) in call.state.uses:
-        reason = f"The id {version.id} belongs to another schema."
+        raise call.mode_error("is not in read-write mode")
+    if not is_shared and (version.context, version.id) in call.state.uses:
+        context = in_context(version.context, "")
+        reason = f"Overwrite new schema with id {version.id} in context {context} is not permitted."
     elif taken is not None and taken.id != version.id:
         reason = f"Version {version.number} of {call.subject} has another id."
     else:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from kbroker.services.registry.contracts import check_rules, metadata_from, rule_set_from
-from kbroker.services.registry.errors import Code, RegistryError, unsupported
+from kbroker.services.registry.errors import Code, RegistryError, subject_not_found, unsupported
 from kbroker.services.registry.schema import check_size, compact_json
 from kbroker.services.registry.state import CONFIG, DEFAULTS, GLOBAL_SCOPE, MODE, setting_record
 
@@ -19,6 +19,12 @@ if TYPE_CHECKING:
 _DIRECTIONS: Final = ("BACKWARD", "FORWARD", "FULL")
 LEVELS: Final = ("NONE", *_DIRECTIONS, *(f"{each}_TRANSITIVE" for each in _DIRECTIONS))
 MODES: Final = ("READWRITE", "READONLY", "READONLY_OVERRIDE", "IMPORT")
+_INVALID_CHOICE: Final = {
+    "compatibility": "Invalid compatibility level. Valid values are none, backward, forward, full, "
+    "backward_transitive, forward_transitive, and full_transitive",
+    "compatibilityPolicy": "Invalid compatibilityPolicy. Use one of STRICT, LENIENT.",
+    "mode": "Invalid mode. Valid values are READWRITE, READONLY, IMPORT and FORWARD.",
+}
 _PLAIN_FIELDS: Final = {
     "alias": str,
     "compatibilityGroup": str,
@@ -52,13 +58,15 @@ def set_config(call: Call) -> Fields:
 
 
 def set_mode(call: Call) -> Fields:
+    if str(call.body.get("mode")).upper() == "FORWARD":
+        raise RegistryError(Code.INVALID_MODE, str(unsupported("the mode FORWARD")))
     mode = _choice(call, "mode", MODES, Code.INVALID_MODE)
     if mode == "IMPORT" and call.mode != mode and not call.flag("force"):
         versions = call.state.versions_within(call.scope)
         if not all(each.is_deleted for each in versions):
-            message = "Cannot import, since there are schemas already. Set force=true."
+            message = "Cannot import since found existing subjects"
             raise RegistryError(Code.NOT_PERMITTED, message)
-        erase(call, versions, "A deleted version")  # their ids become free for the import
+        erase(call, versions)  # their ids become free for the import
     call.records.append(setting_record(MODE, call.scope, {"mode": mode}))
     return {"mode": mode}
 
@@ -110,7 +118,11 @@ def _get(call: Call, kind: str, if_missing: Code) -> Fields:
         return call.state.setting(kind, call.scope)
     own = call.state.settings.get((kind, call.scope))
     if own is None and call.scope not in (None, GLOBAL_SCOPE):
-        raise RegistryError(if_missing, f"Subject '{call.scope}' has no {kind.lower()} of its own.")
+        if if_missing is Code.SUBJECT_NOT_FOUND:
+            raise subject_not_found(str(call.scope))
+        what = "mode" if kind == MODE else "compatibility"
+        message = f"Subject '{call.scope}' does not have subject-level {what} configured"
+        raise RegistryError(if_missing, message)
     return DEFAULTS[kind] | (own or {})
 
 
@@ -123,5 +135,5 @@ def _delete(call: Call, kind: str) -> Fields:
 def _choice(call: Call, name: str, choices: tuple[str, ...], if_invalid: Code) -> str:
     value = call.body.get(name)
     if not isinstance(value, str) or value.upper() not in choices:
-        raise RegistryError(if_invalid, f"Invalid {name}. Use one of {', '.join(choices)}.")
+        raise RegistryError(if_invalid, _INVALID_CHOICE[name])
     return value.upper()

@@ -107,7 +107,7 @@ def test_an_incompatible_version_needs_another_level(tmp_path):
         *((NUMBER | {n: 1}, f"{n} must be a string") for n in ("subject", "type", "compatibility")),
         ({"subject": "s", "file": "a\0.avsc"}, "file is not a valid path"),
         (NUMBER | {"topic": "t"}, "subject"),
-        (NUMBER | {"compatibility": "SOME"}, "BACKWARD"),
+        (NUMBER | {"compatibility": "SOME"}, "backward"),
     ],
 )
 def test_a_wrong_line_is_refused_with_its_number(tmp_path, line, message):
