@@ -6,7 +6,7 @@ from typing import Final
 from kbroker.client.admin.configs import Change, Resource, alter_configs, describe_configs
 from kbroker.client.admin.retention import expires_soon, retention_by_timestamp
 from kbroker.client.admin.topics import add_partitions
-from kbroker.client.cluster import Cluster
+from kbroker.client.cluster import Cluster, TopicPartition
 from kbroker.client.records.reading import BEGINNING, END, offsets_for
 from kbroker.common.clock import SystemClock
 from kbroker.harness.control.hub import Hub
@@ -18,6 +18,14 @@ from .topics import create_all
 from .writing import write_entries
 
 _COARSE_RETENTIONS: Final = ("log.retention.hours", "log.retention.minutes")
+_EXPIRED: Final = (
+    "The records of topic %r have expired or were deleted, and it is not seeded again. To seed it, "
+    'delete the topic. To keep its records, give it "configs": {"retention.ms": -1} in the seed.'
+)
+_SKIPPED: Final = (
+    "The seed's records were not written to the topics that already have records: %s. If you have "
+    "edited them, delete the topic and start again."
+)
 
 logger = logging.getLogger("kbroker.seed")
 
@@ -25,7 +33,7 @@ logger = logging.getLogger("kbroker.seed")
 async def plant_seed(hub: Hub) -> None:
     """Create the topics of the seed (the file of initial records), and write its records.
 
-    A topic that has ever been written to gets no records.
+    A topic that has ever been written to gets no records, and is named in a warning.
     """
     seed = hub.seed
     if not seed.topics and seed.plant_schemas is None:
@@ -37,28 +45,26 @@ async def plant_seed(hub: Hub) -> None:
         plant = seed.plant_schemas
         renumbered = None if plant is None else await plant(cluster, hub.spread_metadata)
         records = renumbered or seed.records
+        skipped = []
         for topic in {**records, **seed.extents}:
-            if await _was_written_to(cluster, topic):
+            ends = await _offsets(cluster, topic, END)
+            if any(ends.values()):
+                if ends == await _offsets(cluster, topic, BEGINNING):
+                    logger.warning(_EXPIRED, topic)
+                elif topic in records:
+                    skipped.append(topic)
                 continue
             if (extent := seed.extents.get(topic)) is not None:
                 await _fit(hub, cluster, topic, extent, may_grow=counts[topic] is None)
             if topic in records:
                 await write_entries(hub, cluster, topic, records[topic])
+    if skipped:
+        logger.warning(_SKIPPED, ", ".join(skipped))
 
 
-async def _was_written_to(cluster: Cluster, topic: str) -> bool:
-    """Return True if a topic has or had records. Warns if it has none left."""
+async def _offsets(cluster: Cluster, topic: str, timestamp: int) -> dict[TopicPartition, int]:
     partitions = await partitions_of(cluster, topic, None)
-    if not any((ends := await offsets_for(cluster, dict.fromkeys(partitions, END))).values()):
-        return False
-    if ends == await offsets_for(cluster, dict.fromkeys(partitions, BEGINNING)):
-        logger.warning(
-            "The records of topic %r have expired or were deleted, and it is not seeded again. To "
-            'seed it, delete the topic. To keep its records, give it "configs": {"retention.ms": '
-            "-1} in the seed.",
-            topic,
-        )
-    return True
+    return await offsets_for(cluster, dict.fromkeys(partitions, timestamp))
 
 
 async def _fit(hub: Hub, cluster: Cluster, topic: str, extent: Extent, *, may_grow: bool) -> None:

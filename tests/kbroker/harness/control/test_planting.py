@@ -77,7 +77,18 @@ def test_a_restart_warns_of_a_topic_whose_records_have_expired(tmp_path, caplog)
         with broker(seed=seed, settings={"log.dirs": tmp_path / "data"}) as kafka:
             kafka.expire.records("gone")
     assert "topic 'gone' have expired or were deleted" in caplog.text
-    assert "'kept'" not in caplog.text
+    assert "topic 'kept' have expired" not in caplog.text
+
+
+def test_a_restart_names_the_topics_whose_records_are_not_written(tmp_path, caplog):
+    for topics in ("ab", "abc"):
+        assert "not written" not in caplog.text
+        seed = write_seed(tmp_path, *({"topic": each, "value": topics} for each in topics))
+        with broker(seed=seed, settings={"log.dirs": tmp_path / "data"}) as kafka:
+            values = [each.value for topic in topics for each in kafka.records(topic)]
+    assert values == [b"ab", b"ab", b"abc"]
+    (line,) = (each for each in caplog.messages if "not written" in each)
+    assert "already have records: a, b. " in line
 
 
 @pytest.mark.parametrize(
