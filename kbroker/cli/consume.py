@@ -38,9 +38,10 @@ By default, only values are printed. At a terminal, control characters are escap
 so that a record cannot control the terminal. In a pipe, the bytes are unchanged. See
 docs/registry.md for --decode.
 
---until and --until-end use the offsets that the topic had when the command started. Without them,
-the command also reads partitions that are added later. It then waits for partitions that have no
-leader, and says so on standard error.
+--until and --until-end use the offsets that the topic had when the command started. They read from
+the beginning, unless a start or a group is given. Without an end, the command also reads partitions
+that are added later. It then waits for partitions that have no leader, and says so on standard
+error.
 
 In the JSON, bytes are a string if they are UTF-8, and otherwise `{"base64": "..."}`. A missing key
 or value is null. `kbroker produce --json` reads such lines, so the last example copies a topic.
@@ -54,7 +55,7 @@ examples:
   kbroker consume orders --since 1h --until 10m --verbose
   kbroker consume orders --offset -5 --partition 0 --max 5
   kbroker consume orders --group readers --json
-  kbroker consume orders --from-beginning --until-end --json | kbroker produce copy --json
+  kbroker consume orders --until-end --json | kbroker produce copy --json
 """
 
 
@@ -70,7 +71,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     start.add_argument(
         "--from-beginning",
         action="store_true",
-        help="start at the first record (default: only records that arrive from now on)",
+        help="start at the first record (default: only records that arrive from now on, unless "
+        "--until or --until-end is given without --group)",
     )
     start.add_argument(
         "--offset",
@@ -361,7 +363,9 @@ def _start(arguments: argparse.Namespace) -> tuple[int, int | None]:
     if text is None:
         if arguments.since is not None:
             return parse_time_ms(arguments.since, "--since"), None
-        return BEGINNING if arguments.from_beginning else END, None
+        has_end = arguments.until_end or arguments.until is not None
+        reads_all = arguments.from_beginning or (has_end and arguments.group is None)
+        return BEGINNING if reads_all else END, None
     if text in ("earliest", "latest"):
         return BEGINNING if text == "earliest" else END, None
     try:

@@ -84,7 +84,11 @@ examples:
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.epilog = _EPILOG
-    parser.add_argument("topic", metavar="TOPIC", help="the topic to write to")
+    parser.add_argument(
+        "topic",
+        metavar="TOPIC",
+        help="the topic to write to; if the broker creates it, standard error says so",
+    )
     parser.add_argument(
         "--file",
         metavar="FILE",
@@ -383,8 +387,12 @@ async def _produce(
         codec=Codec[arguments.compression.upper()],
         idempotent=not arguments.no_idempotence,
     )
+    is_new = not await cluster.has_topic(arguments.topic)
     await start_producer(cluster, producer)
     count = producer.partition_count
+    if is_new:
+        created = f"was created with {count_text(count, 'partition')}"
+        print(f"Topic {arguments.topic!r} did not exist, and {created}.", file=sys.stderr)
     if arguments.partition is not None and arguments.partition >= count:
         raise UserError(
             f"--partition {arguments.partition}: the partitions of {arguments.topic} are 0 to "

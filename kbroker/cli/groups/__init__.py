@@ -49,6 +49,10 @@ example:
   kbroker groups list --state stable --type consumer
 """
 _DESCRIBE_EPILOG = """\
+As in Kafka's tools, the lag counts only partitions with a commit. All records in the other
+partitions of the group's topics are shown as unread. A consumer with `auto.offset.reset=latest`
+skips those that were there before it started.
+
 The JSON is the same with --members and --state. A value in it is null if nothing is committed, no
 member is assigned, or the partition has no leader that knows its end offset. With --watch, each
 refresh prints a line `{"time", "report": [...]}`, and each partition also has `per_second`, which
@@ -59,7 +63,9 @@ JSON:
     "members": [{"member_id", "instance_id", "client_id", "host",
                  "partitions": [{"topic", "partition"}]}],
     "partitions": [{"topic", "partition", "committed_offset", "end_offset", "lag",
-                    "member_id", "client_id", "host"}]}]
+                    "member_id", "client_id", "host"}],
+    "unread_without_commit",
+    "partitions_without_commit": [{"topic", "partition", "end_offset", "unread"}]}]
 
 examples:
   kbroker groups describe readers

@@ -22,6 +22,7 @@ from kbroker.client.admin.groups import (
     STREAMS_TYPE,
     StreamsMember,
     describe_group,
+    lags_without_commit,
 )
 from kbroker.common.inputs import UserError
 from kbroker.controller.topic_names import CONSUMER_OFFSETS
@@ -31,7 +32,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from kbroker.cli.shared.streams.output import Json
-    from kbroker.client.admin.groups import GroupDescription, GroupMember
+    from kbroker.client.admin.groups import GroupDescription, GroupMember, PartitionLag
     from kbroker.client.cluster import Cluster, TopicPartition
 
 STATES = {"Stable": GOOD, "Empty": FAINT, "Dead": FAINT}
@@ -73,7 +74,7 @@ async def _describe(cluster: Cluster, arguments: argparse.Namespace) -> None:
         if arguments.all_groups:
             listings = [listing for listing in listings if listing.type in DESCRIBED_TYPES]
         groups = [await describe_group(cluster, listing) for listing in listings]
-        shapes = [_shape(group) for group in groups]
+        shapes = [_shape(group, await lags_without_commit(cluster, group)) for group in groups]
         if rates is not None:
             rates.add_to(shapes, trio.current_time())
         if arguments.state:
@@ -127,7 +128,7 @@ def _rows(shape: dict[str, Json], name: str) -> list[dict[str, Json]]:
     return rows
 
 
-def _shape(group: GroupDescription) -> dict[str, Json]:
+def _shape(group: GroupDescription, without_commit: Sequence[PartitionLag]) -> dict[str, Json]:
     owners: dict[TopicPartition, GroupMember] = {
         partition: member for member in group.members for partition in member.partitions
     }
@@ -169,6 +170,11 @@ def _shape(group: GroupDescription) -> dict[str, Json]:
             for member in group.members
         ],
         "partitions": partitions,
+        "unread_without_commit": sum(each.lag or 0 for each in without_commit),
+        "partitions_without_commit": [
+            {"topic": p.topic, "partition": p.partition, "end_offset": p.end, "unread": p.lag}
+            for p in without_commit
+        ],
     }
 
 
@@ -184,7 +190,11 @@ def _tasks(member: GroupMember) -> dict[str, Json]:
 
 def _title(group: GroupDescription, shape: dict[str, Json]) -> str:
     members = count_text(len(group.members), "member")
-    return f"{group.group_id}: {group.state}, {group.type}, {members}, lag {shape['lag']}"
+    title = f"{group.group_id}: {group.state}, {group.type}, {members}, lag {shape['lag']}"
+    if unread := shape["unread_without_commit"]:
+        assert isinstance(unread, int)
+        title += f", and {count_text(unread, 'unread record')} without a commit"
+    return title
 
 
 def _lag_style(lag: Json) -> str:
@@ -213,7 +223,18 @@ def _offsets(group: GroupDescription, shape: dict[str, Json]) -> list[Section]:
         Column("HOST", "host"),
         Column("CLIENT", "client_id"),
     ]
-    return [Section(_title(group, shape), columns, rows), Section(None, idle_columns, idle)]
+    unread = [row for row in _rows(shape, "partitions_without_commit") if row["unread"] != 0]
+    unread_columns = [
+        Column("WITHOUT A COMMIT", "topic"),
+        Column("PARTITION", "partition"),
+        Column("END", "end_offset"),
+        Column("UNREAD", "unread", _lag_style),
+    ]
+    return [
+        Section(_title(group, shape), columns, rows),
+        Section(None, unread_columns, unread),
+        Section(None, idle_columns, idle),
+    ]
 
 
 def _members(group: GroupDescription, shape: dict[str, Json]) -> list[Section]:
@@ -257,4 +278,6 @@ def _summary(shapes: Sequence[dict[str, Json]]) -> Section:
         Column("MEMBERS", "count"),
         Column("LAG", "lag", _lag_style),
     ]
+    if any(shape["unread_without_commit"] for shape in shapes):
+        columns.append(Column("UNREAD WITHOUT A COMMIT", "unread_without_commit", _lag_style))
     return Section(None, columns, rows)

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
 from kbroker.client.errors import ClientError, check
-from kbroker.client.records.reading import END, leaders_offsets
+from kbroker.client.records.reading import BEGINNING, END, leaders_offsets
 from kbroker.wire import codec
 from kbroker.wire.errors import ProtocolError
 from kbroker.wire.message import Message
@@ -182,6 +182,25 @@ async def describe_group(cluster: Cluster, listing: GroupListing) -> GroupDescri
     owned = {partition for member in described.members for partition in member.partitions}
     described.partitions = await _lags(cluster, committed, sorted(committed.keys() | owned))
     return described
+
+
+async def lags_without_commit(cluster: Cluster, group: GroupDescription) -> list[PartitionLag]:
+    """List the partitions of a group's topics that have no commit, with all their records as lag.
+
+    Its topics are those that it subscribes to, is assigned or has committed for. A share group has
+    no commits, so its list is empty.
+    """
+    topics = sorted({*group.topics, *(each.topic for each in group.partitions)})
+    if group.type == SHARE_TYPE or not topics:
+        return []
+    await cluster.refresh(topics)
+    known = [cluster.topics[name] for name in topics if name in cluster.topics]
+    partitions = {(topic.name, each.index) for topic in known for each in topic.partitions}
+    partitions -= {(p.topic, p.partition) for p in group.partitions if p.committed is not None}
+    found = await leaders_offsets(cluster, dict.fromkeys(sorted(partitions), BEGINNING))
+    starts = {where: each.offset for where, each in found.items()}
+    lags = await _lags(cluster, starts, sorted(partitions))
+    return [replace(each, committed=None) for each in lags]
 
 
 async def _describe_classic(cluster: Cluster, group_id: str) -> GroupDescription:

@@ -85,6 +85,31 @@ def test_consume_with_a_group_resumes_at_the_committed_offset(terminal: Terminal
     assert terminal.run(*words, "--timeout", "0.1") == "3\n"
 
 
+def test_a_described_group_names_the_records_of_partitions_without_a_commit(
+    terminal: Terminal,
+) -> None:
+    terminal.run("topics", "create", "partly:3")
+    terminal.run("produce", "partly", "--partition=0", typed="1\n")
+    terminal.run("consume", "partly", "--group=partly", "--from-beginning", "--max=1")
+    terminal.run("produce", "partly", "--partition=1", typed="2\n3\n4\n")
+    terminal.run("topics", "delete-records", "partly:1", "--before-offset=1")
+    words = ("groups", "describe", "partly")
+    title, *_, last = terminal.run(*words).splitlines()
+    assert title.endswith("lag 0, and 2 unread records without a commit")
+    assert last.split() == ["partly", "1", "3", "2"]
+    assert terminal.run(*words, "--members").startswith(title)
+    assert terminal.run(*words, "--state").split()[-2:] == ["0", "2"]
+    (group,) = terminal.run_json(*words)
+    assert (group["lag"], len(group["partitions"]), group["unread_without_commit"]) == (0, 1, 2)
+    assert [each["unread"] for each in group["partitions_without_commit"]] == [2, 0]
+
+
+def test_produce_says_when_it_creates_the_topic(terminal: Terminal) -> None:
+    notice = "Topic 'ordrs' did not exist, and was created with 1 partition.\n"
+    assert terminal.run_with_errors("produce", "ordrs") == ("", notice)
+    assert terminal.run_with_errors("produce", "ordrs") == ("", "")
+
+
 def test_consume_with_a_group_asks_for_stable_offsets(kafka) -> None:
     kafka.produce("orders", [b"tea"])
     words = ["consume", "orders", "--group", "g", "--from-beginning", "--max", "1"]
@@ -157,6 +182,7 @@ def test_produce_sends_the_records_before_an_invalid_line(
 ) -> None:
     (file := tmp_path / "lines").write_text(f"{good}\n{good}\n{bad}\n{good}\n", "utf-8")
     topic = f"before-{tmp_path.name}"
+    terminal.run("topics", "create", topic)
     error = terminal.run("produce", topic, "--file", str(file), *words, status=1)
     assert error.startswith(f"kbroker: {sentence}")
     assert error.endswith(" Before that, 2 records were sent.\n")
@@ -167,6 +193,7 @@ def test_produce_sends_the_records_before_an_invalid_line(
 def test_produce_reports_a_read_error_with_the_number_of_records_sent(
     terminal: Terminal, tmp_path: Path
 ) -> None:
+    terminal.run("topics", "create", "unread")
     error = terminal.run("produce", "unread", "--file", str(tmp_path), status=1)
     # Windows does not even open a directory.
     why = "Permission denied" if IS_WINDOWS else "Is a directory. Before that, 0 records were sent"
@@ -200,8 +227,10 @@ def test_consume_stops_at_the_log_end_or_at_a_given_time(terminal: Terminal) -> 
     assert sorted(terminal.run(*words, "--until", "2024-01-01T02:00:00Z").split()) == list("0011")
     between = ("--since", "2024-01-01T01:00:00Z", "--until", "2024-01-01T03:00:00Z")
     assert sorted(terminal.run("consume", "times", *between).split()) == list("1122")
-    assert terminal.run("consume", "times", "--until-end") == ""
-    assert terminal.run("consume", "times", "--until-end", "--max", "5") == ""
+    for end in (["--until-end"], ["--until", "now"], ["--until-end", "--max", "9"]):
+        assert sorted(terminal.run("consume", "times", *end).split()) == list("00112233")
+    for start in ("--offset=latest", "--group=without-commits"):
+        assert terminal.run("consume", "times", start, "--until-end") == ""
     assert terminal.run("consume", "times", "--offset", "earliest", "--max", "1") == "0\n"
     assert (
         terminal.run(

@@ -223,6 +223,7 @@ def test_produce_sends_the_records_that_were_exported(kafka, tmp_path, monkeypat
     found = [(r.key, r.value, r.headers, r.timestamp) for r in kafka.records("t")]
     assert found == [(*expected, AT) for _, expected in EXPORTS]
     warnings = [
+        "Topic 't' did not exist",
         "it becomes a tombstone",
         "the header 'a' has no value",
         "kafka-ui saves the text that it shows",

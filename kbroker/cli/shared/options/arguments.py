@@ -48,7 +48,7 @@ class Parser(argparse.ArgumentParser):
         super().__init__(**options)
 
     def parse_known_args(self, *words: Any, **options: Any) -> Any:
-        """Suggest the option that was probably meant, which only an action's own parser knows."""
+        """Refuse unknown words here, since only an action's own parser knows its options."""
         parsed, unknown = super().parse_known_args(*words, **options)
         if unknown and _mentions_secret(repr((*vars(parsed).values(), *unknown))):
             # The shell may have split an unquoted key or JAAS entry into these words.
@@ -59,6 +59,8 @@ class Parser(argparse.ArgumentParser):
                 close := suggestion(word.partition("=")[0], self._option_string_actions, 0.8)
             ):
                 self.error(f"unrecognized arguments: {' '.join(unknown)} (did you mean {close}?)")
+        if unknown:
+            self.error(f"unrecognized arguments: {' '.join(unknown)}")
         return parsed, unknown
 
     def _check_value(self, action: argparse.Action, value: Any) -> None:
@@ -72,7 +74,13 @@ class Parser(argparse.ArgumentParser):
 
     def error(self, message: str) -> NoReturn:
         sentence = message[:1].upper() + message[1:]
-        raise UserError(f"{sentence}. Run {self.prog} --help to see the options.")
+        hint = f"Run {self.prog} --help to see the options."
+        if self._subparsers is not None:
+            hint = (
+                f"Run {self.prog} --help to see the actions, or {self.prog} ACTION --help for the "
+                "options that follow one."
+            )
+        raise UserError(f"{sentence}. {hint}")
 
 
 def suggestion(word: str, known: Iterable[str], likeness_min: float = 0.7) -> str | None:

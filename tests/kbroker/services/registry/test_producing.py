@@ -27,7 +27,8 @@ WRONG = json.dumps(ORDERS["avro"] | {"price": "0.001"})
 @pytest.fixture(scope="module")
 def served(tmp_path_factory):
     seed = write_seed(tmp_path_factory.mktemp("shop"), [*SCHEMA_LINES, KEY_SCHEMA, *MORE_SCHEMAS])
-    with testing.broker(seed=seed, registry=True) as kafka:
+    topics = ["no-subject", "copy", "binary8", "binary12", "free", "open"]
+    with testing.broker(topics=topics, seed=seed, registry=True) as kafka:
         yield kafka
 
 
