@@ -12,7 +12,6 @@ from __future__ import annotations
 
 import logging
 from contextlib import suppress
-from functools import partial
 from itertools import islice
 from typing import TYPE_CHECKING, Any
 
@@ -41,6 +40,7 @@ from kbroker.wire.messages.create_topics import (
     CreatableTopic,
     CreatableTopicResult,
     CreateTopicsRequest,
+    CreateTopicsResponse,
 )
 from kbroker.wire.messages.metadata import (
     MetadataRequest,
@@ -200,7 +200,15 @@ async def auto_create(
     """Create topics for the client and return a result for each, within CREATION_S_MAX."""
     request = CreateTopicsRequest(topics=topics, timeout_ms=ctx.services.config.request_timeout_ms)
     what = f"the automatic creation of {sorted(each.name for each in topics)}"
-    create = partial(forward_or_refuse, request, ctx, create_topics.refuse, what, version=None)
+
+    async def create() -> CreateTopicsResponse:
+        response = await forward_or_refuse(request, ctx, create_topics.refuse, what, version=None)
+        for notify in ctx.services.on_auto_creation:
+            for each in response.topics:
+                if each.error_code == ErrorCode.NONE:
+                    notify(each.topic_id)
+        return response
+
     # Only the wait can fail, since a failed creation is a response.
     with trio.move_on_after(CREATION_S_MAX), suppress(RequestError):
         return (await ctx.services.controller_requests.result(what, create)).topics

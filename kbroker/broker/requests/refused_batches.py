@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from kbroker.common.text import cut
 
 if TYPE_CHECKING:
-    from collections.abc import Hashable
+    from collections.abc import Callable, Hashable
 
     from kbroker.wire.errors import ErrorCode
 
@@ -44,6 +44,7 @@ class RefusedBatches:
     """Logs the first refusal of each client, partition and error code in a period."""
 
     def __init__(self) -> None:
+        self.on_logged: Callable[[RefusedBatch], None] | None = None  # for the report of a test
         self._period_start_ms = 0
         self._logged: set[Hashable] = set()
 
@@ -56,5 +57,7 @@ class RefusedBatches:
             return
         self._logged.add(key)
         log.warning("%s", refused)
+        if self.on_logged is not None:
+            self.on_logged(refused)
         if len(self._logged) == LOGGED_MAX:
             log.warning("further refused batches are not logged for up to a minute")

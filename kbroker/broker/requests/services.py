@@ -110,6 +110,8 @@ class Services(NodeServices):
     # Limits the requests that convert between record formats, each of which needs much memory.
     conversions: trio.CapacityLimiter = field(default_factory=lambda: trio.CapacityLimiter(2))
     refused_batches: RefusedBatches = field(default_factory=RefusedBatches)
+    # Each is called with the id of a topic that was created automatically.
+    on_auto_creation: list[Callable[[bytes], None]] = field(default_factory=list)
 
     @property
     def groups(self) -> GroupCoordinator:

@@ -85,6 +85,7 @@ class CoordinatorRuntime(Generic[ShardT]):
         self._nursery: trio.Nursery | None = None
         self._unfinished = 0  # results whose rest is still being applied
         self.advanced_ms = 0  # how far a test has advanced the wall clock
+        self.has_timers = True  # if False at the start, no session, transaction or offset expires
         self._log_once = LogOnce(trio.current_time)
 
     def now(self) -> Now:
@@ -421,7 +422,8 @@ class CoordinatorRuntime(Generic[ShardT]):
         self._nursery = nursery
         nursery.start_soon(self._loader.run_small, self._serve)
         nursery.start_soon(self._loader.run_large, self._serve)
-        nursery.start_soon(self._run_deadlines)
+        if self.has_timers:
+            nursery.start_soon(self._run_deadlines)
 
 
 def _answer(result: Result[Any, Any, Any]) -> None:
