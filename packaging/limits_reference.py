@@ -145,6 +145,8 @@ def _console() -> dict[str, str]:
             f"{scan.MERGED_MAX:,} partitions, or as many as can be read in about "
             f"{_time(scan.SCAN_S)}; beyond that, records are in order only within each partition"
         ),
+        "an export": _size(_in_script("EXPORT_BYTES_MAX", "export.js")),
+        "forms whose input is remembered": f"the last {_in_script('REMEMBERED_MAX', 'produce.js')}",
         "groups searched for a topic's consumers": f"the first {lag.GROUPS_MAX:,}",
         "headers of an opened record": (
             f"{rows.DETAIL.headers:,} headers, {_size(rows.DETAIL.header_bytes)} each"
@@ -315,8 +317,8 @@ def _shared(first: int, second: int) -> int:
     return first
 
 
-def _in_script(name: str) -> int:
-    """Return a constant of the console's script for the table of records."""
-    script = Path(rows.__file__).with_name("static") / "records.js"
+def _in_script(name: str, file: str = "records.js") -> int:
+    """Return a constant of one of the console's scripts."""
+    script = Path(rows.__file__).with_name("static") / file
     (digits,) = re.findall(rf"const {name} = ([\d_]+);", script.read_text("utf-8"))
     return int(digits)

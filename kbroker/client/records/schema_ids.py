@@ -15,6 +15,14 @@ def schema_header_name(part: str) -> str:
     return f"__{part}_schema_id"
 
 
+def is_framed(content: bytes, header: bytes | None) -> bool:
+    """Return True if a key or value has a schema id, in itself or in its header."""
+    if header is not None:
+        return True
+    # Ids start at 1, so a small 64-bit integer, which is a common key, does not count.
+    return len(content) >= ID_BYTES and content[0] == 0 and any(content[1:ID_BYTES])
+
+
 def may_be_number(content: bytes) -> bool:
     """Return True if bytes that begin like a schema id may as well be a 64-bit number or a UUID."""
     return len(content) in (8, 16)

@@ -60,6 +60,22 @@ class RequestInterceptor(Protocol):
         """Take note that the clients have finished."""
 
 
+class Decoded(Protocol):
+    """A key or value as JSON text, with its schema."""
+
+    @property
+    def text(self) -> str: ...
+
+    @property
+    def schema_id(self) -> int | str: ...
+
+    @property
+    def schema_type(self) -> str: ...
+
+    def schema_fields(self, part: str) -> dict[str, object]:
+        """Return the fields that name the schema of an exported "key" or "value"."""
+
+
 class Registry(Protocol):
     """A schema registry."""
 
@@ -72,8 +88,8 @@ class Registry(Protocol):
     async def encode(self, records: Sequence[GivenRecord]) -> list[GivenRecord]:
         """Encode the keys and values that are JSON. Raises InvalidArgument or ControlError."""
 
-    async def decode(self, content: bytes, header: bytes | None = None) -> str | None:
-        """Return a key or value as JSON text, or None without a schema id. Raises ValueError."""
+    async def decode(self, content: bytes, header: bytes | None = None) -> Decoded | None:
+        """Decode a key or value, or return None without a schema id. Raises ValueError."""
 
     async def decode_all(
         self, contents: Sequence[tuple[bytes | None, bytes | None]]

@@ -70,7 +70,7 @@ class AttachedRegistry:
         # Not in `read`, where the registry's requests would wait for it.
         return await trio.to_thread.run_sync(encode_all)
 
-    async def decode(self, content: bytes, header: bytes | None = None) -> str | None:
+    async def decode(self, content: bytes, header: bytes | None = None) -> Decoded | None:
         return await decode_stored(self._store, content, header)
 
     async def decode_all(

@@ -22,7 +22,7 @@ from uuid import UUID
 import trio
 
 from kbroker.client.record_json.notes import Notes
-from kbroker.client.records.schema_ids import GUID_BYTES, ID_BYTES, schema_id_in
+from kbroker.client.records.schema_ids import GUID_BYTES, ID_BYTES, is_framed, schema_id_in
 from kbroker.common.inputs import UserError
 
 from .budget import TooCostly
@@ -64,9 +64,23 @@ class Decoded(NamedTuple):
     text: str
     schema_id: int | str
     variant: Variant
+    source: Source
+
+    @property
+    def schema_type(self) -> str:
+        return self.source.type
+
+    def schema_fields(self, part: str) -> dict[str, object]:
+        """Return the fields by which `produce --json` encodes this "key" or "value" again."""
+        fields = {"schema_id": self.schema_id, "schema_hash": schema_hash(self.source)}
+        variant = {"message": self.variant.message, "branches": self.variant.branches}
+        given = fields | {name: each for name, each in variant.items() if each}
+        return {f"{part}_{name}": each for name, each in given.items()}
 
 
-async def decode_stored(store: Store, content: bytes, header: bytes | None = None) -> str | None:
+async def decode_stored(
+    store: Store, content: bytes, header: bytes | None = None
+) -> Decoded | None:
     """Decode like `Decoder.decode`, with the registry of this process."""
     try:
         (decoded,) = await decode_all_stored(store, [(content, header)])
@@ -74,7 +88,7 @@ async def decode_stored(store: Store, content: bytes, header: bytes | None = Non
         raise ValueError(str(error)) from error
     if isinstance(decoded, ValueError):
         raise decoded
-    return None if decoded is None else decoded.text
+    return decoded
 
 
 async def decode_all_stored(
@@ -86,7 +100,7 @@ async def decode_all_stored(
     """
     ids: dict[int | str, None] = {}
     for content, header in contents:
-        if content is not None and _is_framed(content, header):
+        if content is not None and is_framed(content, header):
             with suppress(ValueError):  # decoding reports it
                 ids[_split(content[:GUID_BYTES], header)[0]] = None
 
@@ -147,18 +161,9 @@ class Decoder:
         self._headers = {"Authorization": f"Basic {basic_credentials(login)}"} if login else {}
         self._sources = SizedCache(self._fetch, FETCHED_BYTES_MAX)
 
-    def decode(self, content: bytes, header: bytes | None = None) -> str | None:
-        """Return JSON text, or None if there is no schema id. Blocks. Raises ValueError."""
-        decoded = self.decode_exactly(content, header)
-        return None if decoded is None else decoded.text
-
-    def decode_exactly(self, content: bytes, header: bytes | None = None) -> Decoded | None:
-        """Decode like `decode`, and also return what the text does not tell."""
+    def decode(self, content: bytes, header: bytes | None = None) -> Decoded | None:
+        """Decode a key or value, or return None without a schema id. Blocks. Raises ValueError."""
         return _decoded(self._sources.get, content, header)
-
-    def schema_hash(self, schema_id: int | str) -> str:
-        """Return the hash of a schema that a record was just decoded with."""
-        return schema_hash(self._sources.get(schema_id))
 
     def versions(self, subject: str) -> list[int]:
         """List the versions of a subject, if it exists. Blocks. Raises UserError."""
@@ -206,9 +211,7 @@ class Decoder:
             abandon_on_cancel=True,
         )
 
-    async def decode_in_thread(self, content: bytes, header: bytes | None = None) -> str | None:
-        if not _is_framed(content, header):
-            return None
+    async def decode_in_thread(self, content: bytes, header: bytes | None = None) -> Decoded | None:
         return await trio.to_thread.run_sync(self.decode, content, header, abandon_on_cancel=True)
 
     def _fetch(self, schema_id: int | str) -> tuple[Source, int]:
@@ -264,13 +267,6 @@ def _schema_of(fields: Fields) -> Schema:
     return schema_from(fields).in_context(context_of(str(fields.get("subject"))))
 
 
-def _is_framed(content: bytes, header: bytes | None) -> bool:
-    if header is not None:
-        return True
-    # Ids start at 1, so a small 64-bit integer, which is a common key, does not count.
-    return len(content) >= ID_BYTES and content[0] == 0 and any(content[1:ID_BYTES])
-
-
 def _split(content: bytes, header: bytes | None) -> tuple[int | str, bytes]:
     """Separate the id, which must be within the header if there is one, from the payload."""
     if (schema_id := schema_id_in(content if header is None else header)) is None:
@@ -282,12 +278,13 @@ def _split(content: bytes, header: bytes | None) -> tuple[int | str, bytes]:
 def _decoded(
     find: Callable[[int | str], Source], content: bytes, header: bytes | None
 ) -> Decoded | None:
-    if not _is_framed(content, header):
+    if not is_framed(content, header):
         return None
     schema_id, payload = _split(content, header)
     with _explained(schema_id):
-        text, variant = decode_payload(find(schema_id), payload)
-    return Decoded(text, schema_id, variant)
+        source = find(schema_id)
+        text, variant = decode_payload(source, payload)
+    return Decoded(text, schema_id, variant, source)
 
 
 @contextmanager

@@ -34,7 +34,7 @@ EVERY_COMMAND = (
 # The first releases of Python 3.11 have bugs in possessive quantifiers, which these rely on.
 PATTERN_TESTS = (
     "tests/kbroker/services/registry/test_protobuf.py",
-    "tests/kbroker/services/web/test_console_rows.py",
+    "tests/kbroker/services/web/test_console_filters.py",
 )
 SYSTEM_TESTS = (
     *("tests/kbroker/broker/server", "tests/kbroker/drills/links/test_relay_faults.py"),

@@ -1,6 +1,6 @@
 import pytest
 
-from .browser import TIMEOUT_MS, chromium
+from .browser import TIMEOUT_MS, chromium, shows
 
 
 @pytest.fixture(scope="module")
@@ -20,3 +20,13 @@ def page(browser):
         tab.on("console", lambda m: problems.append(m.text) if "Policy" in m.text else None)
         yield tab
         assert problems == []
+
+
+@pytest.fixture
+def visit(page, served):
+    """Log in to the console of the module's `served`, and provide a function that opens a page."""
+    url = served["KBROKER_CONSOLE_URL"]
+    page.goto(url)
+    shows(page, "Quorum")
+    assert "token" not in page.url
+    return lambda route: page.goto(f"{url.partition('#')[0]}#/{route}")

@@ -17,6 +17,7 @@ from .browser import chromium
 
 PAGES = {
     "records": "records?topic=orders&live=true",
+    "search": "records?topic=orders&search=tea&field=total&operator=is+less+than&operand=5",
     "record": "record?topic=orders&partition=0&offset=1",
     "cluster": "cluster",
     "topics": "topics",

@@ -28,15 +28,6 @@ def config(served):
     return {"bootstrap.servers": served["KAFKA_BOOTSTRAP_SERVERS"], "client.id": MARKUP, **QUICK}
 
 
-@pytest.fixture
-def visit(page, served):
-    url = served["KBROKER_CONSOLE_URL"]
-    page.goto(url)
-    shows(page, "Quorum")
-    assert "token" not in page.url
-    return lambda route: page.goto(f"{url.partition('#')[0]}#/{route}")
-
-
 def test_the_console_creates_writes_reads_and_deletes_a_topic(page, visit):
     visit("topics")
     submit(page, "Create topic", "Create", topic="no spaces", configs="retention.ms=987654321")
@@ -50,7 +41,7 @@ def test_the_console_creates_writes_reads_and_deletes_a_topic(page, visit):
 
     value = f'{{"id":{LARGE_NUMBER}}}'
     submit(page, "Produce record", "Produce", key=MARKUP, value=value, headers=f"h={MARKUP}")
-    shows(page, f'{MARKUP}{{"id": {LARGE_NUMBER}}}h={MARKUP}')
+    shows(page, f'{MARKUP}JSON{{"id": {LARGE_NUMBER}}}h={MARKUP}')
     page.keyboard.press("j")
     page.keyboard.press("Enter")
     shows(page, LARGE_NUMBER, "dialog")
@@ -59,6 +50,8 @@ def test_the_console_creates_writes_reads_and_deletes_a_topic(page, visit):
     page.reload()
     shows(page, "7b 22 69 64")
 
+    submit(page, "Empty topic", "Empty")
+    expect(page.get_by_text("There are no records yet")).to_be_visible()
     click(page, "Delete topic")
     page.keyboard.press("Enter")  # Cancel has the focus
     submit(page, "Delete topic", "Delete")
@@ -102,6 +95,8 @@ def test_the_console_shows_a_groups_members_and_lag_and_resets_it_once_empty(pag
     submit(page, "Reset offsets", "Preview")
     click(page, "Reset")
     expect(page.get_by_role("img", name="Lag over time, from 2 to 3")).to_be_visible()
+    submit(page, "Delete group", "Delete")
+    shows(page, "There are no groups yet")
 
 
 @pytest.mark.full

@@ -28,14 +28,6 @@ def served():
         yield found
 
 
-@pytest.fixture
-def visit(page, served):
-    url = served["KBROKER_CONSOLE_URL"]
-    page.goto(url)
-    shows(page, "Nodes")
-    return lambda route: page.goto(f"{url.partition('#')[0]}#/{route}")
-
-
 def test_escaped_json_and_a_long_key_are_readable_in_wide_and_narrow_windows(page, visit, served):
     producer = Producer({"bootstrap.servers": served["KAFKA_BOOTSTRAP_SERVERS"]})
     producer.produce("people", json.dumps(["Zoë🙂", "\\u00eb", "\u202e"]), (258).to_bytes(8))

@@ -69,7 +69,7 @@ async def decode_records(decoder: Decoder, records: list[ConsumedRecord]) -> lis
         if content is None:
             return None
         try:
-            decoded = decoder.decode_exactly(content, record.schema_header(part))
+            decoded = decoder.decode(content, record.schema_header(part))
         except Unreachable as error:
             raise UserError(str(error)) from error
         except ValueError as error:
@@ -78,12 +78,7 @@ async def decode_records(decoder: Decoder, records: list[ConsumedRecord]) -> lis
             return content
         if decoded is None:
             return content
-        record.schema_fields[f"{part}_schema_id"] = decoded.schema_id
-        record.schema_fields[f"{part}_schema_hash"] = decoder.schema_hash(decoded.schema_id)
-        if decoded.variant.message:
-            record.schema_fields[f"{part}_message"] = decoded.variant.message
-        if decoded.variant.branches:
-            record.schema_fields[f"{part}_branches"] = decoded.variant.branches
+        record.schema_fields |= decoded.schema_fields(part)
         return decoded.text.encode()
 
     def decode_one(record: ConsumedRecord) -> ConsumedRecord:

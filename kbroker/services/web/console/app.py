@@ -24,7 +24,8 @@ from kbroker.services.web.control import parse_arguments
 from kbroker.services.web.guards import Guarded, error_response
 from kbroker.wire.errors import ErrorCode
 
-from . import cluster, groups, records, rules, schemas, security, topics
+from . import cluster, groups, producing, records, rules, schemas, security, topics
+from .condition import OPERATORS
 from .context import Context
 
 if TYPE_CHECKING:
@@ -51,15 +52,19 @@ CALLS: Final = {
     "topics.configs": Operation(topics.configs),
     "topics.configure": Operation(topics.configure),
     "topics.create": Operation(topics.create),
+    "topics.empty": Operation(topics.empty),
     "topics.delete": Operation(topics.delete),
     "records": Operation(records.read),
     "records.tail": Operation(records.tail),
     "records.detail": Operation(records.detail),
-    "records.produce": Operation(records.produce),
+    "records.line": Operation(records.line),
+    "records.export": Operation(records.export),
+    "records.produce": Operation(producing.produce),
     "groups": Operation(groups.listing),
     "groups.describe": Operation(groups.describe),
     "groups.plan": Operation(groups.plan),
     "groups.reset": Operation(groups.reset),
+    "groups.delete": Operation(groups.delete),
     "acls": Operation(security.acls),
     "acls.add": Operation(security.add_acl),
     "acls.remove": Operation(security.remove_acl),
@@ -71,6 +76,7 @@ CALLS: Final = {
 SCHEMA_CALLS: Final = {
     "schemas": Operation(schemas.listing),
     "schemas.describe": Operation(schemas.describe),
+    "schemas.topic": Operation(schemas.topic_subjects),
     "schemas.check": Operation(schemas.check),
     "schemas.register": Operation(schemas.register),
     "schemas.level": Operation(schemas.set_level),
@@ -188,6 +194,7 @@ def _choices() -> dict[str, list[str]]:
 
     return {
         "api": sorted(each.name for each in APIS if not each.name.startswith("Sasl")),
+        "operator": list(OPERATORS),
         "error": sorted(code.name for code in ErrorCode if code is not ErrorCode.NONE),
         **{field: list(choices) for field, choices in security.ACL_CHOICES.items()},
     }

@@ -10,6 +10,7 @@ import trio
 from kbroker.client.cluster import Cluster
 from kbroker.client.errors import ClientError
 from kbroker.client.record_json.forms import GivenRecord
+from kbroker.harness.control.interfaces import Decoded
 from kbroker.harness.control.messages import Fields
 from kbroker.harness.control.signatures import About
 
@@ -20,9 +21,8 @@ OPTIONAL_TIMEOUT_S: Final = 3.0
 
 Page = Annotated[int, About("the number of the page", minimum=1)]
 Search = Annotated[str, About("text to search for, in any case")]
-# Takes a key or value and the header with its schema id, if any. Returns JSON text, or None if it
-# has no schema. Raises ValueError.
-Decode = Callable[[bytes, bytes | None], Awaitable[str | None]]
+# Takes a key or value and the header with its schema id, if any. Raises ValueError.
+Decode = Callable[[bytes, bytes | None], Awaitable[Decoded | None]]
 # Encodes the keys and values that are JSON. Raises UserError.
 Encode = Callable[[Sequence[GivenRecord]], Awaitable[list[GivenRecord]]]
 

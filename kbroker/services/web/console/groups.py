@@ -1,9 +1,9 @@
-"""Lists and describes groups, and resets their offsets."""
+"""Lists, describes and deletes groups, and resets their offsets."""
 
 from dataclasses import asdict
 from typing import Annotated, Literal
 
-from kbroker.client.admin.group_offsets import commit_offsets
+from kbroker.client.admin.group_offsets import commit_offsets, delete_group
 from kbroker.client.admin.groups import (
     DESCRIBED_TYPES,
     SHARE_TYPE,
@@ -93,6 +93,12 @@ async def reset(
     await context.cluster.retry(lambda: store(context.cluster, group, new))
 
 
+async def delete(context: Context, group: Group) -> None:
+    """Delete a group without members, and its offsets."""
+    await _find_inactive(context, group)
+    await context.cluster.retry(lambda: delete_group(context.cluster, group))
+
+
 def _way(to: str, at: int | None) -> Way:
     if to in ("earliest", "latest"):
         return ToTime(BEGINNING if to == "earliest" else END)
@@ -104,7 +110,7 @@ def _way(to: str, at: int | None) -> Way:
 async def _find_inactive(context: Context, group: str) -> GroupListing:
     found = await find_group(context.cluster, group)
     if found.state not in WITHOUT_MEMBERS:
-        raise ControlError(f"Group {group!r} has members. Stop them before resetting its offsets.")
+        raise ControlError(f"Group {group!r} has members. Stop them first.")
     return found
 
 

@@ -1,29 +1,38 @@
-"""Reads, tails and produces records. The browser keeps the position between calls."""
+"""Reads, tails and exports records. The browser keeps the position between calls."""
 
+import math
+from functools import partial
 from typing import Annotated, Any, Final, Literal
 
-from kbroker.client.record_json.forms import SchemaContext
-from kbroker.client.record_json.notes import Notes
+import trio
+
 from kbroker.client.records.reading import BEGINNING, END, Isolation, offsets_for
 from kbroker.harness.control.errors import ControlError, InvalidArgument
 from kbroker.harness.control.messages import Fields
 from kbroker.harness.control.operations.parameters import OnlyPartition, Topic
 from kbroker.harness.control.operations.records import partitions_of
-from kbroker.harness.control.operations.writing import write_records
-from kbroker.harness.control.seed import parse_given
 from kbroker.harness.control.signatures import About
 
-from .context import ROWS_MAX, Context, Search
+from .condition import Condition
+from .context import ROWS_MAX, Context
+from .context import Search as Text
 from .outcomes import add_outcomes
-from .rows import DETAIL, PREVIEW, Selector
-from .scan import Range, Scan
-from .topics import parse_pairs
+from .rows import DETAIL, export_line, table_row
+from .scan import SCAN_S, Range, Scan
+from .search import Search
+from .selector import Selected, Selector
 
+EXPORT_CHARACTERS: Final = 4 << 20  # after that, a page of an export ends
 TAIL_ROWS_MAX: Final = 200
 
 At = Annotated[int | None, About("an offset, or a time in milliseconds")]
 Start = Annotated[Literal["newest", "oldest", "offset", "time"], About("where to begin")]
 Uncommitted = Annotated[bool, About("include open and aborted transactions")]
+Rest = Annotated[list[object] | None, About("the `rest` of the previous page")]
+Where = Annotated[list[str] | None, About("[field, operator, operand]")]
+ShowsHex = Annotated[bool, About("the page shows text in hex too")]
+Partition = Annotated[int, About("the partition")]
+Offset = Annotated[int, About("the offset")]
 
 
 async def read(
@@ -32,26 +41,66 @@ async def read(
     partition: OnlyPartition = None,
     start: Start = "newest",
     at: At = None,
-    search: Search = "",
+    search: Text = "",
+    where: Where = None,
+    shows_hex: ShowsHex = False,
     uncommitted: Uncommitted = False,
-    rest: Annotated[list[object] | None, About("the `rest` of the previous page")] = None,
+    rest: Rest = None,
 ) -> Fields:
     """Read a page of records: backwards from the newest, or else forwards."""
-    selector = Selector(PREVIEW, context.decode, search)
+    selector = _selector(context, search, where, shows_hex)
     scan = _scan(context, topic, selector, ROWS_MAX, uncommitted, is_backward=start == "newest")
     logs = await _logs(context, scan, partition)
-    if rest is None:
-        ranges = await _seek(scan, list(logs.values()), start, at)
-    else:
-        ranges = [
-            Range(index, max(first, logs[index].start), min(end, logs[index].end))
-            for index, first, end in checked_rows(rest, 3, "rest")
-            if index in logs
-        ]
+    ranges = (
+        await _seek(scan, list(logs.values()), start, at) if rest is None else _resume(logs, rest)
+    )
     rows, left = await scan.page(ranges)
     if uncommitted:
         await add_outcomes(context, topic, rows)
-    return {"rows": rows, "rest": left, "ends": [(r.partition, r.end) for r in logs.values()]}
+    ends = [(each.partition, each.end) for each in logs.values()]
+    return {
+        "rows": rows,
+        "ends": ends,
+        "has_undecoded": selector.has_undecoded,
+        **_progress(ranges, left),
+    }
+
+
+async def export(
+    context: Context,
+    topic: Topic,
+    partition: OnlyPartition = None,
+    start: Start = "oldest",
+    at: At = None,
+    search: Text = "",
+    where: Where = None,
+    shows_hex: ShowsHex = False,
+    uncommitted: Uncommitted = False,
+    rest: Rest = None,
+) -> Fields:
+    """Read the next lines of an export, which has each partition's records in their order."""
+    selector = _selector(context, search, where, shows_hex)
+    scan = _scan(context, topic, selector, ROWS_MAX, uncommitted, is_backward=False)
+    logs = await _logs(context, scan, partition)
+    ranges = (
+        await _seek(scan, list(logs.values()), start, at) if rest is None else _resume(logs, rest)
+    )
+    lines: list[str] = []
+    size, deadline = 0, trio.current_time() + SCAN_S
+
+    async def take(found: Selected) -> bool:
+        nonlocal size
+        lines.append(await found.compute(export_line))
+        size += len(lines[-1])
+        return size < EXPORT_CHARACTERS
+
+    left = [each for each in ranges if each.start < each.end]
+    while left and size < EXPORT_CHARACTERS and trio.current_time() < deadline:
+        offset, _ = await scan.read(left[0], take, deadline)
+        left[:1] = [left[0]._replace(start=offset)] if offset < left[0].end else []
+    if selector.has_undecoded:
+        context.warnings.append("Some records cannot be decoded, and were treated as bytes.")
+    return {"lines": lines, **_progress(ranges, left)}
 
 
 async def tail(
@@ -59,12 +108,14 @@ async def tail(
     topic: Topic,
     ends: Annotated[list[object], About("the `ends` of the previous call")],
     partition: OnlyPartition = None,
-    search: Search = "",
+    search: Text = "",
+    where: Where = None,
+    shows_hex: ShowsHex = False,
     uncommitted: Uncommitted = False,
 ) -> Fields:
     """Read the newest records after `ends`. Offsets that do not fit are counted as `skipped`."""
     seen = {index: end for index, end in checked_rows(ends, 2, "ends")}
-    selector = Selector(PREVIEW, context.decode, search)
+    selector = _selector(context, search, where, shows_hex)
     scan = _scan(context, topic, selector, TAIL_ROWS_MAX, uncommitted, is_backward=True)
     ranges = []
     for index, first, end in (await _logs(context, scan, partition)).values():
@@ -78,48 +129,34 @@ async def tail(
     return {"rows": rows, "ends": [*seen.items()], "skipped": sum(r.end - r.start for r in left)}
 
 
-async def detail(
-    context: Context,
-    topic: Topic,
-    partition: Annotated[int, About("the partition")],
-    offset: Annotated[int, About("the offset")],
-) -> Fields:
-    """Read one record."""
-    selector = Selector(DETAIL, context.decode)
-    scan = _scan(context, topic, selector, 1, uncommitted=True, is_backward=False)
+async def detail(context: Context, topic: Topic, partition: Partition, offset: Offset) -> Fields:
+    """Read one record for its page."""
+    found = await find(context, topic, partition, offset)
+    row = await found.compute(partial(table_row, DETAIL))
+    await add_outcomes(context, topic, [row])
+    return row
+
+
+async def line(context: Context, topic: Topic, partition: Partition, offset: Offset) -> Fields:
+    """Read all of one record, as the line of an export."""
+    found = await find(context, topic, partition, offset)
+    return {"line": await found.compute(export_line)}
+
+
+async def find(context: Context, topic: Topic, partition: Partition, offset: Offset) -> Selected:
+    """Read and decode one record. Raises ControlError if there is none at that offset."""
+    taken: list[Selected] = []
+
+    async def take(found: Selected) -> bool:
+        taken.append(found)
+        return False
+
+    scan = _scan(context, topic, Selector(context.decode), 1, uncommitted=True, is_backward=False)
     await partitions_of(context.cluster, topic, partition)
-    rows, _ = await scan.page([Range(partition, offset, offset + 1)])
-    if not rows:
+    await scan.read(Range(partition, offset, offset + 1), take, math.inf)
+    if not taken:
         raise ControlError(f"Partition {topic}-{partition} has no record at offset {offset}.")
-    await add_outcomes(context, topic, rows)
-    return rows[0]
-
-
-async def produce(
-    context: Context,
-    topic: Topic,
-    record: Annotated[list[object], About("[key, value], each as in a seed file")],
-    headers: Annotated[str, About("lines of NAME=VALUE")] = "",
-    partition: OnlyPartition = None,
-    key_subject: Annotated[str | None, About("the key is JSON for this subject")] = None,
-    key_message: Annotated[str | None, About("the key's Protobuf message")] = None,
-    value_subject: Annotated[str | None, About("the value is JSON for this subject")] = None,
-    value_message: Annotated[str | None, About("the value's Protobuf message")] = None,
-) -> None:
-    """Write one record to a topic that exists."""
-    if len(record) != 2:
-        raise InvalidArgument("record must be [key, value].")
-    fields = {"key": record[0], "value": record[1], "headers": parse_pairs(headers, "header")}
-    fields |= {"key_subject": key_subject, "key_message": key_message, "partition": partition}
-    fields |= {"value_subject": value_subject, "value_message": value_message}
-    schemas = SchemaContext(topic, context.encode is not None)
-    given = parse_given(fields, "The record", schemas, Notes())
-    if given.unencoded:
-        if context.encode is None:
-            raise ControlError("A subject needs --registry, or kbroker console --registry-url URL.")
-        (given,) = await context.encode([given])
-    await partitions_of(context.cluster, topic, partition)
-    await write_records(context.cluster, topic, [given])
+    return taken[0]
 
 
 def checked_rows(rows: list[Any], width: int, name: str) -> list[list[int]]:
@@ -129,6 +166,27 @@ def checked_rows(rows: list[Any], width: int, name: str) -> list[list[int]]:
         if not is_row or not all(type(each) is int and 0 <= each < 2**63 for each in row):
             raise InvalidArgument(f"Each item of {name} must be a list of {width} whole numbers.")
     return rows
+
+
+def _selector(context: Context, search: str, where: list[str] | None, shows_hex: bool) -> Selector:
+    if where is not None and len(where) != 3:
+        raise InvalidArgument("where must be [field, operator, operand].")
+    condition = None if where is None else Condition(*where)
+    return Selector(context.decode, Search(search) if search else None, condition, shows_hex)
+
+
+def _resume(logs: dict[int, Range], rest: list[object]) -> list[Range]:
+    return [
+        Range(index, max(first, logs[index].start), min(end, logs[index].end))
+        for index, first, end in checked_rows(rest, 3, "rest")
+        if index in logs
+    ]
+
+
+def _progress(ranges: list[Range], left: list[Range]) -> Fields:
+    """Return where the next call goes on, and how many offsets this one has read and left."""
+    before, unread = (sum(max(0, r.end - r.start) for r in each) for each in (ranges, left))
+    return {"rest": left, "read": before - unread, "unread": unread}
 
 
 def _scan(
@@ -146,7 +204,7 @@ def _scan(
         isolation=Isolation.READ_UNCOMMITTED if uncommitted else Isolation.READ_COMMITTED,
         is_backward=is_backward,
         limit=limit,
-        select=selector.select,
+        selector=selector,
         warn=context.warnings.append,
     )
 

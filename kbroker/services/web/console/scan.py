@@ -7,29 +7,35 @@ from __future__ import annotations
 
 from collections import deque
 from dataclasses import dataclass
+from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 import trio
 
 from kbroker.client.records.reading import Reader
 
+from .rows import PREVIEW, table_row
+
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Sequence
 
     from kbroker.client.cluster import Cluster
-    from kbroker.client.records.reading import ConsumedRecord, Isolation
+    from kbroker.client.records.reading import Isolation
     from kbroker.harness.control.messages import Fields
+
+    from .selector import Selected, Selector
 
 SCAN_S: Final = 0.4  # after that, the page has the records found so far
 MERGED_MAX: Final = 256  # partitions at a time
 MERGED_MIN: Final = 12  # even after SCAN_S, so that every call makes progress
 # Kafka only reads forwards, so a partition is read in windows of offsets. They grow while their
-# records are small.
+# records are small and quick to search.
 WINDOW_MIN: Final = 8
-WINDOW_MAX: Final = 16_384
+WINDOW_MAX: Final = 65_536
 WINDOW_GROWTH: Final = 8
 WINDOW_BYTES: Final = 4 << 20
 WINDOW_S: Final = 2.0  # after that, a window is given up: even small records can be slow to decode
+TURN_S: Final = 0.01  # then other tasks run
 
 
 class Range(NamedTuple):
@@ -42,14 +48,14 @@ class Range(NamedTuple):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Scan:
-    """How to read. `select` returns the row of a record, or None to leave it out."""
+    """How to read a topic."""
 
     cluster: Cluster
     topic: str
     isolation: Isolation
     is_backward: bool
     limit: int
-    select: Callable[[ConsumedRecord], Awaitable[Fields | None]]
+    selector: Selector
     warn: Callable[[str], None]
 
     async def page(self, ranges: Sequence[Range]) -> tuple[list[Fields], list[Range]]:
@@ -69,6 +75,41 @@ class Scan:
         if is_partial and waiting:
             self.warn("This page covers only some partitions. Choose one to see all its records.")
         return rows, list(waiting)
+
+    async def read(
+        self, offsets: Range, take: Callable[[Selected], Awaitable[bool]], deadline: float
+    ) -> tuple[int, int]:
+        """Pass each matching record to `take`, until it returns False or the deadline has passed.
+
+        Returns the offset at which to read on, and about how many bytes were read.
+        """
+        where, end = (self.topic, offsets.partition), offsets.end
+        reader = Reader(self.cluster, {where: offsets.start}, self.isolation)
+        size, position, turn_end = 0, -1, 0.0
+
+        async def is_late() -> bool:
+            nonlocal turn_end
+            if (now := trio.current_time()) >= turn_end:
+                await trio.lowlevel.checkpoint()
+                turn_end = trio.current_time() + TURN_S
+            return now >= deadline
+
+        # If the position has not moved, compaction has removed the last batches.
+        while position < reader.positions[where] < end:
+            position = reader.positions[where]
+            for batch in await reader.read_batches(0):
+                first, after = batch.header.base_offset, batch.header.last_offset + 1
+                wanted = max(0, min(after, end) - max(first, position))
+                size += len(batch.content) * wanted // max(1, after - first)
+                for record in await self.selector.candidates(batch):
+                    if record.offset >= end:
+                        return record.offset, size
+                    found = await self.selector.select(record)
+                    if (found and not await take(found)) or await is_late():
+                        return record.offset + 1, size
+                if after >= end or await is_late():
+                    return after, size
+        return max(end, reader.positions[where]), size
 
     async def _open(self, waiting: deque[Range], deadline: float) -> list[_Cursor]:
         """Take as many ranges as there is time for, and read the first window of each."""
@@ -130,26 +171,18 @@ class _Cursor:
 
     async def _read(self, start: int, end: int) -> int:
         """Select rows from these offsets, and return the offset at which to read on."""
-        scan, where = self._scan, (self._scan.topic, self._partition)
-        reader = Reader(scan.cluster, {where: start}, scan.isolation)
+        scan, began = self._scan, trio.current_time()
         add = self.rows.appendleft if scan.is_backward else self.rows.append
-        size = 1
-        deadline, is_late = trio.current_time() + WINDOW_S, False
-        next_offset = None
-        while next_offset is None:
-            position = reader.positions[where]
-            for record in (each for batch in await reader.read(0) for each in batch):
-                if record.offset >= end or is_late or (self._is_full and not scan.is_backward):
-                    next_offset = record.offset
-                    break
-                size += len(record.key or b"") + len(record.value or b"")
-                if (row := await scan.select(record)) is not None:
-                    add(row)
-                is_late = trio.current_time() >= deadline
-            else:
-                # If the position has not moved, compaction has removed the last batches.
-                if not position < reader.positions[where] < end:
-                    next_offset = max(end, reader.positions[where])
-        wanted = int(self._window * min(WINDOW_GROWTH, WINDOW_BYTES / size))
-        self._window = WINDOW_MIN if is_late else min(max(wanted, WINDOW_MIN), WINDOW_MAX)
+
+        async def take(found: Selected) -> bool:
+            add(await found.compute(partial(table_row, PREVIEW)))
+            return scan.is_backward or not self._is_full
+
+        offsets = Range(self._partition, start, end)
+        next_offset, size = await scan.read(offsets, take, began + WINDOW_S)
+        taken_s = max(trio.current_time() - began, TURN_S)
+        growth = min(WINDOW_GROWTH, WINDOW_BYTES / (size + 1), WINDOW_S / 4 / taken_s)
+        self._window = min(
+            max(int((min(next_offset, end) - start) * growth), WINDOW_MIN), WINDOW_MAX
+        )
         return next_offset

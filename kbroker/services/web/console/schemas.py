@@ -10,6 +10,7 @@ import io
 import json
 import re
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import dataclass
 from http import HTTPStatus
 from typing import Annotated, Any, Final
@@ -17,8 +18,10 @@ from urllib.parse import quote
 
 import trio
 
+from kbroker.client.record_json.forms import PARTS
 from kbroker.harness.control.errors import ControlError, InvalidArgument
 from kbroker.harness.control.messages import Fields
+from kbroker.harness.control.operations.parameters import Topic
 from kbroker.harness.control.signatures import About
 
 from .context import Page, Search, matches, paged
@@ -116,6 +119,16 @@ async def describe(
         **await _mode(registry, subject, warnings),
         "warnings": warnings,
     }
+
+
+async def topic_subjects(registry: Registry, topic: Topic) -> Fields:
+    """Return the subjects of a topic's `key` and `value`, as far as they exist."""
+    found = {}
+    for part in PARTS:
+        with suppress(NotFound):
+            await registry.ask("GET", f"/subjects/{_quoted(f'{topic}-{part}')}/versions", kind=list)
+            found[part] = f"{topic}-{part}"
+    return found
 
 
 async def check(registry: Registry, subject: Subject, draft: Draft) -> Fields:

@@ -1,4 +1,4 @@
-"""Lists, describes, creates, configures and deletes topics.
+"""Lists, describes, creates, configures, empties and deletes topics.
 
 A partition's size is that of its largest replica.
 """
@@ -10,15 +10,18 @@ from typing import Annotated
 
 from kbroker.client.admin.configs import Change, Resource, alter_configs, describe_configs
 from kbroker.client.admin.log_dirs import describe_log_dirs
-from kbroker.client.admin.topics import create_topic, delete_topic
+from kbroker.client.admin.topics import create_topic, delete_records, delete_topic
 from kbroker.client.cluster import Partition, TopicPartition
+from kbroker.client.errors import BrokerError
 from kbroker.client.records.reading import BEGINNING, END, leaders_offsets
 from kbroker.common.inputs import PARTITION_COUNT_MAX
-from kbroker.harness.control.errors import InvalidArgument
+from kbroker.harness.control.errors import ControlError, InvalidArgument
 from kbroker.harness.control.messages import Fields
 from kbroker.harness.control.operations.parameters import Topic
+from kbroker.harness.control.operations.records import partitions_of
 from kbroker.harness.control.signatures import About
 from kbroker.wire.codes import ConfigOperation, ResourceType
+from kbroker.wire.errors import ErrorCode
 
 from .context import Context, Page, Search, matches, paged
 from .lag import readers
@@ -116,6 +119,16 @@ async def create(
     """Create a topic."""
     settings = {name: plain(name, value) for name, value in parse_pairs(configs, "config")}
     await create_topic(context.cluster, topic, partitions, replicas, settings)
+
+
+async def empty(context: Context, topic: Topic) -> None:
+    """Delete all records of a topic."""
+    wanted = await partitions_of(context.cluster, topic, None)
+    outcomes = await delete_records(context.cluster, dict.fromkeys(wanted, END))
+    for failure in outcomes.failures:
+        if isinstance(failure, BrokerError) and failure.code is ErrorCode.POLICY_VIOLATION:
+            raise ControlError("Kafka empties a topic only if its cleanup.policy includes delete.")
+        raise ControlError(f"Emptied {len(outcomes.done)} of {len(wanted)} partitions. {failure}")
 
 
 async def delete(context: Context, topic: Topic) -> None:

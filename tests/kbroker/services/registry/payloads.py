@@ -37,7 +37,7 @@ def encode(kind, schema, value, **fields):
 def decode(kind, schema, payload):
     decoder = Decoder("http://registry.invalid")
     decoder.request = lambda *_: (200, {"schemaType": kind, "schema": text_of(schema)})
-    return decoder.decode_exactly(ID + payload)
+    return decoder.decode(ID + payload)
 
 
 def refusal(kind, schema, value, **fields):

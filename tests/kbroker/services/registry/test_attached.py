@@ -109,7 +109,7 @@ async def test_a_schema_is_found_by_its_id_its_version_or_as_the_latest(api, reg
 
 async def test_one_content_is_decoded_or_raises(api, registry):
     api.register("s", '"int"')
-    assert await registry.decode(b"\2", b"\0\0\0\0\1") == "1"
+    assert (await registry.decode(b"\2", b"\0\0\0\0\1")).text == "1"
     for unframed in (bytes(8), b"\0\0\0\1", b"\1\0\0\0\1\2"):
         assert await registry.decode(unframed) is None
     with pytest.raises(ValueError, match="Cannot decode with schema 2"):
@@ -121,7 +121,7 @@ async def test_another_key_is_not_one_that_is_taken(api, registry):
     first, taken = (
         each.key for each in await registry.encode([given("k"), given("kbroker-drill")])
     )
-    assert await registry.decode(await registry.other_key(first, {taken})) == f'"{UUID}0"'
+    assert (await registry.decode(await registry.other_key(first, {taken}))).text == f'"{UUID}0"'
 
 
 def test_a_subject_is_as_old_as_its_oldest_version_that_is_not_deleted():

@@ -190,7 +190,8 @@ async def decode_here(api, content):
         async def read(self, function):
             return function(api.state)
 
-    return await decoding.decode_stored(Store(), content)
+    decoded = await decoding.decode_stored(Store(), content)
+    return decoded and decoded.text
 
 
 async def test_a_records_budget_grows_with_its_size(api, small_budget):
@@ -235,7 +236,7 @@ def test_a_decoder_keeps_the_schemas_that_it_has_fetched_up_to_a_size(monkeypatc
     decoder, fetched = decoding.Decoder("http://127.0.0.1:1"), []
     decoder.request = request
     for number in (1, 2, 3, 1, 4, 2):
-        assert decoder.decode(number.to_bytes(5)) == "null"
+        assert decoder.decode(number.to_bytes(5)).text == "null"
     assert fetched == [1, 2, 3, 4, 2]
 
 

@@ -4,6 +4,15 @@ import json
 
 import trio
 
+from kbroker.services.registry.decoding import Decoded
+from kbroker.services.registry.formats import source_of
+from kbroker.services.registry.formats.parsed import Variant
+from kbroker.services.registry.schema import Schema
+
+
+def decoded(text):
+    return Decoded(text, 1, Variant(), source_of(Schema("JSON", "{}"), None))
+
 
 async def open_numeric(host, port):
     """Connect without Trio's numeric getaddrinfo, which tests/turns.py takes for a lookup."""

@@ -198,11 +198,11 @@ def test_the_registry_needs_its_login_also_for_decoding(found, monkeypatch):
     assert fetch(url, "/subjects/s/versions", SCHEMA, **basic(LOGIN))[0] == 200
 
     monkeypatch.setenv("KBROKER_REGISTRY_LOGIN", LOGIN)
-    assert Decoder(url).decode(value) == "21"
+    assert Decoder(url).decode(value).text == "21"
     with pytest.raises(Unreachable, match=f"at {url}: it needs the right USER:PASSWORD"):
         Decoder(url.replace("//", "//app:wrong@")).decode(value)
     monkeypatch.delenv("KBROKER_REGISTRY_LOGIN")
-    assert Decoder(url.replace("//", "//app:p%40ss:w%C3%B6rd@")).decode(value) == "21"
+    assert Decoder(url.replace("//", "//app:p%40ss:w%C3%B6rd@")).decode(value).text == "21"
 
 
 @pytest.mark.parametrize("start", [broker, partial(broker, in_process=True), partial(cluster, 1)])

@@ -1,5 +1,6 @@
 """The calls of the console, and its guards. tests/interop/web has the pages."""
 
+import json
 from base64 import b64decode
 from dataclasses import replace
 from functools import partial
@@ -15,7 +16,7 @@ from kbroker.services.web.console import scan
 from kbroker.services.web.console.app import Console
 from tests.kbroker.harness.control.clients import TIMEOUT_S, Clients, send
 
-from .calls import call_of, open_numeric
+from .calls import call_of, decoded, open_numeric
 from .serving import fetch, started
 
 COUNT = 300
@@ -127,16 +128,53 @@ def test_the_record_list_truncates_a_large_value_but_searches_all_of_it(call):
     assert (record["key"], b64decode(record["value"]["base64"]).decode()) == (None, value)
 
 
-def test_decoded_text_is_searched_and_a_failure_to_decode_is_shown(console):
+def test_decoded_text_is_searched_and_a_failure_to_decode_is_shown(console, kafka):
     async def decode(content, _header):
-        if content == b"n0":
+        if content.endswith(b"0"):
             raise ValueError("no schema")
-        return '"seven"' if content == b"n7" else None
+        return decoded('"seven"')
 
+    kafka.produce("framed", ["\0\0\0\0\x010", "\0\0\0\0\x017", "plain"])
     call = partial(call_of, replace(console, decode=decode))
-    assert read_all(call, search="seven") == ["n7"]
-    record = call("records.detail", topic="numbers", partition=0, offset=0)
+    assert read_all(call, "framed", search="seven") == ["\0\0\0\0\x017"]
+    record = call("records.detail", topic="framed", partition=0, offset=0)
     assert record["value"]["error"] == "no schema"
+    assert call("records", topic="framed", search="eight")["has_undecoded"]
+    assert "as bytes" in call("records.export", topic="framed", search="01 30")["warnings"][0]
+
+
+def test_an_export_in_many_pages_has_each_match_once_in_its_partitions_order(call, monkeypatch):
+    monkeypatch.setattr("kbroker.services.web.console.records.EXPORT_CHARACTERS", 1000)
+    export = partial(call, "records.export", topic="numbers", start="newest", search="7")
+    pages = [export()]
+    while rest := pages[-1]["rest"]:
+        pages.append(export(rest=rest))
+
+    numbers = sorted((n for n in range(COUNT) if "7" in str(n)), key=lambda n: min(n % 7, 2))
+    found = [json.loads(line)["value"] for page in pages for line in page["lines"]]
+    assert found == [f"n{n}" for n in numbers]
+    assert len(pages) > 3
+    assert sum(page["read"] for page in pages) == COUNT
+
+
+@pytest.mark.parametrize("start", ["newest", "oldest"])
+@pytest.mark.parametrize("window_s", [0, TIMEOUT_S])
+def test_a_search_finds_all_matches_between_skipped_batches(
+    call, kafka, monkeypatch, start, window_s
+):
+    monkeypatch.setattr(scan, "WINDOW_S", window_s)
+    topic, hits = f"sparse-{start}-{window_s}", [0, 9, 21, 22, 39]
+    call("topics.create", topic=topic)
+    for first in range(0, 40, 5):
+        kafka.produce(topic, [f"hit{n}" if n in hits else "x" for n in range(first, first + 5)])
+    found = read_all(call, topic, start=start, search="hit")
+    assert found == [f"hit{n}" for n in sorted(hits, reverse=start == "newest")]
+
+
+def test_emptying_a_compacted_topic_is_refused_with_the_reason(call):
+    call("topics.create", topic="compacted", configs="cleanup.policy=compact")
+    with pytest.raises(ControlError, match="policy includes delete"):
+        call("topics.empty", topic="compacted")
 
 
 def test_an_open_transaction_is_listed_and_its_records_are_hidden(call, kafka):
@@ -189,6 +227,12 @@ def test_a_failed_describe_log_dirs_is_only_a_warning_on_the_topics_page(call, k
         ("records.detail", {"partition": 0, "offset": 43}, "no record at offset 43"),
         ("records.produce", {"topic": "typo", "record": ["k", "v"]}, "no topic 'typo'"),
         ("records.produce", {"record": [None, {"base64": "!"}]}, "not valid base64"),
+        ("records.produce", {"record": [None, None], "keep": ["offset"]}, "part 'offset'"),
+        ("records.produce", {"record": [None, None], "keep": ["key"]}, "topic is missing"),
+        ("records", {"where": ["id"]}, "where must be"),
+        ("records", {"where": ["", "equals", "1"]}, "Enter the field"),
+        ("records", {"where": ["id", "is", "1"]}, "operator"),
+        ("records", {"where": ["id", "equals", '"1']}, "no JSON string"),
         ("topics.create", {"configs": "compact"}, "not NAME=VALUE"),
         ("control.kill", {}, "--control"),
     ],

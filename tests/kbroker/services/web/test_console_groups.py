@@ -28,7 +28,7 @@ JOINS = {
 
 @pytest.mark.kafka(topics={"in": 1, "log": 1}, settings={"offsets.topic.num.partitions": 1})
 @pytest.mark.parametrize("kind", JOINS)
-def test_a_group_is_described_and_reset_once_it_is_empty(kafka, kind, monkeypatch):
+def test_a_group_is_described_and_reset_and_deleted_once_it_is_empty(kafka, kind, monkeypatch):
     monkeypatch.setattr("kbroker.services.web.console.context.OPTIONAL_TIMEOUT_S", TIMEOUT_S)
     call = partial(call_of, Console(partial(connect, [(kafka.host, kafka.port)], open_numeric)))
     reset = partial(call, "groups.reset", group="g", topic="in", offsets=[[0, 1]])
@@ -40,8 +40,12 @@ def test_a_group_is_described_and_reset_once_it_is_empty(kafka, kind, monkeypatc
     assert (member["member_id"], member["partitions"]) == ("one", [["in", 0]])
     with pytest.raises(ControlError, match="has members"):
         reset()
+    with pytest.raises(ControlError, match="has members"):
+        call("groups.delete", group="g")
     kafka.evict("g")
     assert call("groups.plan", group="g", topic="in", to="latest")["rows"][0]["new"] == 3
     reset()
     (row,) = call("groups")["rows"]
     assert (row["type"], row["state"], row["lag"], row["topics"]) == (kind, "Empty", 2, ["in"])
+    call("groups.delete", group="g")
+    assert call("groups")["rows"] == []

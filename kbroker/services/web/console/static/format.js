@@ -1,4 +1,4 @@
-// Formats numbers, times and the bytes of records.
+// Formats numbers, times and the bytes of records. search.py must find whatever is shown of those.
 
 import { h } from "./dom.js";
 
@@ -37,7 +37,7 @@ export function time(ms) {
 const unescaped = (text) =>
   text.replace(/\\ud[89ab][0-9a-f]{2}\\ud[c-f][0-9a-f]{2}|\\u[0-9a-f]{4}|\\./gi, (escape) => {
     const character = /^\\u./.test(escape) && !escape.includes("U") ? JSON.parse(`"${escape}"`) : "";
-    return /^[^\0-\x7f\p{C}\p{Z}]$/u.test(character) ? character : escape;
+    return /^[^\0-\x7f\p{Cc}\p{Cf}\p{Co}\p{Cs}\p{Z}]$/u.test(character) ? character : escape;
   });
 
 /** Colour JSON from its text, since parsed numbers lose digits. Other text stays as it is. */

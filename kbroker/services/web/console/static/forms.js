@@ -8,7 +8,7 @@ import { button, problem } from "./widgets.js";
 const TOAST_MS = 5000;
 
 const labelled = (label, control) => h("label", {}, h("span", {}, label), control);
-const valuesOf = (form) =>
+export const valuesOf = (form) =>
   Object.fromEntries([...form.querySelectorAll("[name]")].map((each) => [each.name, valueOf(each)]));
 
 function valueOf(control) {
@@ -16,6 +16,10 @@ function valueOf(control) {
   if (control.type === "number") return numeric(control.value);
   if (control.type === "datetime-local") return control.value ? new Date(control.value).getTime() : null;
   return control.value;
+}
+
+export function setValues(form, values) {
+  for (const each of form.querySelectorAll("[name]")) each[each.type === "checkbox" ? "checked" : "value"] = values[each.name] ?? "";
 }
 
 export const input = (label, name, more = {}) =>
@@ -58,7 +62,7 @@ export function filters(...fields) {
     event.preventDefault();
     go(here({ page: null, at: null, ...valuesOf(event.target) }));
   }
-  const onchange = ({ target }) => target.matches("select, [type=checkbox]") && target.form.requestSubmit();
+  const onchange = ({ target }) => target.matches("select:not([name=operator]), [type=checkbox]") && target.form.requestSubmit();
   return h("form", { class: "filters", onsubmit, onchange }, fields, h("button", {}, "Apply"));
 }
 
@@ -74,7 +78,7 @@ export function done(text, link) {
   go(link);
 }
 
-/** Open a modal dialog. With `action`, it is a form that stays open if the action fails. */
+/** Open a modal dialog, and return its form. With `action`, it stays open if the action fails. */
 export function dialog(title, body, { verb, action, isDestructive = false } = {}) {
   const error = h("div");
   const submit = action && h("button", { class: isDestructive ? "primary danger" : "primary" }, verb);
@@ -95,6 +99,7 @@ export function dialog(title, body, { verb, action, isDestructive = false } = {}
   const element = h("dialog", { "aria-label": title.textContent ?? title, onclose: () => element.remove() }, form);
   document.body.append(element);
   element.showModal();
+  return form;
 }
 
 /** Ask before an action that cannot be undone. Cancel has the focus. */

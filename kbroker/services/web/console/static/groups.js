@@ -1,11 +1,11 @@
-// The list of groups, the page of one, and the reset of its offsets.
+// The list of groups, the page of one, its deletion and the reset of its offsets.
 
 import { call } from "./api.js";
 import { h } from "./dom.js";
 import { UNKNOWN, count, number } from "./format.js";
 import { askFirst, dialog, done, filters, input, numberInput, position, search } from "./forms.js";
 import { lagPlot, noteLag } from "./plot.js";
-import { numeric } from "./route.js";
+import { href, numeric } from "./route.js";
 import { topicHeading } from "./topics.js";
 import { badge, button, commas, empty, facts, heading, link, live, numberColumn, pager, problem, section, state, table } from "./widgets.js";
 
@@ -84,7 +84,9 @@ export function groupsPage({ signal, query }) {
 
 export function groupPage({ signal, query: { group = "", page } }) {
   let topics = [];
-  const offer = button("Reset offsets", () => reset(group, topics[0]), { hidden: true });
+  const offer = h("div", { class: "slot", hidden: true },
+    button("Delete group", () => remove(group), { class: "danger" }),
+    button("Reset offsets", () => reset(group, topics[0])));
   async function load() {
     const found = await call("groups.describe", { group, page: numeric(page) });
     topics = found.topics;
@@ -127,6 +129,13 @@ function describe(group) {
     section(["Offsets ", members.length > 0 && h("small", {}, "can be reset once the group has no members")],
       table(offsets, group.rows, empty("No offsets", "The group has not committed any.")), pager(group)),
   ];
+}
+
+function remove(group) {
+  askFirst(`Delete ${group}?`, "Its offsets are deleted too. This cannot be undone.", "Delete", async () => {
+    await call("groups.delete", { group });
+    done(`Deleted ${group}.`, href("groups"));
+  });
 }
 
 function reset(group, topic) {

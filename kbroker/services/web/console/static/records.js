@@ -2,26 +2,32 @@
 
 import { call } from "./api.js";
 import { h, show } from "./dom.js";
+import { copy, exportRecords } from "./export.js";
 import { content, count, number, size, time } from "./format.js";
-import { checkbox, dialog, filters, numberInput, position, search, select } from "./forms.js";
+import { checkbox, dialog, filters, input, numberInput, position, search, select } from "./forms.js";
+import { produceAgain } from "./produce.js";
 import { href, numeric } from "./route.js";
 import { topicHeading } from "./topics.js";
-import { button, commas, empty, facts, link, problem, repeat, section, state, table, tableRow, warnings } from "./widgets.js";
+import { badge, button, commas, empty, facts, link, problem, progressBar, repeat, section, state, table, tableRow, warnings } from "./widgets.js";
 
 const ROWS_MAX = 500; // in the table at a time
 const TAIL_MS = 500;
-const SEARCH_MS = 10_000; // a search without results then waits for a click
+const PAGE_ROWS = 50; // of one call
 const FORMATS = ["auto", "json", "text", "hex"];
 
-export function recordsPage({ signal, query }) {
+export function recordsPage({ signal, query, about }) {
   const isNewest = (query.start ?? "newest") === "newest";
-  const list = new RecordList(query, signal);
-  if (isNewest && query.live) repeat(signal, TAIL_MS, () => list.tail());
+  const list = new RecordList({ ...query, live: isNewest && query.live }, signal);
+  if (list.isLive) repeat(signal, TAIL_MS, () => list.tail());
   else list.loadMore();
   return [
     topicHeading(query.topic),
     filters(
-      search(query.search, "Text in key, value or headers"),
+      h("div", { class: "line" },
+        search(query.search, "Text in key, value or headers"),
+        input("Field", "field", { value: query.field, placeholder: "customer.id" }),
+        select("Comparison", "operator", about.choices.operator, query.operator),
+        input("Compared with", "operand", { value: query.operand, placeholder: "Text or a number" })),
       numberInput("Partition", "partition", { value: query.partition, placeholder: "all" }),
       position("Start", "start", ["newest", "oldest"], query.start, numeric(query.at)),
       select("Show as", "format", FORMATS, query.format),
@@ -38,21 +44,32 @@ class RecordList {
   notices = h("div");
   status = h("span", {}, "Loading…");
   more = button("Load more", () => this.loadMore(), { hidden: true });
+  bar = progressBar();
+  cancel = button("Cancel", () => this.stop("Continue the search"));
+  loading = null; // the AbortController of the pages being read
+  unread = null; // offsets
+  dropped = 0; // rows
+  undecoded = h("div");
 
   constructor(query, signal) {
-    const { topic, search, start } = query;
+    const { topic, search, start, field = "", operator = "equals", operand = "" } = query;
+    const where = field || operand ? [field, operator, operand] : null;
+    this.isSearch = Boolean(search || where);
+    this.isLive = Boolean(query.live);
     this.signal = signal;
-    this.wanted = { topic, search, partition: numeric(query.partition), uncommitted: Boolean(query.uncommitted) };
+    const filter = { search, where, shows_hex: query.format === "hex", uncommitted: Boolean(query.uncommitted) };
+    this.wanted = { topic, partition: numeric(query.partition), ...filter };
     this.seek = { start, at: numeric(query.at) };
     this.columns = columns(query);
     this.table = table(this.columns, []);
     this.body = this.table.querySelector("tbody");
-    this.none = search || query.at
+    this.none = this.isSearch || query.at
       ? empty("No record matches", "Change the filter or the start.")
       : empty("There are no records yet", "Produce one, or tick Uncommitted to include open transactions.");
     this.table.hidden = this.none.hidden = true;
-    const footer = h("p", { class: "pager" }, this.status, this.more);
-    this.element = h("div", {}, this.notices, this.table, this.none, footer);
+    const save = button("Export", () => exportRecords({ ...this.wanted, ...this.seek }));
+    const results = h("p", { class: "pager results" }, this.status, this.bar.element, this.cancel, save);
+    this.element = h("div", {}, this.notices, this.undecoded, results, this.table, this.none, h("p", {}, this.more));
   }
 
   /** Return the result of a call, or null after showing its error. */
@@ -68,33 +85,54 @@ class RecordList {
     }
   }
 
+  /** Read the next page. A search goes on to the topic's end, or until its matches fill the table. */
   async loadMore() {
-    if (this.more.ariaDisabled) return;
+    if (this.loading) return;
+    const { signal } = (this.loading = new AbortController());
     this.more.ariaDisabled = "true"; // unlike `disabled`, this keeps the focus
-    const deadline = Date.now() + SEARCH_MS;
-    let found;
-    do {
-      found = await this.call("records", { ...this.seek, rest: this.rest });
-      if (found) this.addPage(found);
-    } while (found?.rows.length === 0 && this.rest.length > 0 && Date.now() < deadline && !this.signal.aborted);
-    this.more.ariaDisabled = null;
-    this.more.hidden = found?.rest.length === 0;
-    show(this.more, found ? "Load more" : "Try again");
+    this.bar.element.hidden = this.cancel.hidden = !this.isSearch;
+    const rowsMin = this.isSearch ? ROWS_MAX - PAGE_ROWS + 1 : 1;
+    for (let rows = 0; rows < rowsMin && this.unread !== 0; ) {
+      const found = await this.call("records", { ...this.seek, rest: this.rest });
+      if (signal.aborted || this.signal.aborted) return;
+      if (found === null) return this.stop("Try again");
+      this.addPage(found);
+      rows += found.rows.length;
+    }
+    this.stop("Load more");
   }
 
-  addPage({ rows, rest }) {
-    this.rest = rest;
-    this.body.append(...rows.map((each) => tableRow(this.columns, each)));
-    while (this.body.rows.length > ROWS_MAX) this.body.firstChild.remove();
-    const unread = rest.reduce((sum, [, start, end]) => sum + end - start, 0);
-    this.showCount(unread > 0 && `, ${count(unread, "offset")} left to read`);
+  stop(next) {
+    this.loading.abort();
+    this.loading = this.more.ariaDisabled = null;
+    this.bar.element.hidden = this.cancel.hidden = true;
+    this.more.hidden = this.unread === 0 || this.isLive;
+    show(this.more, next);
+    if (this.unread === null) show(this.status);
+  }
+
+  addPage(page) {
+    this.rest = page.rest;
+    this.unread = page.unread;
+    this.ends ??= page.ends;
+    this.bar.advance(page);
+    if (this.isSearch && page.has_undecoded) {
+      show(this.undecoded, problem("Some records cannot be decoded, so only their bytes were searched.", "warning"));
+    }
+    this.body.append(...page.rows.map((each) => tableRow(this.columns, each)));
+    for (; this.body.rows.length > ROWS_MAX; this.dropped++) this.body.firstChild.remove();
+    this.showCount([
+      this.dropped > 0 && ` after the first ${number(this.dropped)}`,
+      this.unread > 0 && `, ${count(this.unread, "offset")} left to read`,
+    ]);
   }
 
   async tail() {
-    const found = await (this.ends ? this.call("records.tail", { ends: this.ends }) : this.call("records"));
+    if (this.ends === null) await this.loadMore();
+    const found = this.ends && (await this.call("records.tail", { ends: this.ends }));
     if (found === null) return;
     this.ends = found.ends;
-    this.skipped += found.skipped ?? 0;
+    this.skipped += found.skipped;
     this.body.prepend(...found.rows.map((each) => tableRow(this.columns, each)));
     while (this.body.rows.length > ROWS_MAX) this.body.lastChild.remove();
     this.showCount(", waiting for more");
@@ -129,9 +167,36 @@ function columns({ topic, format, uncommitted }) {
     ["Offset", offsetLink, "number"],
     ...(uncommitted ? [["Transaction", (each) => each.transaction && state(each.transaction)]] : []),
     ["Key", (each) => content(each.key, format), "mono clip key"],
+    ["Format", formats, "format double"],
     ["Value", (each) => content(each.value, format), "mono clip wide"],
     ["Headers", (each) => [commas(each.headers.map(header)), each.header_count > each.headers.length && "…"], "mono clip"],
   ];
+}
+
+/** Name the format of the value, and that of a key with a schema. */
+function formats({ key, value }) {
+  const name = (field) => (field.error ? badge("not decoded", "warning") : badge(field.format, field.schema_id && "good"));
+  return [value ? name(value) : badge("tombstone"), key?.schema_id && h("small", {}, `key: ${key.format}`)];
+}
+
+/** Return the buttons of an opened record. They fetch all of it, since the page may show only a part. */
+function actions(where) {
+  const outcome = h("span", { class: "good", role: "status" });
+  const action = (title, use, success) => button(title, async () => {
+    show(outcome);
+    try {
+      const { line } = await call("records.line", where);
+      await use(JSON.parse(line), line);
+      show(outcome, success);
+    } catch (error) {
+      show(outcome, h("span", { class: "bad" }, error.message));
+    }
+  });
+  return h("header", {},
+    action("Produce again", (record) => produceAgain(record, (text) => show(outcome, text))),
+    action("Copy value", ({ value }) => copy(value?.base64 ?? value ?? "null"), "Copied the value."),
+    action("Copy record", (_, line) => copy(line), "Copied, for kbroker produce --json."),
+    outcome);
 }
 
 export function recordPage({ query }) {
@@ -139,14 +204,16 @@ export function recordPage({ query }) {
 }
 
 function detail({ topic, partition, offset, format }) {
+  const where = { topic, partition: numeric(partition), offset: numeric(offset) };
   const part = (title, field) => section(
-    [title, field && h("small", {}, ` ${size(field.size)}`, field.decoded !== undefined && ", decoded with its schema")],
+    [title, field && h("small", {}, ` ${size(field.size)}, ${field.format}`, field.schema_id && `, decoded with schema ${field.schema_id}`)],
     field?.error && problem(`Not decoded. ${field.error}`, "warning"),
     field?.is_truncated && problem("Only the beginning is shown. kbroker consume prints all of it.", "warning"),
     h("pre", { class: "card" }, content(field, format, true)));
   const headers = [["Name", ([name]) => name, "mono wrap"], ["Value", ([, value]) => content(value, format), "mono wrap"]];
   const render = (record) => [
     warnings(record),
+    actions(where),
     facts({
       Partition: record.partition,
       Offset: number(record.offset),
@@ -158,7 +225,7 @@ function detail({ topic, partition, offset, format }) {
     record.header_count > 0 && section(count(record.header_count, "header"), table(headers, record.headers)),
   ];
   const element = h("div", { class: "detail" }, "Loading…");
-  call("records.detail", { topic, partition: numeric(partition), offset: numeric(offset) })
+  call("records.detail", where)
     .then(render, (error) => problem(error.message))
     .then((children) => show(element, children));
   return element;

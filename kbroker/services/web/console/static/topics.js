@@ -1,9 +1,10 @@
 // The list of topics, the partitions and configs of one, and the actions on topics.
 
 import { call } from "./api.js";
-import { h, show } from "./dom.js";
+import { h } from "./dom.js";
 import { size } from "./format.js";
-import { askFirst, checkbox, dialog, done, filters, input, lines, numberInput, search, select } from "./forms.js";
+import { askFirst, checkbox, dialog, done, filters, input, lines, numberInput, search } from "./forms.js";
+import { produce } from "./produce.js";
 import { href, numeric } from "./route.js";
 import { badge, button, commas, empty, heading, link, live, numberColumn, pager, problem, table, tabs } from "./widgets.js";
 
@@ -48,6 +49,7 @@ export function topicsPage({ signal, query }) {
 export function topicHeading(topic) {
   return [
     heading(topic,
+      button("Empty topic", () => removeRecords(topic), { class: "danger" }),
       button("Delete topic", () => remove(topic), { class: "danger" }),
       button("Produce record", () => produce(topic), { class: "primary" })),
     tabs("Topic", TABS, { topic }),
@@ -129,35 +131,10 @@ function remove(topic) {
   });
 }
 
-const WITH_SCHEMA = "JSON with a schema";
-
-async function produce(topic) {
-  const hasRegistry = await call("about").then((about) => about.has_registry, () => false);
-  const encodings = select("Encoding", "encoding", ["text", "base64", ...(hasRegistry ? [WITH_SCHEMA] : [])]);
-  const schemaFields = h("div", { class: "slot" });
-  const message = { placeholder: "Protobuf's first" };
-  encodings.addEventListener("change", ({ target }) =>
-    show(schemaFields, target.value !== WITH_SCHEMA ? [] : h("div", { class: "columns" },
-      input("Value subject", "value_subject", { value: `${topic}-value`, placeholder: "None: it is text" }),
-      input("Value message", "value_message", message),
-      input("Key subject", "key_subject", { placeholder: "None: it is text" }),
-      input("Key message", "key_message", message))));
-  const fields = [
-    input("Key", "key", { placeholder: "null" }),
-    lines("Value", "value", { rows: 6 }),
-    checkbox("Tombstone", "isNull"),
-    encodings,
-    schemaFields,
-    lines("Headers, one per line", "headers", { placeholder: "name=value" }),
-    numberInput("Partition", "partition", { placeholder: "Chosen by the key" }),
-  ];
-  async function action({ key, value, isNull, encoding, headers, partition, ...schemas }) {
-    if (isNull && value) throw new Error("A tombstone has no value. Clear one of the two.");
-    const encode = (text) => (encoding === "base64" ? { base64: text.replace(/\s/g, "") } : text);
-    const record = [key ? encode(key) : null, isNull ? null : encode(value)];
-    const named = Object.fromEntries(Object.entries(schemas).filter(([, name]) => name));
-    await call("records.produce", { topic, record, headers, partition, ...named });
-    done(`Produced a record to ${topic}.`);
-  }
-  dialog(`Produce to ${topic}`, fields, { verb: "Produce", action });
+function removeRecords(topic) {
+  const effect = "All of its records are deleted, whatever the filter. Its configs and its groups' offsets stay. This cannot be undone.";
+  askFirst(`Empty ${topic}?`, effect, "Empty", async () => {
+    await call("topics.empty", { topic });
+    done(`Emptied ${topic}.`, href("records", { topic }));
+  });
 }

@@ -65,6 +65,17 @@ export function pager({ page, pages, total }) {
     page < pages && [to(page + 1, "Next"), to(pages, "Last")]);
 }
 
+/** Return a bar, and a function that moves it by a page of a search or an export. */
+export function progressBar() {
+  const element = h("progress", { "aria-label": "Offsets read" });
+  let total = 0;
+  function advance({ read, unread }) {
+    total += read;
+    element.value = unread > 0 ? total / (total + unread) : 1;
+  }
+  return { element, advance };
+}
+
 /** Run `step` now, and again while the page is visible, until `signal` aborts. */
 export async function repeat(signal, pauseMs, step) {
   for (let isFirst = true; !signal.aborted; isFirst = false) {
