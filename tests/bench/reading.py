@@ -14,6 +14,8 @@ from confluent_kafka import Producer
 
 from tests.bench import admin
 from tests.bench.findings import Findings
+from tests.bench.process_stats import cpu_s
+from tests.kbroker.services.web.serving import fetch
 
 if TYPE_CHECKING:
     from kbroker.compat.brokers import BrokerProcess
@@ -43,7 +45,30 @@ def _round(broker: BrokerProcess, count: int) -> dict[str, float]:
     }
     found = {row: _command_cpu_s(broker, command, count) for row, command in commands.items()}
     found["consume.ratio"] = found["consume"] / found["kcat"]
+    found["search"] = _search_cpu_s(broker)
+    found["search.ratio"] = found["search"] / found["kcat"]
     return found
+
+
+def _search_cpu_s(broker: BrokerProcess) -> float:
+    """Return the CPU seconds that a new console needs to search back to the oldest record."""
+    command = [sys.executable, "-m", "kbroker", "console", "--bootstrap", broker.bootstrap]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as console:
+        try:
+            url, _, token = console.stdout.readline().split()[-1].partition("#token=")
+            before, offsets, rest = cpu_s(console.pid), [], None
+            while rest != []:
+                body = json.dumps({"topic": TOPIC, "search": "order-0000000", "rest": rest})
+                page = json.loads(
+                    fetch(url, "/api/records", body, Authorization=f"Bearer {token}")[1]
+                )
+                offsets += [each["offset"] for each in page["rows"]]
+                rest = page["rest"]
+            if offsets != [0]:
+                raise ValueError(f"the console found the offsets {offsets}, not only the first")
+            return cpu_s(console.pid) - before
+        finally:
+            console.terminate()
 
 
 def _produce(broker: BrokerProcess, count: int) -> None:
