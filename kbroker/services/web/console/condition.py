@@ -31,7 +31,7 @@ parse_json: Final = json.JSONDecoder(
 
 
 class Condition:
-    """A condition on a field such as `items[0].name`, `key.id`, or the whole `key` or `value`."""
+    """A condition on a field such as `items.name`, `items[0]`, `key.id` or the whole `value`."""
 
     def __init__(self, field: str, operator: str, operand: str) -> None:
         """Parse what the user has entered. Raises InvalidArgument."""
