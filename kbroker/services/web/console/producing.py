@@ -43,7 +43,7 @@ async def produce(
     schemas = SchemaContext(topic, context.encode is not None)
     given = parse_given(fields, "The record", schemas, Notes())
     if keep:
-        for name in set(keep).difference(_KEPT):
+        for name in (each for each in keep if each not in _KEPT):
             raise unknown("part", name, _KEPT)
         stored = (await find(context, **_FIND.checked(source or {}))).record
         given = given._replace(**{name: getattr(stored, name) for name in keep})

@@ -117,6 +117,6 @@ def _folded_from() -> dict[str, str]:
     """Map each character to the others whose case folding contains it."""
     sources: dict[str, str] = {}
     for source in (each for each in map(chr, range(_CASED_END)) if each.casefold() != each):
-        for each in set(source.casefold()):
+        for each in source.casefold():
             sources[each] = sources.get(each, "") + source
     return sources

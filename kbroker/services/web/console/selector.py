@@ -123,7 +123,7 @@ class Selector:
             shown.append(
                 start + (content.hex(" ").encode() if self._is_hex(Part(content)) else content)
             )
-        for headers in {b", ".join(stored), b", ".join(shown)}:
+        for headers in dict.fromkeys(map(b", ".join, (stored, shown))):
             yield headers.decode(errors="replace")
 
     def _is_hex(self, part: Part) -> bool:
