@@ -174,6 +174,9 @@ def _http() -> dict[str, str]:
             f"{_time(connection.KEEP_ALIVE_S)}, or {_time(connection_quota.IDLE_MIN_S)} if a "
             "client waits for its place"
         ),
+        "a response that its client does not read": (
+            f"{_time(connection.SEND_TIMEOUT_S)}; then the connection is closed"
+        ),
     }
 
 
@@ -187,6 +190,7 @@ def _control() -> dict[str, str]:
             f"{control.WAITS_SHARE_MAX:.0%} of the limit on connections; others get 503. A wait's "
             "timeout starts with its turn"
         ),
+        "waits whose HTTP clients have left": f"{control.ABANDONED_WAITS_MAX}; older ones end",
         "a seed file": (
             f"{_size(FILE_BYTES_MAX)}; {_binary(VALUE_CHARACTERS_MAX)} characters per multi-line "
             "object"

@@ -10,7 +10,7 @@ from __future__ import annotations
 import logging
 import math
 import sys
-from functools import cache, partial
+from functools import cache
 from typing import TYPE_CHECKING, Any, Final, cast
 
 import h11
@@ -31,6 +31,7 @@ if TYPE_CHECKING:
 
 # Longer than the idle time of common connection pools, which would race with the server's close.
 KEEP_ALIVE_S: Final = 120
+SEND_TIMEOUT_S: Final = 120
 
 log = logging.getLogger("kbroker.web")
 
@@ -120,12 +121,19 @@ class _Connection(TCPServer):
 
     async def _respond(self, scope: Scope, receive: Receive, send: Send) -> None:
         sender = self._send_http2 if scope["http_version"] == "2" else self._send_http1
+
+        async def send_in_time(message: Message) -> None:
+            with trio.move_on_after(SEND_TIMEOUT_S):
+                return await sender(send, message)
+            # A client that reads nothing would keep its turn in `guards.py`, and others waiting.
+            await self.protocol_send(Closed())
+
         self._requests += 1
         self._lifetime.deadline = math.inf
         self._quota.mark_busy(self._lifetime)
         try:
             with contained("an HTTP request"):
-                await self._app(scope, receive, partial(sender, send))
+                await self._app(scope, receive, send_in_time)
         finally:
             self._requests -= 1
             if self._requests == 0:

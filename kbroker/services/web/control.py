@@ -16,6 +16,7 @@ import json
 from http import HTTPStatus
 from typing import TYPE_CHECKING, Final
 
+import trio
 from starlette.applications import Starlette
 from starlette.exceptions import HTTPException
 from starlette.responses import JSONResponse, Response
@@ -23,6 +24,7 @@ from starlette.routing import Route
 
 from kbroker.client.record_json.forms import bytes_json
 from kbroker.harness.control.errors import ControlError, InvalidArgument, WaitTimeout, unknown
+from kbroker.harness.control.link import plain_nursery
 from kbroker.harness.control.operations import OPERATIONS, perform
 from kbroker.harness.control.signatures import http_path
 
@@ -40,6 +42,7 @@ if TYPE_CHECKING:
     from .hosts import Hosts
 
 WAITS_SHARE_MAX: Final = 0.75  # of the connections, so that some remain for other calls
+ABANDONED_WAITS_MAX: Final = 16
 _NAMES: Final = {http_path(name): name for name in OPERATIONS}
 _WAITS: Final = [name for name in OPERATIONS if name.startswith("wait.")]
 # Not 408 for a wait: some clients repeat a request that gets it.
@@ -70,6 +73,7 @@ class _Guarded(Guarded):
 
 def control_app(hub: Hub, token: str, hosts: Hosts) -> ASGIApp:
     """Create the application, which requires `token` and one of `hosts`."""
+    abandoned: list[trio.CancelScope] = []  # the waits whose clients have left, oldest first
 
     async def operate(request: Request) -> Response:
         try:
@@ -81,7 +85,20 @@ def control_app(hub: Hub, token: str, hosts: Hosts) -> ASGIApp:
             return error_response(status, str(error), kind.__name__)
         return Response(json.dumps(result, default=bytes_json), media_type="application/json")
 
-    routes = [Route(path, operate, methods=["POST"]) for path in _NAMES]
+    async def wait(request: Request) -> Response:
+        await request.body()  # so that only the disconnect remains to be received
+        sentence = f"The clients of over {ABANDONED_WAITS_MAX} waits have closed their connections."
+        response = error_response(HTTPStatus.SERVICE_UNAVAILABLE, sentence)
+        async with plain_nursery() as nursery:
+            nursery.start_soon(_limit_abandoned, request, nursery.cancel_scope, abandoned)
+            response = await operate(request)
+            nursery.cancel_scope.cancel()
+        return response
+
+    routes = [
+        Route(path, wait if name in _WAITS else operate, methods=["POST"])
+        for path, name in _NAMES.items()
+    ]
     routes.append(Route("/openapi.json", _openapi))
     app = Starlette(routes=routes, exception_handlers={HTTPException: _no_route})
     return _Guarded(app, token, hosts=hosts)
@@ -100,6 +117,23 @@ def parse_arguments(body: bytes) -> Fields:
 
 async def _openapi(request: Request) -> Response:
     return JSONResponse(describe(OPERATIONS))
+
+
+async def _limit_abandoned(
+    request: Request, wait: trio.CancelScope, abandoned: list[trio.CancelScope]
+) -> None:
+    """List a wait once its client has left, and cancel the oldest, which hold others' turns.
+
+    The newest continue, since a client that has closed only its sending side looks the same.
+    """
+    await request.receive()
+    abandoned.append(wait)
+    try:
+        for each in abandoned[:-ABANDONED_WAITS_MAX]:
+            each.cancel()
+        await trio.sleep_forever()
+    finally:
+        abandoned.remove(wait)
 
 
 async def _no_route(request: Request, error: Exception) -> Response:

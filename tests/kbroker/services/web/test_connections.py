@@ -14,7 +14,7 @@ import trio.testing
 from starlette.responses import Response
 
 from kbroker.compat.kit.waiting import TIMEOUT_S
-from kbroker.services.web.connection import KEEP_ALIVE_S
+from kbroker.services.web.connection import KEEP_ALIVE_S, SEND_TIMEOUT_S
 from kbroker.services.web.guards import REQUESTS_MAX, Guarded
 from kbroker.services.web.server import WebServer
 
@@ -80,11 +80,22 @@ def test_every_service_survives_malformed_requests():
         send_round(random.Random(1), variables)
 
 
-async def send_request(nursery, app):
+HTTP1_GET = b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n"
+
+
+def http2_get():
+    state = h2.connection.H2Connection()
+    state.initiate_connection()
+    headers = {":method": "GET", ":scheme": "http", ":authority": "localhost", ":path": "/"}
+    state.send_headers(1, list(headers.items()), end_stream=True)
+    return state.data_to_send()
+
+
+async def send_request(nursery, app, sent=HTTP1_GET):
     server = WebServer("127.0.0.1", 0)
     await nursery.start(server.serve, app)
     client = await trio.open_tcp_stream("127.0.0.1", urlsplit(server.url).port)
-    await client.send_all(b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n")
+    await client.send_all(sent)
     return client
 
 
@@ -97,6 +108,26 @@ async def test_a_client_that_reads_nothing_does_not_prevent_a_stop():
 
     async with client:
         assert 0 < sum([len(chunk) async for chunk in client]) < size
+
+
+@pytest.mark.parametrize("sent", [HTTP1_GET, http2_get()], ids=["HTTP/1", "HTTP/2"])
+async def test_a_client_that_reads_nothing_loses_its_turn_and_its_connection(
+    nursery, mock_clock, caplog, sent
+):
+    async def app(*call):
+        await Response(bytes(size))(*call)
+        ended.set()
+
+    size, ended = 32 << 20, trio.Event()
+    async with await send_request(nursery, app, sent) as client:
+        await trio.testing.wait_all_tasks_blocked(0.05)
+        assert not ended.is_set()
+        mock_clock.jump(SEND_TIMEOUT_S)
+        await trio.testing.wait_all_tasks_blocked(0.05)
+
+        assert ended.is_set()
+        assert 0 < sum([len(chunk) async for chunk in client]) < size
+    assert not caplog.messages
 
 
 async def test_a_client_that_closes_its_sending_side_gets_a_slow_response(nursery):
@@ -131,7 +162,7 @@ async def test_a_stop_at_the_start_of_a_response_logs_nothing(caplog):
 
     server = WebServer("127.0.0.1", 0)
     with socket.create_connection(("127.0.0.1", urlsplit(server.url).port)) as client:
-        client.sendall(b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n")
+        client.sendall(HTTP1_GET)
         async with trio.open_nursery() as nursery:
             nursery.start_soon(server.serve, app)
 

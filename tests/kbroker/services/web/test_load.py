@@ -1,6 +1,7 @@
 """Many HTTP clients at once are served, and harm neither each other nor Kafka's clients."""
 
 import json
+import socket
 from collections import Counter
 from contextlib import ExitStack, closing
 from http.client import HTTPConnection
@@ -148,3 +149,23 @@ async def test_requests_wait_for_their_turn_while_their_bodies_fit(body, expecte
             assert gate.statistics().tasks_waiting == REQUESTS_MAX
             gate.set()
         assert sent == expected
+
+
+@needs_ulimit
+def test_waits_whose_clients_have_left_do_not_lock_out_a_new_wait(usual, connect):
+    fault = json.dumps({"api": "Produce", "topic": "unused", "delay": 0.001})
+    rule = json.loads(fetch(usual[CONTROL], "/v1/faults/add", fault, **HEADERS)[1])["id"]
+    abandoned = connect(usual[CONTROL], REQUESTS_MAX)
+    post(abandoned, "/v1/wait/hits", rule=rule, timeout=3600)
+    for each in abandoned:
+        each.close()
+    Served(usual | TOKENS).control("create_topics", topics=["unused"])  # so those have begun
+
+    (new,) = connect(usual[CONTROL], 1)
+    post([new], "/v1/wait/hits", rule=rule, timeout=0.1)
+    assert statuses([new]) == {504: 1}
+
+    (half_closed,) = connect(usual[CONTROL], 1)
+    post([half_closed], "/v1/wait/hits", rule=rule, timeout=0.1)
+    half_closed.sock.shutdown(socket.SHUT_WR)
+    assert statuses([half_closed]) == {504: 1}
