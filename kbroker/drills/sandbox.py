@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import random
-from contextlib import AsyncExitStack, asynccontextmanager, closing
+from contextlib import AsyncExitStack, asynccontextmanager, closing, contextmanager
 from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING, Final
@@ -31,7 +31,7 @@ from .monitor import Monitor
 from .options import DIRECTORY_KEYS
 
 if TYPE_CHECKING:
-    from collections.abc import AsyncIterator, Callable, Collection, Mapping
+    from collections.abc import AsyncIterator, Callable, Collection, Iterator, Mapping
 
     from kbroker.harness.control.hub import Hub
     from kbroker.harness.control.interfaces import Checks
@@ -107,6 +107,7 @@ async def open_sandbox(
         async with AsyncExitStack() as stack:
             port = None if options.nodes is None else stack.enter_context(closing(HubPort()))
             hub = await stack.enter_async_context(open_hub(port, has_metrics=options.has_metrics))
+            stack.enter_context(_blaming_kbroker(hub))
             monitor = hub.interceptor = make_monitor(hub)
             if port is None:
                 settings = settings_of((), keys, None)
@@ -142,6 +143,16 @@ def check_no_failures(texts: Collection[str]) -> None:
         raise UserError(f"The drills stopped without a verdict, because {failures_text(texts)}")
 
 
+@contextmanager
+def _blaming_kbroker(hub: Hub) -> Iterator[None]:
+    """Replace an error, which may blame the user's seed or command, if a broker has failed."""
+    try:
+        yield
+    except Exception:
+        check_no_failures(hub.failures.texts)
+        raise
+
+
 @asynccontextmanager
 async def _ending_at_failure(hub: Hub) -> AsyncIterator[None]:
     """Cancel the block when a broker contains an exception, and raise UserError."""
@@ -150,8 +161,8 @@ async def _ending_at_failure(hub: Hub) -> AsyncIterator[None]:
         with trio.CancelScope() as scope:
             hub.failures.listeners.append(lambda _: scope.cancel())
             yield
-    except Exception:  # it may blame a command of the user
-        check_no_failures(await hub.known_failures())
+    except Exception:
+        await hub.known_failures()  # for `_blaming_kbroker`, while the nodes still run
         raise
     check_no_failures(await hub.known_failures())
 

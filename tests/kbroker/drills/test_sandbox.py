@@ -1,7 +1,10 @@
 """The broker of one run."""
 
 import pytest
+import trio
 
+from kbroker.common.failures import report_failure
+from kbroker.common.inputs import UserError
 from kbroker.drills.options import Options
 from kbroker.drills.sandbox import open_sandbox
 from kbroker.drills.suite.plans import find_drill
@@ -37,3 +40,28 @@ async def test_a_drills_cluster_gets_more_time_to_start_than_a_broker_of_a_test(
 
     async with open_sandbox(Options(command=["true"], nodes=3)) as sandbox:
         assert sandbox.environment["KAFKA_BOOTSTRAP_SERVERS"].count(",") == 2
+
+
+def fail_and_blame(*_):
+    report_failure(RuntimeError("planted"), "a job")
+    raise UserError("The user's input is wrong.")
+
+
+async def test_a_contained_exception_replaces_an_error_that_blames_the_user():
+    with pytest.raises(UserError, match="because kbroker failed"):
+        async with open_sandbox(Options(command=["true"])):
+            fail_and_blame()
+
+
+async def test_a_contained_exception_replaces_an_error_of_the_preparation():
+    with pytest.raises(UserError, match="because kbroker failed"):
+        async with open_sandbox(Options(command=["true"], beside=fail_and_blame)):
+            pass
+
+
+async def test_a_contained_exception_ends_the_round_at_once():
+    with pytest.raises(UserError, match="because kbroker failed"):  # noqa: PT012
+        async with open_sandbox(Options(command=["true"])):
+            report_failure(RuntimeError("planted"), "a job")
+            await trio.lowlevel.checkpoint()
+            pytest.fail("the round has continued")
