@@ -69,6 +69,15 @@ def test_a_repeated_refusal_is_logged_once_a_minute(path, caplog):
     assert len(caplog.records) == 3
 
 
+def test_a_refusal_hides_none_of_another_topic_or_error(path, caplog):
+    path.add("t", config=COMPACTED)
+    path.add("u", config=COMPACTED)
+    send(path, batch(b"a"))
+    send(path, batch(b"a"), topic="u")
+    send(path, batch(bytes(2 << 20)))
+    assert len(caplog.records) == 3
+
+
 def test_many_clients_cannot_flood_the_log_or_forge_lines(path, caplog):
     path.add("t", config=COMPACTED)
     for number in range(150):

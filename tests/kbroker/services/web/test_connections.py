@@ -14,6 +14,7 @@ import trio.testing
 from starlette.responses import Response
 
 from kbroker.compat.kit.waiting import TIMEOUT_S
+from kbroker.services.web import connection_quota
 from kbroker.services.web.connection import KEEP_ALIVE_S, SEND_TIMEOUT_S
 from kbroker.services.web.guards import REQUESTS_MAX, Guarded
 from kbroker.services.web.server import WebServer
@@ -183,3 +184,25 @@ async def test_data_before_a_websockets_refusal_is_no_error_of_the_service(nurse
 
     assert "ERROR" not in caplog.text
     assert "secret" not in caplog.text
+
+
+async def test_a_full_quota_closes_a_busy_connection_only_after_its_response(
+    nursery, mock_clock, monkeypatch
+):
+    async def app(*call):
+        await gate.wait()
+        await Response(b"done")(*call)
+
+    monkeypatch.setattr(connection_quota, "CONNECTIONS_MAX", 1)
+    gate = trio.Event()
+    async with await send_request(nursery, app) as busy:
+        await trio.testing.wait_all_tasks_blocked(0.05)
+        mock_clock.jump(2 * connection_quota.IDLE_MIN_S)
+        async with await trio.open_tcp_stream(*busy.socket.getpeername()) as waiting:
+            await waiting.send_all(HTTP1_GET)
+            await trio.testing.wait_all_tasks_blocked(0.05)
+            assert gate.statistics().tasks_waiting == 1
+            gate.set()
+
+            assert b"connection: close" in await busy.receive_some()
+            assert (await waiting.receive_some()).startswith(b"HTTP/1.1 200")
