@@ -33,6 +33,7 @@ import pytest
 # These capture the system's functions, which must happen before a conftest.py patches them.
 import kbroker.system.processes
 import kbroker.system.templates  # noqa: F401
+from kbroker.local.keep_dir import KEEP_DIR_VARIABLE, keep_dir
 
 if TYPE_CHECKING:
     from collections.abc import Generator
@@ -118,6 +119,12 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         metavar="SEED",
         help="let the brokers provoke what Apache Kafka does only rarely",
     )
+    group.addoption(
+        "--kafka-keep-dir",
+        metavar="DIR",
+        help="keep the data of failed tests in this directory, for kbroker open (default: "
+        f"${KEEP_DIR_VARIABLE})",
+    )
     parser.addini(
         IN_PROCESS,
         "run the broker of the kafka fixture as a thread of the test's process (default: "
@@ -143,6 +150,12 @@ def pytest_configure(config: pytest.Config) -> None:
     config.pluginmanager.register(series := _Series(), SERIES)
     config.add_cleanup(series.discard)
     config.pluginmanager.register(_Judge())
+    if directory := keep_dir(os.environ, config.option.kafka_keep_dir):
+        # Absolute, since tests change directories. The variable reaches `kbroker.testing.broker`.
+        config.option.kafka_keep_dir = directory
+        patch = pytest.MonkeyPatch()
+        patch.setenv(KEEP_DIR_VARIABLE, directory)
+        config.add_cleanup(patch.undo)
     config.addinivalue_line(
         "markers",
         "kafka(topics=..., settings=..., port=..., nodes=...): arguments for the broker of the "
@@ -209,7 +222,7 @@ class _Judge:
     def pytest_runtest_makereport(
         self, item: pytest.Item
     ) -> Generator[None, Result[pytest.TestReport], None]:
-        """Add the last errors and the groups of each running broker to the report of a failure."""
+        """Describe each running broker in the report of a failure, and keep its data if asked."""
         outcome = yield
         if outcome.excinfo or not _may_have_brokers():
             return
@@ -218,7 +231,7 @@ class _Judge:
 
         report, texts = outcome.get_result(), self._findings.pop(item, [])
         if report.failed:
-            report.sections.extend(sections())
+            report.sections.extend(sections(item.nodeid))
         # Also for an expected failure, whose teardown must not fail for the same.
         if not report.passed:
             explanations = filter(None, [each.explain() for each in verdicts()])
@@ -295,6 +308,8 @@ def _provide(request: pytest.FixtureRequest, fixture: str) -> Iterator[Any]:
     from kbroker.testing.starts import run_plan
 
     plan = make_plan(**_options(request.node, fixture))
+    # Another fixture may have cleared the environment.
+    plan = plan._replace(keep_dir=plan.keep_dir or request.config.option.kafka_keep_dir)
     if not request.config.getini(SPARE):
         with run_plan(plan) as kafka:
             yield kafka

@@ -34,6 +34,7 @@ COMMANDS = {
     "control": "inject faults, advance the clock and take snapshots of a broker for tests",
     "host": "start brokers on request, for the test libraries of Java, Go and Node",
     "console": "serve a web console for any Kafka",
+    "open": "show the data that a failed test has kept, in the web console",
     "topics": "create, list, describe, alter and delete topics; show offsets and delete records",
     "configs": "show and change the configuration of topics, brokers and groups",
     "produce": "write lines from standard input or a file to a topic",

@@ -13,7 +13,7 @@ from kbroker.local.stop_signals import receiving_stop_signals
 from kbroker.services.web import CONSOLE_TOKEN_VARIABLE, require_extra
 from kbroker.system.processes import STOP_SIGNALS
 
-from .shared.options.http_options import add_allowed_hosts, listen_address, with_host_variables
+from .shared.options.http_options import add_console_address, listen_address, with_host_variables
 from .shared.records.decoding import add_decode, decoder_from
 from .shared.remote import add_bootstrap, open_cluster, run_client
 
@@ -32,14 +32,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.epilog = _EPILOG
     add_bootstrap(parser)
     add_decode(parser)
-    parser.add_argument(
-        "--listen",
-        default="0",
-        metavar="[HOST:]PORT",
-        help="the address of the console (default: a free port on loopback); the token in the "
-        f"printed URL is ${CONSOLE_TOKEN_VARIABLE} or random",
-    )
-    add_allowed_hosts(parser)
+    add_console_address(parser)
 
 
 def run(arguments: argparse.Namespace) -> int:

@@ -21,6 +21,7 @@ from kbroker.common.failures import Failures, failures_text
 from kbroker.common.inputs import UserError, address_text, parse_topic
 from kbroker.local.cluster.layout import dialled_host, with_default_listener
 from kbroker.local.environment import client_environment, command_environment
+from kbroker.local.keep_dir import KEEP_DIR_VARIABLE, keep_dir
 from kbroker.local.preparation import broker_process, end_start
 from kbroker.local.settings import broker_settings, with_test_defaults
 from kbroker.local.stop_signals import receiving_stop_signals
@@ -76,6 +77,12 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.epilog = _EPILOG
     parser.usage = "kbroker run [OPTION]... -- COMMAND [ARGUMENT]..."
     add_run_options(parser)
+    parser.add_argument(
+        "--keep-dir",
+        metavar="DIR",
+        help="if the command fails, describe the topics and groups, and keep the data in this "
+        f"directory for kbroker open (default: ${KEEP_DIR_VARIABLE})",
+    )
     add_log_level(parser, "WARN")
 
 
@@ -125,7 +132,7 @@ def run(arguments: argparse.Namespace) -> int:
     start = _run_with_broker if arguments.nodes is None else _run_with_cluster
     with temporary_secure_setting(arguments) as secure, Failures().collecting() as failures:
         keys |= secure
-        companions = Companions(arguments)
+        companions = Companions(arguments, keep_dir(os.environ, arguments.keep_dir))
         wrapped = _Command(command, client_environment(keys), companions, commands.Starter())
         status = start(arguments, keys, wrapped)
     if status != 0 and companions.account:
@@ -200,6 +207,8 @@ async def _run_command(command: _Command, bootstrap: str, signals: AsyncIterator
     finally:
         if process.returncode is None:  # the broker failed while the command ran
             commands.kill(process)
+    # Without its arguments, which may hold secrets.
+    command.companions.note_end(os.path.basename(command.words[0]), status)
     return commands.exit_status(status)
 
 

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.common.inputs import UserError
 from kbroker.local.cluster.layout import NODES_DEFAULT, listener, with_default_listener
+from kbroker.local.keep_dir import keep_dir
 from kbroker.services.registry import require_registry
 
 from .arguments import check_host, check_node_ids, check_port, mode_keys, setting_texts, topic_texts
@@ -40,6 +41,7 @@ class Plan(NamedTuple):
     in_process: bool
     node_ids: tuple[int, ...] = ()  # by default from 1
     host: str | None = None
+    keep_dir: str | None = None  # for the data of a failed test
 
     @property
     def is_self_contained(self) -> bool:
@@ -54,7 +56,8 @@ class Plan(NamedTuple):
 
     def starts_like(self, other: Plan) -> bool:
         """Return True if the plans differ only in what is added once the brokers run."""
-        later = {"seed": None, "registry": False} | ({} if self.nodes is None else {"topics": None})
+        later = dict.fromkeys(("seed", "registry", "keep_dir"))
+        later |= {} if self.nodes is None else {"topics": None}
         return self._asdict() | later == other._asdict() | later
 
 
@@ -113,4 +116,16 @@ def make_plan(
             keys = with_default_listener(keys, port)
     path = None if seed is None else os.path.abspath(seed)
     ids = tuple(node_ids or ())
-    return Plan(nodes, topics, keys, port, path, secure, registry, in_process, ids, host)
+    return Plan(
+        nodes,
+        topics,
+        keys,
+        port,
+        path,
+        secure,
+        registry,
+        in_process,
+        ids,
+        host,
+        keep_dir(os.environ),
+    )

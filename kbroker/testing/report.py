@@ -1,83 +1,84 @@
-"""What the report of a failed test says about the brokers that run: last errors, and groups."""
+"""Asks the brokers that run for the report of a failed test, and has them keep their data."""
 
 from __future__ import annotations
 
 from contextlib import contextmanager
-from itertools import groupby
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
-from kbroker.common.text import count_text
 from kbroker.harness.control.errors import ControlError
-
-from .results import Request, group_from
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from .remote import Remote
 
-REQUESTS_MAX: Final = 200
-LINES_MAX: Final = 20  # of errors, and of groups
 PATIENCE_S: Final = 5.0
+REPORT_PATIENCE_S: Final = 10.0  # longer than the hub waits for its nodes
 
-_running: dict[Remote, str] = {}  # the bootstrap address of each
+_running: dict[Remote, Reporter] = {}
+
+
+@dataclass(slots=True)
+class Reporter:
+    """Reports on one broker or cluster."""
+
+    remote: Remote
+    title: str
+    keep_dir: str | None
+    has_kept: bool = False
+
+    def lines(self, failed_test: str | None = None) -> list[str]:
+        """Return the report. With a `keep_dir` and a test's name, even "", also keep the data."""
+        lines: list[str] = []
+        try:
+            lines += self.remote.call("report", {}, REPORT_PATIENCE_S)
+            if failed_test is not None and self.keep_dir is not None:
+                self.has_kept = True
+                about = {"test": failed_test, "report": "\n".join(lines)}
+                lines.append(self.remote.call("keep", {"directory": self.keep_dir, **about}))
+        except ControlError as error:
+            lines.append(f"The state of the broker is not known. {error}")
+        return lines
+
+    def keep_at_end(self) -> str:
+        """Keep the data for a failure that no test runner has reported. Return the text, or ""."""
+        if self.keep_dir is None or self.has_kept:
+            return ""
+        return "\n".join([self.title, *self.lines("")])
 
 
 @contextmanager
-def reporting(remote: Remote, bootstrap: str) -> Iterator[None]:
-    """Include a broker or cluster in the reports during the block."""
-    _running[remote] = bootstrap
+def reporting(remote: Remote, bootstrap: str, keep_dir: str | None) -> Iterator[None]:
+    """Include a broker or cluster in the reports during the block. Keep its data if that fails."""
+    __tracebackhide__ = True
+    reporter = _running[remote] = Reporter(remote, f"Kafka at {bootstrap}", keep_dir)
     try:
         yield
+    except BaseException as error:
+        if _is_failure(error) and (text := reporter.keep_at_end()):
+            error.add_note(text)
+        raise
     finally:
         del _running[remote]
 
 
-def sections() -> Iterator[tuple[str, str]]:
-    """Yield a title and a text for each broker or cluster that has something to report."""
-    for remote, bootstrap in list(_running.items()):
-        if lines := report_lines(remote):
-            yield f"Kafka at {bootstrap}", "\n".join(lines)
-
-
-def report_lines(remote: Remote) -> list[str]:
-    """Describe the last errors and the groups of one broker or cluster."""
-    lines: list[str] = []
+def reporter_of(remote: Remote) -> Reporter:
+    """Return the reporter of a broker. Raises ControlError if another thread has stopped that."""
     try:
-        lines += _errors(remote)
-        lines += _groups(remote)
-    except ControlError as error:
-        lines.append(f"The state of the groups is not known. {error}")
-    return lines
+        return _running[remote]
+    except KeyError:
+        raise ControlError("The broker has stopped.") from None
 
 
-def _errors(remote: Remote) -> list[str]:
-    found = remote.call("requests", {"failed": True, "last": REQUESTS_MAX}, PATIENCE_S)["requests"]
-    requests = [Request(**each) for each in found]
-    runs = groupby(_describe(each) for each in requests if not _is_normal(each))
-    lines = [f"  {len(list(run))} x {text}" for text, run in runs]
-    return ["Last errors:", *lines[-LINES_MAX:]] if lines else []
+def sections(failed_test: str | None = None) -> Iterator[tuple[str, str]]:
+    """Yield a title and a text for each broker or cluster that has something to report."""
+    for reporter in list(_running.values()):
+        if lines := reporter.lines(failed_test):
+            yield reporter.title, "\n".join(lines)
 
 
-def _is_normal(request: Request) -> bool:
-    """Return True for the first JoinGroup of a member, which only asks for an id (KIP-394)."""
-    return request.errors == ["MEMBER_ID_REQUIRED"] and not request.faults
-
-
-def _describe(request: Request) -> str:
-    what = " ".join([request.api, *request.groups, *request.topics])
-    how = ", ".join(request.errors) or request.outcome
-    rules = "".join(f" (fault rule {each})" for each in request.faults)
-    return f"{what} from {request.client_id} to node {request.node}: {how}{rules}"
-
-
-def _groups(remote: Remote) -> list[str]:
-    lines = []
-    for group in map(group_from, remote.call("groups", {}, PATIENCE_S)["groups"][:LINES_MAX]):
-        lag = f"lag {group.lag}" if group.offsets else "no committed offsets"
-        members = count_text(len(group.members), "member")
-        lines.append(f"Group {group.group_id}: {group.state}, {members}, {lag}")
-        for member in group.members[:LINES_MAX]:
-            assigned = ", ".join(f"{topic}-{index}" for topic, index in member.partitions)
-            lines.append(f"  {member.client_id}: {assigned or 'no partitions'}")
-    return lines
+def _is_failure(error: BaseException) -> bool:
+    # By name, to import no test runner: pytest's failure is no Exception, and unittest's skip is.
+    name = type(error).__name__
+    return name == "Failed" or (isinstance(error, Exception) and name != "SkipTest")

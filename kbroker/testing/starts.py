@@ -78,7 +78,7 @@ class BrokerStart:
             with (
                 warning_of_failures(remote),
                 drilling(remote, plan.settings),
-                reporting(remote, kafka.bootstrap),
+                reporting(remote, kafka.bootstrap, plan.keep_dir),
                 judging(remote, plan.settings),
             ):
                 yield kafka
@@ -122,7 +122,7 @@ class ClusterStart:
             with (
                 warning_of_failures(cluster.remote),
                 drilling(cluster.remote, plan.settings),
-                reporting(cluster.remote, cluster.bootstrap),
+                reporting(cluster.remote, cluster.bootstrap, plan.keep_dir),
                 judging(cluster.remote, plan.settings),
             ):
                 yield cluster

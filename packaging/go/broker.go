@@ -176,14 +176,19 @@ func (b *Broker) Close() (err error) {
 	return err
 }
 
-// Report describes the last errors, the groups and the log. It is "" if there is nothing to say.
+// Report describes the last errors, the topics, the groups and the log. It is "" if there are none.
 func (b *Broker) Report(ctx context.Context) (string, error) {
-	result, err := b.host.request(ctx, "report", fields{"broker": b.started.Broker})
+	return b.report(ctx, fields{"broker": b.started.Broker})
+}
+
+func (b *Broker) report(ctx context.Context, params fields) (string, error) {
+	result, err := b.host.request(ctx, "report", params)
 	text, _ := result["text"].(string)
 	return text, err
 }
 
 // ReportOnFailure logs the [Broker.Report] at the end of a test, if the test has failed.
+// With KBROKER_TEST_KEEP_DIR, it also keeps the data.
 // [Start] does that itself. Call it in tests that share a broker.
 func (b *Broker) ReportOnFailure(t testing.TB) {
 	t.Helper()
@@ -194,7 +199,8 @@ func (b *Broker) ReportOnFailure(t testing.TB) {
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), patience)
 		defer cancel()
-		if text, err := b.Report(ctx); err != nil {
+		params := fields{"broker": b.started.Broker, "failed_test": t.Name()}
+		if text, err := b.report(ctx, params); err != nil {
 			t.Logf("There is no report of the broker. %v", err)
 		} else if text != "" {
 			t.Log(text)

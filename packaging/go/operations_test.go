@@ -181,7 +181,7 @@ func TestTheHandleOfANodeActsOnThatNodeAlone(t *testing.T) {
 }
 
 func TestOnlyAFailedTestLogsTheReportAndEachClosesItsBroker(t *testing.T) {
-	t.Parallel()
+	t.Setenv("KBROKER_TEST_KEEP_DIR", t.TempDir())
 	for _, failed := range []bool{false, true} {
 		var kafka *kbroker.Broker
 		output := record(t, func(r *recorder) {
@@ -193,6 +193,7 @@ func TestOnlyAFailedTestLogsTheReportAndEachClosesItsBroker(t *testing.T) {
 		}).output.String()
 		contains(t, output, "warning", "orders")
 		equal(t, strings.Contains(output, "INVALID_REQUEST (fault rule 1)"), failed)
+		equal(t, strings.Contains(output, "orders: 0 records\nThe data is kept."), failed)
 		fails(t, kafka.Reset(ctx), kbroker.ErrInvalidArgument, "not running")
 	}
 }

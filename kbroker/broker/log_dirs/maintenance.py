@@ -78,7 +78,7 @@ class Maintenance:
                 self._every,
                 "the offset checkpoint",
                 self._offsets_interval_ms,
-                self._checkpoint_offsets,
+                self.checkpoint_offsets,
             )
             nursery.start_soon(
                 self._every,
@@ -173,7 +173,7 @@ class Maintenance:
         start_ms = self._config.log_flush_start_offset_checkpoint_interval_ms
         return min(recovery_ms, start_ms or recovery_ms)  # 0 would keep the CPU busy
 
-    async def _checkpoint_offsets(self) -> None:
+    async def checkpoint_offsets(self) -> None:
         await self._checkpoint(self._store.note_offsets, self._store.offset_checkpoints)
 
     async def _checkpoint_high_watermarks(self) -> None:

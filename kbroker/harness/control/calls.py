@@ -92,6 +92,9 @@ class Calls(Protocol):
     async def read_files(self, *, bytes_max: int) -> Files:
         """Return the files of a stopped broker, for a snapshot."""
 
+    async def checkpoint(self) -> list[str]:
+        """Write the log start offsets to disk. Return the partitions led here, as TOPIC-INDEX."""
+
     async def write_files(self, *, files: Files) -> None:
         """Replace the files of a stopped broker, and empty its log of recent requests."""
 

@@ -26,6 +26,7 @@ from .accepting import serve_socket
 from .agent.agent import Agent
 from .calls import Calls
 from .errors import ControlError
+from .failure_report import report_lines
 from .hub import Clock, Hub, Snapshot
 from .link import CLOSED, Link, LinkClosed, plain_nursery, receive_until
 from .messages import HubAddress
@@ -188,10 +189,16 @@ async def _serve_call(hub: Hub, caller: Call, name: str, arguments: Fields) -> A
             if is_first:
                 await _attach_parts(hub)
             return state
-        case "take" | "hold" | "provoke" | "refused" | "failed":
+        case "take" | "hold" | "provoke" | "refused" | "failed" | "refused_batch" | "auto_created":
             return await hub.serve_agent(caller, name, arguments)
         case "failures":
             return await hub.known_failures()
+        case "report":
+            return await report_lines(hub)
+        case "keep":
+            from .kept.keeping import keep  # here, so that a test that passes does not import it
+
+            return await keep(hub, **arguments)
         case "plant":
             return await _plant_file(hub, **arguments)
         case "start_service":

@@ -33,6 +33,10 @@ class Node:
     is_paused: bool = False
     release: str | None = None  # in place of the one that its settings name
     ports: list[int] = field(default_factory=list)
+    # For keeping its data, even when its process is gone.
+    log_dirs: list[str] = field(default_factory=list)
+    metadata_dir: str = ""
+    keys: dict[str, str] = field(default_factory=dict)
 
     async def ask(self, method: Method[P, T], /, *unused: P.args, **arguments: P.kwargs) -> T:
         """Call a method of `Calls` on this node, locally or remotely. Raises ControlError."""

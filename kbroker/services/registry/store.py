@@ -122,7 +122,10 @@ class Store:
     async def _load(self) -> None:
         if self._loaded_at != self._hub.resets:
             async with self._connected() as cluster:
-                await self._synchronize(cluster)
+                if self._hub.is_read_only:
+                    self._state, self._loaded_at = await read_state(cluster), self._hub.resets
+                else:
+                    await self._synchronize(cluster)
 
     @asynccontextmanager
     async def _connected(self) -> AsyncIterator[Cluster]:

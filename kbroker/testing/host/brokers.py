@@ -13,6 +13,7 @@ from kbroker.harness.control.errors import ControlError, InvalidArgument
 from kbroker.harness.control.messages import Fields
 from kbroker.harness.control.signatures import About, Operation
 from kbroker.local.cluster.layout import NODE_ID_MAX
+from kbroker.local.keep_dir import keep_dir
 from kbroker.local.secure import USERS
 from kbroker.local.secure.clients import CA_FILE, MECHANISM
 from kbroker.testing import Kafka, KafkaCluster
@@ -21,7 +22,7 @@ from kbroker.testing.defaults import defaults_from_variables
 from kbroker.testing.failures import failures_of
 from kbroker.testing.plans import Plan, make_plan
 from kbroker.testing.process import Surroundings, pass_on_logs, surroundings
-from kbroker.testing.report import report_lines
+from kbroker.testing.report import reporter_of
 from kbroker.testing.spares import Spares
 from kbroker.testing.verdicts import CheckFailed, is_checked, verdicts
 
@@ -127,7 +128,7 @@ class Brokers:
             allow=allow or (),
             chaos=chaos,
             defaults=defaults_from_variables(where.environment),
-        )
+        )._replace(keep_dir=keep_dir(where.environment, base=where.directory))
         if not self._places.acquire(blocking=False):
             raise ControlError(f"{BROKERS_MAX} brokers are running already. Stop some of them.")
         log = deque[str](maxlen=LOG_LINES_MAX)
@@ -151,16 +152,23 @@ class Brokers:
         result: Fields = remote.call(f"/{operation.replace('/', '.')}", arguments or {})
         return result
 
-    def report(self, broker: BrokerId) -> Report:
-        """Describe the last errors, the groups and the log, for the report of a failed test."""
+    def report(
+        self,
+        broker: BrokerId,
+        failed_test: Annotated[
+            str | None, About("the name of a test that has failed, to keep its data")
+        ] = None,
+    ) -> Report:
+        """Describe the last errors, the topics, the groups and the log, for a failed test."""
         kafka, _, log = self._find(broker)
-        lines = failures_of(kafka._remote).splitlines() + report_lines(kafka._remote)
+        reporter = reporter_of(kafka._remote)
+        lines = failures_of(kafka._remote).splitlines() + reporter.lines(failed_test)
         lines += filter(None, (each.preview() for each in verdicts(kafka._remote)))
         with self.logs.into(log):
             pass_on_logs(kafka._remote.address)
         if log:
             lines += ["Log:", *log]
-        return {"text": "\n".join([f"Kafka at {kafka.bootstrap}", *lines]) if lines else ""}
+        return {"text": "\n".join([reporter.title, *lines]) if lines else ""}
 
     def stop(self, broker: BrokerId) -> Stopped:
         """Stop a broker or cluster, and delete its data. Return the warnings about it.
@@ -175,7 +183,8 @@ class Brokers:
             try:
                 text = "".join(each.judge() for each in verdicts(remote))
             except CheckFailed as error:
-                raise CheckFailed(f"{failures_of(remote)}\n{error}".lstrip()) from None
+                kept = reporter_of(remote).keep_at_end()
+                raise CheckFailed(f"{failures_of(remote)}\n{error}\n{kept}".strip()) from None
             if failures := failures_of(remote):
                 return {"text": f"Warning: {failures}\n{text}".rstrip(), "has_failures": True}
             return {"text": text}

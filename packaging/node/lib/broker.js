@@ -61,9 +61,12 @@ class Broker {
     return { ...lookUp("client", client, { kafkajs: this.#kafkajsSettings(user), ...byClient }) };
   }
 
-  /** @returns {Promise<string>} */
-  async report() {
-    return this.#closing ? "" : (await this.#request("report")).text;
+  /**
+   * @param {string} [failedTest]
+   * @returns {Promise<string>}
+   */
+  async report(failedTest) {
+    return this.#closing ? "" : (await this.#request("report", { failed_test: failedTest })).text;
   }
 
   async close() {

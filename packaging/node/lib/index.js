@@ -77,18 +77,18 @@ async function withBroker(...values) {
 
 /**
  * @param {any} test
- * @param {{report(): Promise<string>}} kafka
+ * @param {{report(failedTest: string): Promise<string>}} kafka
  */
 function reportOnFailure(test, kafka) {
   if (!isTest(test)) throw new InvalidArgument("reportOnFailure takes the context of a test of node:test or Vitest.");
   if (test.onTestFinished) {
     test.onTestFinished(async () => {
       const { state, errors } = test.task.result;
-      if (state === "fail") annotate(errors?.[0], await reportOrExcuse(kafka));
+      if (state === "fail") annotate(errors?.[0], await reportOrExcuse(kafka, test.task.name));
     });
   } else {
     test.after(async () => {
-      if (!test.passed) show(test, await reportOrExcuse(kafka));
+      if (!test.passed) show(test, await reportOrExcuse(kafka, test.name));
     });
   }
 }
@@ -106,9 +106,9 @@ function isTest(value) {
   return typeof (value?.onTestFinished ?? value?.after) === "function";
 }
 
-/** @param {{report(): Promise<string>}} kafka */
-function reportOrExcuse(kafka) {
-  return kafka.report().catch((error) => `There is no report of the broker. ${error.message}`);
+/** @param {{report(failedTest: string): Promise<string>}} kafka */
+function reportOrExcuse(kafka, name = "") {
+  return kafka.report(name).catch((error) => `There is no report of the broker. ${error.message}`);
 }
 
 /**

@@ -107,13 +107,14 @@ class _Allow(argparse.Action):
 class Companions:
     """Runs a broker or a cluster together with what the options ask for."""
 
-    def __init__(self, arguments: argparse.Namespace) -> None:
+    def __init__(self, arguments: argparse.Namespace, keep_dir: str | None = None) -> None:
         """Check the options and read the seed. Raises UserError."""
         self.environment: dict[str, str] = {}  # where programs find the services, once they run
         self._arguments = arguments
         self._hosted: Hosted | None = None
+        self._keep_dir = keep_dir
         options = (*DEFAULT_PORTS, "seed")
-        if any(getattr(arguments, each) is not None for each in options):
+        if keep_dir or any(getattr(arguments, each) is not None for each in options):
             self._host()
 
     def _host(self) -> None:
@@ -135,6 +136,13 @@ class Companions:
     def account(self) -> str:
         """What the application was put through, or "". Known once the brokers have stopped."""
         return "" if self._hosted is None else self._hosted.account
+
+    def note_end(self, command: str, status: int) -> None:
+        """Have the data kept in `keep_dir` if the command has failed, or if the check fails."""
+        if self._hosted is not None and self._keep_dir is not None:
+            from .hosted import EndedCommand
+
+            self._hosted.ended = EndedCommand(command, status, self._keep_dir)
 
     def announcement(self) -> str:
         """Return lines of NAME=VALUE to print before `ready:`, without what the user has set."""

@@ -5,13 +5,14 @@ from __future__ import annotations
 import logging
 import sys
 from contextlib import ExitStack, asynccontextmanager, closing
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import trio
 
 from kbroker.cli.shared.options.http_options import TOKEN_VARIABLE, URL_VARIABLE, listen_address
 from kbroker.common.inputs import UserError
 from kbroker.config.files.listener_texts import protocols_in_use
+from kbroker.harness.control.failure_report import report_lines
 from kbroker.harness.control.hosting import HubPort, open_hub, plant, single_broker
 from kbroker.harness.control.link import plain_nursery
 from kbroker.harness.control.operations import perform
@@ -47,6 +48,12 @@ if TYPE_CHECKING:
     Services = list[tuple[WebServer, Callable[[Hub], ASGIApp]]]
 
 
+class EndedCommand(NamedTuple):
+    name: str
+    status: int
+    keep_dir: str
+
+
 class Hosted:
     """The hub and the HTTP services that `Companions` runs if an option asks for them."""
 
@@ -63,6 +70,7 @@ class Hosted:
         self.console_url: str | None = None
         self.has_errors = False  # whether the checker has found any, once the brokers have stopped
         self.account = ""  # what to add to the report if the command has failed
+        self.ended: EndedCommand | None = None  # set if a failure is to keep the data
 
     def _bind(self, stack: ExitStack, service: str) -> WebServer:
         from kbroker.services.web.server import WebServer
@@ -181,16 +189,22 @@ class Hosted:
                 await self._report(hub)
 
     @asynccontextmanager
-    async def beside(self, hub: Hub, keys: Mapping[str, str]) -> AsyncIterator[None]:
+    async def serving(self, hub: Hub, keys: Mapping[str, str]) -> AsyncIterator[None]:
         """Run only the services, on a hub whose brokers have started. Raises UserError."""
         with ExitStack() as stack:
             services = self._bind_services(stack, keys, is_secure=SECURE_DIR in keys)
             services += self._bind_metrics(stack)
             async with _serving(services, hub):
                 self._started.set()
-                if self.console_url is not None:
-                    print(f"kbroker console: {self.console_url}", file=sys.stderr, flush=True)
                 yield
+
+    @asynccontextmanager
+    async def beside(self, hub: Hub, keys: Mapping[str, str]) -> AsyncIterator[None]:
+        """Run the services as `serving` does, and print the console's URL."""
+        async with self.serving(hub, keys):
+            if self.console_url is not None:
+                print(f"kbroker console: {self.console_url}", file=sys.stderr, flush=True)
+            yield
 
     async def _report(self, hub: Hub) -> None:
         """Print what chaos has done and what the checker has found, on standard error."""
@@ -203,6 +217,12 @@ class Hosted:
             self.has_errors = bool(errors_of(result))
             self.account = result["account"]
             print(result["report"], file=sys.stderr)
+        if self.ended is not None and (self.ended.status != 0 or self.has_errors):
+            from kbroker.harness.control.kept.keeping import keep
+
+            lines = await report_lines(hub)
+            lines.append(await keep(hub, self.ended.keep_dir, self.ended.name, "\n".join(lines)))
+            print(*lines, sep="\n", file=sys.stderr)
 
     def run_cluster(
         self, ports: Sequence[Ports], settings: Mapping[str, str], task: Task, **options: Any

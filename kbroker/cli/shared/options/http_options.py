@@ -31,6 +31,19 @@ def add_allowed_hosts(parser: argparse.ArgumentParser) -> None:
     parser.set_defaults(http_host=None)
 
 
+def add_console_address(parser: argparse.ArgumentParser) -> None:
+    from kbroker.services.web import CONSOLE_TOKEN_VARIABLE  # a plain broker imports no service
+
+    parser.add_argument(
+        "--listen",
+        default="0",
+        metavar="[HOST:]PORT",
+        help="the address of the console (default: a free port on loopback); the token in the "
+        f"printed URL is ${CONSOLE_TOKEN_VARIABLE} or random",
+    )
+    add_allowed_hosts(parser)
+
+
 def with_host_variables(
     arguments: argparse.Namespace, environment: Mapping[str, str]
 ) -> argparse.Namespace:

@@ -15,7 +15,7 @@ import trio
 from kbroker.broker.node.addresses import broker_address
 from kbroker.broker.node.broker import Broker, make_data_directory, socket_network
 from kbroker.broker.node.directories.formatting import check_release
-from kbroker.broker.node.directories.log_paths import is_all_temporary, log_paths
+from kbroker.broker.node.directories.log_paths import LogPaths, is_all_temporary, log_paths
 from kbroker.common.containment import contained
 from kbroker.common.failures import Failures, failures_text
 from kbroker.config import BrokerConfig, ConfigError
@@ -38,6 +38,7 @@ from .authentication import AuthenticationFaults
 from .disk import ControlledDisk
 from .exchange import exchange
 from .files import read_files, was_used, write_files
+from .kept_keys import kept_keys
 from .leadership import coordinator_epochs, why_unsettled
 from .network import ControlledNetwork
 from .readers import loaded_share_partitions, matched_topics
@@ -49,7 +50,8 @@ if TYPE_CHECKING:
     from kbroker.broker.metrics.node import NodeMetrics
     from kbroker.broker.node.assembly import Parts
     from kbroker.broker.node.settings import BrokerSettings
-    from kbroker.common.network.transport import Stream
+    from kbroker.common.clock import Clock
+    from kbroker.common.network.transport import Network, Stream
     from kbroker.harness.control.calls import AgentStatus, Assigned, Files, Observed
     from kbroker.harness.control.link import Call
     from kbroker.harness.control.messages import Fields
@@ -94,7 +96,15 @@ class Agent(Calls):
     `Calls` documents the methods that the hub calls.
     """
 
-    def __init__(self, settings: BrokerSettings, call_hub: Call, *, is_temporary: bool) -> None:
+    def __init__(
+        self,
+        settings: BrokerSettings,
+        call_hub: Call,
+        *,
+        is_temporary: bool,
+        network: Network | None = None,
+        clock: Clock | None = None,
+    ) -> None:
         """Create the agent without starting the broker.
 
         Pass `is_temporary` if the data will be deleted even though the settings name a directory.
@@ -104,15 +114,14 @@ class Agent(Calls):
         self._node_id = settings.config.node_id
         self._call_hub = call_hub
         # The hub is told at once, because this process may be killed.
-        self._failures = Failures(
-            lambda failure: self._nursery.start_soon(self._tell_hub, "failed", failure._asdict())
-        )
+        self._failures = Failures(lambda failure: self._notify("failed", **failure._asdict()))
         is_temporary = is_temporary or is_all_temporary(settings.config, settings.data_dir)
         self._disk = ControlledDisk(is_temporary=is_temporary)
-        self._network = ControlledNetwork(socket_network(settings.config))
+        self._network = ControlledNetwork(network or socket_network(settings.config))
+        self._clock = clock
         self._tap = Tap(self._network, call_hub)
         self._authentication = AuthenticationFaults(
-            lambda rule_id: self._nursery.start_soon(self._tell_hub, "take", {"rule": rule_id})
+            lambda rule_id: self._notify("take", rule=rule_id)
         )
         if settings.config.kbroker_chaos is not None or settings.config.kbroker_drill is not None:
             from kbroker.harness.control.chaos.scout import Scout
@@ -145,7 +154,7 @@ class Agent(Calls):
         """Register with the test hub and run the broker in the block. Raises `Broker`'s errors."""
         with ExitStack() as stack:
             stack.callback(self._network.close)
-            is_own = self._find_directories(stack)
+            paths, is_own = self._find_directories(stack)
             self._is_new = not any(map(was_used, self._log_dirs))
             config = self._settings.config
             modes = (config.is_checked, config.kbroker_check_allow, config.kbroker_chaos)
@@ -154,6 +163,7 @@ class Agent(Calls):
             joined = {
                 "node": self._node_id,
                 "modes": (*modes, config.release.name, config.kbroker_strict, *drill, protocols),
+                "storage": (*paths, kept_keys(config.static)),
             }
             await self.set_state(state=await self._call_hub("join", joined))
             async with plain_nursery() as self._nursery:
@@ -188,8 +198,8 @@ class Agent(Calls):
             raise ControlError(failures_text(failures.texts))
         return result
 
-    def _find_directories(self, stack: ExitStack) -> bool:
-        """Find the log directories. Return True if a temporary one had to be made."""
+    def _find_directories(self, stack: ExitStack) -> tuple[LogPaths, bool]:
+        """Return the log directories, and whether a temporary one had to be made."""
         paths = log_paths(self._settings.config, self._settings.data_dir)
         is_own = paths is None
         if paths is None:
@@ -198,7 +208,7 @@ class Agent(Calls):
             paths = log_paths(self._settings.config, path)
             assert paths is not None
         self._log_dirs = list(dict.fromkeys([*paths.directories, paths.metadata]))
-        return is_own
+        return paths, is_own
 
     @property
     def _serving(self) -> Parts:
@@ -239,6 +249,9 @@ class Agent(Calls):
         self._settings = replace(self._settings, topics=(), cluster_id=parts.services.cluster_id)
         if self._is_new and self._formatted is None:
             self._formatted = read_files(self._log_dirs, FORMATTED_BYTES_MAX)
+        services = parts.services
+        services.refused_batches.on_logged = lambda it: self._notify("refused_batch", text=str(it))
+        services.on_auto_creation.append(lambda it: self._notify("auto_created", topic_id=it))
         if parts.strictness is not None:
             parts.strictness.on_refusal = self._note_refusal
         if self._state["has_tap"]:
@@ -253,6 +266,9 @@ class Agent(Calls):
 
     async def _note_refusal(self, api: str, code: ErrorCode) -> None:
         await self._tell_hub("refused", {"kind": f"{api} with {code.name}"})
+
+    def _notify(self, name: str, /, **arguments: Any) -> None:
+        self._nursery.start_soon(self._tell_hub, name, arguments)
 
     async def _tell_hub(self, name: str, arguments: Fields) -> None:
         # The hub's reports and rules end with it.
@@ -291,7 +307,11 @@ class Agent(Calls):
             if self.addresses or self._state["release"]:
                 settings = replace(settings, config=self._static_config(self._state["release"]))
             broker = Broker(
-                settings, disk=self._disk, network=self._network, on_assembled=self._on_assembled
+                settings,
+                clock=self._clock,
+                disk=self._disk,
+                network=self._network,
+                on_assembled=self._on_assembled,
             )
             self._run = _Run(broker)
             self._nursery.start_soon(self._live, self._run)
@@ -367,6 +387,10 @@ class Agent(Calls):
             return await trio.to_thread.run_sync(read_files, self._log_dirs, bytes_max)
         except OSError as error:
             raise ControlError(f"Cannot read the data of node {self._node_id}: {error}.") from error
+
+    async def checkpoint(self) -> list[str]:
+        await self._serving.replicas.maintenance.checkpoint_offsets()
+        return [f"{each.topic}-{each.index}" for each in self._serving.table if each.is_leader]
 
     async def write_files(self, *, files: Files) -> None:
         self._tap.journal.clear()

@@ -1,4 +1,4 @@
-"""Reads and replaces the data of a broker that is stopped. These functions block.
+"""Reads the data of a broker, and replaces that of a stopped one. These functions block.
 
 Only Kafka's own files count as data. Anything else in a log directory is left alone.
 """
@@ -93,7 +93,8 @@ def _read(path: str) -> bytes:
 
 def _entries(log_dirs: Iterable[str]) -> Iterator[tuple[str, os.DirEntry[str]]]:
     for log_dir in log_dirs:
-        for path, entry in _scan(log_dir):
+        # Checkpoints come first, so that those of a running broker are not ahead of its logs.
+        for path, entry in sorted(_scan(log_dir), key=lambda each: each[1].is_dir()):
             if not entry.is_dir():
                 if is_kafkas_file(entry.name) and entry.name != LOCK_FILE_NAME:
                     yield path, entry

@@ -101,6 +101,7 @@ async def _replace(hub: Hub, snapshot: Snapshot) -> None:
         hub.begin_chaos()
         hub.strict_refusals.clear()
         hub.journal.clear()
+        hub.refused_batches.clear()
         hub.clock = snapshot.clock
         hub.resets += 1
         for node in hub.select(None):

@@ -103,19 +103,24 @@ public final class KBroker extends Operations implements AutoCloseable {
         produce(topic, Arrays.stream(values).map(NewRecord::of).toList());
     }
 
-    /** Describes the last errors, the groups and the log. Returns an empty string if there are none. */
+    /** Describes the last errors, the topics, the groups and the log. Returns an empty string if there are none. */
     public String report() {
         return (String) ask("report").get("text");
     }
 
     /** Adds {@link #report} to a test's failure as a suppressed exception, unless it has been added already. */
     public void addReportTo(Throwable failure) {
+        addReportTo(failure, "");
+    }
+
+    /** Adds the report as {@link #addReportTo(Throwable)} does. If the data is kept, its file is named for the test. */
+    public void addReportTo(Throwable failure, String test) {
         if (isClosed.get() || hasReport(failure)) {
             return;
         }
         String text;
         try {
-            text = report();
+            text = (String) ask("report", Map.of("broker", started.broker(), "failed_test", test)).get("text");
         } catch (KBrokerException error) {
             text = "There is no report on " + this + ". " + error.getMessage();
         }
@@ -188,7 +193,11 @@ public final class KBroker extends Operations implements AutoCloseable {
 
     /** Waits even if the thread is interrupted, because a test that has timed out is still reported and cleaned up. */
     private Map<?, ?> ask(String method) {
-        return Host.result(host.send(method, Map.of("broker", started.broker())).join());
+        return ask(method, Map.of("broker", started.broker()));
+    }
+
+    private Map<?, ?> ask(String method, Map<String, Object> params) {
+        return Host.result(host.send(method, params).join());
     }
 
     private boolean hasReport(Throwable failure) {

@@ -28,7 +28,11 @@ public final class StartOptions extends Arguments<StartOptions> {
             params.put("seed", ClassPathSeed.copyOf(seed).toString());
         }
         // The host has those of the JVM's first start, and a test may have changed them since.
-        params.put("environment", Map.copyOf(System.getenv()));
+        var environment = new LinkedHashMap<>(System.getenv());
+        if (!System.getProperty("kbroker.keep.dir", "").isEmpty()) {
+            environment.put("KBROKER_TEST_KEEP_DIR", System.getProperty("kbroker.keep.dir"));
+        }
+        params.put("environment", environment);
         params.put("directory", Path.of("").toAbsolutePath().toString());
         return KBroker.launch(params);
     }

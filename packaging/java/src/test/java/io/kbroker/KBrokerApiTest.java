@@ -130,7 +130,7 @@ class KBrokerApiTest {
         var waiting = CompletableFuture.runAsync(() -> kafka.waitForOffset("orders", 1).await());
         Thread.currentThread().interrupt();
         assertSays("interrupted", assertThrows(ControlException.class, kafka.waitForTopic("none")::await));
-        assertEquals("", kafka.report());
+        assertTrue(kafka.report().endsWith("Topics:\n  orders: 0 records"));
         assertTrue(Thread.interrupted());
         kafka.produce("orders", "a");
         waiting.join();

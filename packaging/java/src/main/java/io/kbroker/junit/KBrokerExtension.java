@@ -87,8 +87,9 @@ final class KBrokerExtension implements BeforeAllCallback, BeforeEachCallback, A
 
     private static void report(ExtensionContext context, Throwable failure) {
         if (!(failure instanceof TestAbortedException)) {
+            String name = context.getTestMethod().map(Method::getName).orElse(context.getDisplayName());
             Optional.ofNullable(context.getStore(NAMESPACE).get(IN_USE, Use.class))
-                    .ifPresent(use -> use.kafka().addReportTo(failure));
+                    .ifPresent(use -> use.kafka().addReportTo(failure, name));
         }
     }
 

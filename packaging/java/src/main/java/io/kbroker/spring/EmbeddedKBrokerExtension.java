@@ -61,7 +61,8 @@ final class EmbeddedKBrokerExtension implements BeforeAllCallback, BeforeEachCal
     @Override
     public void afterTestExecution(ExtensionContext context) {
         if (!usesSpring(context)) {
-            context.getExecutionException().ifPresent(own(context).kafka()::addReportTo);
+            String name = context.getRequiredTestMethod().getName();
+            context.getExecutionException().ifPresent(failure -> own(context).kafka().addReportTo(failure, name));
         }
     }
 

@@ -30,7 +30,7 @@ final class KBrokerTestExecutionListener extends AbstractTestExecutionListener {
     @Override
     public void afterTestExecution(TestContext test) {
         if (test.getTestException() != null) {
-            broker(test).ifPresent(kafka -> kafka.addReportTo(test.getTestException()));
+            broker(test).ifPresent(kafka -> kafka.addReportTo(test.getTestException(), test.getTestMethod().getName()));
         }
     }
 

@@ -11,6 +11,7 @@ import static org.junit.jupiter.api.Assertions.fail;
 
 import io.kbroker.KBroker;
 import io.kbroker.Runs;
+import java.io.File;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
@@ -34,6 +35,7 @@ import org.junit.jupiter.api.TestInstance;
 import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.api.extension.ExtensionContext;
 import org.junit.jupiter.api.extension.TestWatcher;
+import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.api.parallel.Execution;
 import org.junit.jupiter.api.parallel.ExecutionMode;
 
@@ -294,13 +296,21 @@ class KBrokerExtensionTest {
     }
 
     @Test
-    void aFailureCarriesOneReport() {
-        List<Throwable> failures = Runs.failures(Map.of(), Failing.class);
+    void aFailureCarriesOneReportAndKeepsTheData(@TempDir File kept) {
+        List<Throwable> failures;
+        System.setProperty("kbroker.keep.dir", kept.getPath());
+        try {
+            failures = Runs.failures(Map.of(), Failing.class);
+        } finally {
+            System.clearProperty("kbroker.keep.dir");
+        }
+        assertEquals(3, kept.list().length);
         assertEquals(3, failures.size());
         for (Throwable failure : failures) {
             assertSays("as planned", failure);
             assertEquals(1, failure.getSuppressed().length);
             assertSays("Group billing: Empty", failure.getSuppressed()[0]);
+            assertSays(kept.getPath(), failure.getSuppressed()[0]);
         }
     }
 }

@@ -1,0 +1,94 @@
+"""`kbroker open FILE`: shows the data of a failed test in the console, until SIGTERM or SIGINT."""
+
+from __future__ import annotations
+
+import argparse
+import logging
+import os
+import sys
+from typing import TYPE_CHECKING
+
+import trio
+
+from kbroker.broker.node.errors import BrokerStopped
+from kbroker.common.inputs import UserError
+from kbroker.common.text import printable_lines
+from kbroker.config import ConfigError
+from kbroker.harness.control.hosting import open_hub
+from kbroker.harness.control.kept.archive import extract_archive
+from kbroker.harness.control.kept.opening import opened
+from kbroker.harness.control.link import plain_nursery
+from kbroker.local.cluster.layout import HOST
+from kbroker.local.stop_signals import receiving_stop_signals
+from kbroker.local.temporary import make_temporary_directory
+from kbroker.services.registry import require_registry
+from kbroker.services.web import require_extra
+from kbroker.system.processes import STOP_SIGNALS, hang_up_signals
+
+from .shared.hosting.hosted import Hosted
+from .shared.options.http_options import add_console_address, listen_address, with_host_variables
+from .shared.options.local import add_log_level, chosen_level, start_logging
+
+if TYPE_CHECKING:
+    from kbroker.harness.control.kept.archive import Manifest
+
+_EPILOG = """\
+The command prints the test's report and the URL to open. Nothing expires, and nothing can be
+changed. See docs/failed-tests.md for how a test keeps its data.
+
+example:
+  kbroker open kept/20270102-104500-test_orders-3fa91c.kbroker
+"""
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    parser.epilog = _EPILOG
+    parser.add_argument("file", help="the .kbroker file that the test's report names")
+    add_console_address(parser)
+    add_log_level(parser, "ERROR")
+
+
+def run(arguments: argparse.Namespace) -> int:
+    require_extra("kbroker open")
+    listen_address(arguments.listen, "--listen")
+    start_logging(chosen_level(arguments.log_level, logging.ERROR))
+    directory = make_temporary_directory()
+    try:
+        manifest = extract_archive(arguments.file, directory.path)
+        title = f"{manifest.test or 'A test'} failed at {manifest.time:%Y-%m-%d %H:%M:%S} UTC."
+        print(printable_lines(f"{title}\n{manifest.report}".rstrip()), file=sys.stderr, flush=True)
+        trio.run(_serve, _services(arguments, manifest), manifest, directory.path)
+    except (BrokerStopped, ConfigError) as error:
+        raise UserError(f"{arguments.file}: {error}") from error
+    finally:
+        directory.remove()
+    return 0
+
+
+def _services(arguments: argparse.Namespace, manifest: Manifest) -> Hosted:
+    if manifest.has_registry:
+        require_registry("The data of a test with a schema registry")
+    options = argparse.Namespace(
+        **vars(with_host_variables(arguments, os.environ)),
+        **dict.fromkeys(("control", "metrics", "seed")),
+        console=arguments.listen,
+        registry=f"{HOST}:0" if manifest.has_registry else None,
+    )
+    return Hosted(options, {})
+
+
+async def _serve(services: Hosted, manifest: Manifest, directory: str) -> None:
+    async def serve() -> None:
+        async with (
+            open_hub(None, has_tap=False) as hub,
+            opened(hub, manifest, directory),
+            services.serving(hub, {}),
+        ):
+            print(f"ready: {services.console_url}", flush=True)
+            await trio.sleep_forever()
+
+    with receiving_stop_signals(*STOP_SIGNALS, *hang_up_signals()) as signals:
+        async with plain_nursery() as nursery:
+            nursery.start_soon(serve)
+            await anext(signals)
+            nursery.cancel_scope.cancel()

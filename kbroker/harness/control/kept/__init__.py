@@ -1,0 +1,1 @@
+"""Keeps the data of a failed test as a file, and opens that file on brokers that change nothing."""

@@ -1,0 +1,122 @@
+"""The file of a failed test: a zip of MANIFEST and of NODE/LOG_DIR_NUMBER/PATH. All calls block.
+
+It is one file, because CI artifacts lose modes, links and empty directories.
+"""
+
+from __future__ import annotations
+
+import io
+import json
+import os
+import re
+import zlib
+from contextlib import suppress
+from datetime import UTC, datetime
+from typing import TYPE_CHECKING, Final, NamedTuple
+from zipfile import ZIP_DEFLATED, BadZipFile, ZipFile
+
+from kbroker.common.inputs import UserError
+from kbroker.harness.control.agent.kept_keys import kept_keys
+from kbroker.local.private_files import write_private
+from kbroker.system.files import native_path
+
+if TYPE_CHECKING:
+    from kbroker.harness.control.calls import Files
+
+FORMAT: Final = 1
+MANIFEST: Final = "kbroker.json"
+SUFFIX: Final = ".kbroker"
+KEPT_MAX: Final = 20  # files in a directory
+BYTES_MAX: Final = 1 << 30  # of all nodes together, before compression
+NAME_CHARACTERS_MAX: Final = 60
+_DAMAGE: Final = (BadZipFile, zlib.error, EOFError, LookupError, ValueError, TypeError)
+
+
+class KeptNode(NamedTuple):
+    """A node's kept keys. Its log directories are named by numbers."""
+
+    id: int
+    keys: dict[str, str]
+    log_dirs: list[int]
+    metadata_dir: int
+
+
+class Manifest(NamedTuple):
+    test: str
+    time_ms: int
+    report: str
+    has_registry: bool
+    nodes: list[KeptNode]
+
+    @property
+    def time(self) -> datetime:
+        return datetime.fromtimestamp(self.time_ms / 1000, UTC)
+
+
+def write_archive(directory: str, manifest: Manifest, files: Files) -> str:
+    """Add a file to the directory, delete the oldest, and return its path. Raises OSError."""
+    test = re.sub(r"[^A-Za-z0-9_]+", "-", manifest.test)[-NAME_CHARACTERS_MAX:].strip("-")
+    parts = (f"{manifest.time:%Y%m%d-%H%M%S}", test, os.urandom(3).hex())
+    name = "-".join(filter(None, parts)) + SUFFIX
+    content = io.BytesIO()
+    with ZipFile(content, "w", ZIP_DEFLATED, compresslevel=1) as archive:
+        archive.comment = _signature(name)
+        archive.writestr(MANIFEST, json.dumps({"format": FORMAT, **manifest._asdict()}))
+        for path, each in files.items():
+            archive.writestr(f"{path}/" if each is None else path, each or b"")
+    os.makedirs(directory, 0o700, exist_ok=True)
+    write_private(path := os.path.join(directory, name), content.getvalue())
+    _delete_oldest(directory, name)
+    return path
+
+
+def extract_archive(path: str, directory: str) -> Manifest:
+    """Copy the nodes' files into an empty directory. Raises UserError."""
+    try:
+        with ZipFile(path) as archive:
+            # A replica that was behind has grown to its leader's size since the limit was applied.
+            if sum(each.file_size for each in archive.infolist()) > 2 * BYTES_MAX:
+                raise ValueError("it is too large")
+            fields = json.loads(archive.read(MANIFEST))
+            if fields["format"] != FORMAT:
+                raise UserError(f"{path} was written by a newer kbroker. Open it with that one.")
+            nodes = [
+                KeptNode(int(node), kept_keys(dict(keys)), list(map(int, log_dirs)), int(metadata))
+                for node, keys, log_dirs, metadata in fields["nodes"]
+            ]
+            archive.extractall(native_path(directory))  # which writes nothing outside it
+            test, time_ms, report = str(fields["test"]), int(fields["time_ms"]), fields["report"]
+            return Manifest(test, time_ms, str(report), bool(fields["has_registry"]), nodes)
+    except FileNotFoundError:
+        raise UserError(f"There is no {path}. Only the newest {KEPT_MAX} files are kept.") from None
+    except OSError as error:
+        raise UserError(f"Cannot open {path}: {error.strerror}.") from error
+    except _DAMAGE as error:
+        raise UserError(
+            f"{path} is damaged, or is not the {SUFFIX} file of a failed test: {error}."
+        ) from error
+
+
+def _signature(name: str) -> bytes:
+    """Return the last bytes of a file that kbroker has written under this name."""
+    return b"kept by kbroker as " + os.fsencode(name)
+
+
+def _delete_oldest(directory: str, newest: str) -> None:
+    own = []
+    for entry in list(os.scandir(directory)):
+        with suppress(OSError):  # it is another user's, or another test has just deleted it
+            if entry.name != newest and _is_own(entry):
+                own.append((entry.stat().st_mtime_ns, entry.path))
+    for _, path in sorted(own, reverse=True)[KEPT_MAX - 1 :]:
+        with suppress(FileNotFoundError, PermissionError):
+            os.unlink(path)
+
+
+def _is_own(entry: os.DirEntry[str]) -> bool:
+    if not entry.name.endswith(SUFFIX) or not entry.is_file(follow_symlinks=False):
+        return False
+    signature = _signature(entry.name)
+    with open(entry, "rb") as file:
+        file.seek(max(entry.stat().st_size - len(signature), 0))
+        return file.read() == signature

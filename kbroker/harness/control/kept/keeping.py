@@ -1,0 +1,124 @@
+"""Saves the files of a snapshot for a failed test.
+
+Unlike the operation `snapshot`, this stops no broker, since other tests may share it. And the hub
+reads the files itself, since the test may have killed a node. They open as after a crash.
+"""
+
+from __future__ import annotations
+
+import shutil
+from collections import defaultdict
+from contextlib import suppress
+from typing import TYPE_CHECKING, Final
+
+import trio
+
+from kbroker.client.errors import Disconnected
+from kbroker.common.clock import SystemClock
+from kbroker.controller.topic_names import CLUSTER_METADATA
+from kbroker.harness.control.agent.files import read_files
+from kbroker.harness.control.calls import Calls
+from kbroker.harness.control.errors import ControlError
+from kbroker.local.interpreter import kbroker_command
+from kbroker.storage.file_names import LOG
+from kbroker.system import commands
+
+from .archive import BYTES_MAX, KeptNode, Manifest, write_archive
+
+if TYPE_CHECKING:
+    from kbroker.harness.control.calls import Files
+    from kbroker.harness.control.hub import Hub
+    from kbroker.harness.control.node import Node
+
+READS_MAX: Final = 5
+CHECKPOINT_S: Final = 10.0
+
+
+async def keep(hub: Hub, directory: str, test: str, report: str) -> str:
+    """Save all data in a file. Return a line with the command that opens it, or with the error."""
+    try:
+        await hub.check_whole("That")
+        async with hub.lock:
+            time_ms, leaders = SystemClock().wall_ms(), await _checkpoint(hub)
+            files: Files = {}
+            for node in (nodes := hub.select(None)):
+                files |= await trio.to_thread.run_sync(_read, node, BYTES_MAX // len(nodes))
+        kept = list(map(_describe, nodes))
+        manifest = Manifest(test, time_ms, report, hub.registry is not None, kept)
+        path = await trio.to_thread.run_sync(
+            lambda: write_archive(directory, manifest, _with_equal_replicas(files, leaders))
+        )
+    except (ControlError, OSError) as error:
+        return f"The data was not kept. {error}"
+    program = ["kbroker"] if shutil.which("kbroker") else kbroker_command()
+    return f"The data is kept. Open it with: {commands.join([*program, 'open', path])}"
+
+
+async def _checkpoint(hub: Hub) -> set[tuple[int, str]]:
+    """Save the log start offsets. Return each leader with the name of its partition."""
+    leaders: set[tuple[int, str]] = set()
+    # The files of nodes that are down or hang are taken as they are.
+    with trio.move_on_after(CHECKPOINT_S), suppress(Disconnected):
+        for node in await hub.running():
+            leaders.update((node.id, each) for each in await node.ask(Calls.checkpoint))
+    return leaders
+
+
+def _directories(node: Node) -> list[str]:
+    return list(dict.fromkeys([*node.log_dirs, node.metadata_dir]))
+
+
+def _describe(node: Node) -> KeptNode:
+    keys = node.keys | ({} if node.release is None else {"kbroker.release": node.release})
+    number = _directories(node).index
+    return KeptNode(node.id, keys, list(map(number, node.log_dirs)), number(node.metadata_dir))
+
+
+def _read(node: Node, bytes_max: int) -> Files:
+    """Read a node's files, with their paths in the archive. Raises ControlError and OSError."""
+    files: Files = {}
+    left = bytes_max
+    for number, directory in enumerate(_directories(node)):
+        try:
+            found = _read_while_in_use(directory, left)
+        except ControlError:
+            raise ControlError(f"Node {node.id} has more than {bytes_max >> 20} MiB.") from None
+        for path, content in found.items():
+            files[f"{node.id}/{number}{path.removeprefix(directory.rstrip('/'))}"] = content
+            left -= len(content or b"")
+    return files
+
+
+def _read_while_in_use(directory: str, bytes_max: int) -> Files:
+    for _ in range(READS_MAX - 1):
+        with suppress(FileNotFoundError):  # the broker has just renamed or deleted a file
+            return read_files([directory], bytes_max)
+    return read_files([directory], bytes_max)
+
+
+def _with_equal_replicas(files: Files, leaders: set[tuple[int, str]]) -> Files:
+    """Give all replicas of a partition the log of its leader, or else the longest log.
+
+    The opened cluster elects its leaders anew, and one that was behind would lose records.
+    """
+    result: Files = {}
+    logs: dict[str, Files] = defaultdict(dict)
+    for path, content in files.items():
+        match path.split("/"):
+            case [node, number, partition, name] if partition != f"{CLUSTER_METADATA}-0":
+                logs[f"{node}/{number}/{partition}"][name] = content
+            case _:
+                result[path] = content
+
+    def rank(replica: str) -> tuple[bool, str, int]:
+        node, _, partition = replica.split("/")
+        last = max((name for name in logs[replica] if name.endswith(LOG)), default="")
+        return (int(node), partition) in leaders, last, len(logs[replica].get(last) or b"")
+
+    def identity(replica: str) -> tuple[str, bytes | None]:
+        return replica.rpartition("/")[2], logs[replica].get("partition.metadata")  # the topic id
+
+    best = {identity(each): logs[each] for each in sorted(logs, key=rank)}
+    for replica in logs:
+        result |= {f"{replica}/{name}": each for name, each in best[identity(replica)].items()}
+    return result

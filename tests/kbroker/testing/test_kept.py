@@ -1,0 +1,233 @@
+"""A failed test's report, its kept data, and `kbroker open`."""
+
+import json
+import os
+import shutil
+import subprocess
+import sys
+import time
+import zipfile
+from contextlib import contextmanager
+from pathlib import Path
+from urllib.error import HTTPError
+from urllib.request import Request, urlopen
+
+import pytest
+import trio
+import trio.testing
+from confluent_kafka import Consumer, Producer
+
+from kbroker.client.admin.transactions import list_transactions
+from kbroker.common.inputs import UserError
+from kbroker.harness.control.failure_report import report_lines
+from kbroker.harness.control.hosting import open_hub
+from kbroker.harness.control.kept import archive
+from kbroker.harness.control.kept.opening import opened
+from kbroker.harness.control.operations import perform
+from kbroker.testing import broker, cluster
+from kbroker.testing.report import sections
+
+from .inner import Session
+
+KBROKER = [sys.executable, "-m", "kbroker"]
+WEEK_S = 7 * 86_400
+SMALL = {"offsets.topic.num.partitions": 1, "transaction.state.log.num.partitions": 1}
+EMPTY = archive.Manifest("a/../b::c[\n]", 0, "", False, [])
+
+
+@pytest.fixture
+def kept(tmp_path, monkeypatch):
+    monkeypatch.setenv("KBROKER_TEST_KEEP_DIR", str(tmp_path / "kept"))
+    return tmp_path / "kept"
+
+
+def report(kafka, failed_test=None):
+    return dict(sections(failed_test))[f"Kafka at {kafka.bootstrap}"].splitlines()
+
+
+@contextmanager
+def console(file):
+    """Run `kbroker open`, and yield a function that calls its console."""
+
+    def call(name, **arguments):
+        headers = {"Authorization": f"Bearer {token}", "Content-Type": "application/json"}
+        try:
+            response = urlopen(Request(f"{url}api/{name}", json.dumps(arguments).encode(), headers))
+        except HTTPError as error:
+            response = error
+        with response:
+            return response.read().decode()
+
+    with subprocess.Popen([*KBROKER, "open", file], stdout=subprocess.PIPE, text=True) as process:
+        try:
+            url, token = process.stdout.readline().split()[1].split("#token=")
+            yield call
+        finally:
+            process.terminate()
+    assert process.returncode == 0 or os.name == "nt"
+
+
+@pytest.mark.kafka(topics=["orders:2", "prices:1:cleanup.policy=compact"], settings=SMALL)
+def test_the_report_counts_records_marks_automatic_topics_and_explains_refusals(kafka):
+    aborted = {"transaction": "abort", "records": ["x"]}
+    kafka.produce("orders", ["a", {"gap": 5}, aborted, "b"])
+    producer = Producer(kafka.client_settings())
+    producer.produce("ordrs", b"a")
+    producer.produce("prices", b"has no key")
+    assert producer.flush(30) == 0
+
+    lines = report(kafka)
+    assert lines[lines.index("Topics:") + 1 :] == [
+        "  ordrs: 1 record (created automatically)",
+        "  orders: 3 records, 1 hidden by aborted or open transactions",
+        "  prices: 0 records",
+    ]
+    assert "without a key" in lines[lines.index("Refused batches:") + 1]
+    del producer
+    kafka.reset()
+    assert "Refused batches:" not in report(kafka)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("protocol", ["classic", "consumer"])
+def test_an_artifact_opened_a_week_later_expires_nothing(kept, tmp_path, monkeypatch, protocol):
+    topics = [
+        "short:1:retention.ms=1",
+        "prices:1:cleanup.policy=compact,segment.ms=1,min.cleanable.dirty.ratio=0",
+        *("orders:1", "empty:2"),
+    ]
+    # Retention and compaction are overdue, but the test's broker does not get to them.
+    waits = {"log.initial.task.delay.ms": 120_000, "log.cleaner.backoff.ms": 120_000}
+    with broker(topics, settings=SMALL | waits | {"offsets.retention.minutes": 1}) as kafka:
+        kafka.produce("short", ["deleted", "a", "b"])
+        kafka.delete_records("short", before=1)
+        for second in (1, 2, 3):
+            kafka.produce("prices", [{"key": "k", "value": "v", "timestamp": second * 1000}])
+        kafka.produce("orders", ["a", "b"])
+        keys = kafka.client_settings() | {"group.protocol": protocol, "enable.auto.commit": False}
+        keys["auto.offset.reset"] = "earliest"
+        gone, member = (Consumer(keys | {"group.id": each}) for each in ("gone", "billing"))
+        for each in (gone, member):
+            each.subscribe(["orders"])
+            each.commit(each.poll(30), asynchronous=False)
+        gone.close()
+        producer = Producer(kafka.client_settings() | {"transactional.id": "payments"})
+        producer.init_transactions(30)
+        producer.begin_transaction()
+        producer.produce("orders", b"open")
+        producer.flush(30)
+        lines = report(kafka, "test_it")
+        producer.commit_transaction(30)  # keeping has not disturbed the broker
+        member.close()
+    expected = lines[lines.index("Topics:") : -1]
+    assert {"  short: 2 records", "  prices: 3 records", "  rdkafka: orders-0"} < set(expected)
+    shutil.unpack_archive(shutil.make_archive(tmp_path / "artifact", "zip", kept), tmp_path / "far")
+    shutil.rmtree(kept)
+    (file,) = (tmp_path / "far").iterdir()
+    content, now_ns, clock = file.read_bytes(), time.time_ns, trio.testing.MockClock(rate=1)
+    monkeypatch.setattr(time, "time_ns", lambda: now_ns() + WEEK_S * 10**9)
+    manifest = archive.extract_archive(str(file), copy := str(tmp_path / "copy"))
+
+    async def look():
+        async with open_hub(None, has_tap=False) as hub, opened(hub, manifest, copy):
+            for _ in range(3):
+                assert await report_lines(hub) == expected
+                async with hub.client() as client:
+                    assert [each.state for each in await list_transactions(client)] == ["Ongoing"]
+                clock.jump(WEEK_S)
+                await trio.sleep(0.3)
+            assert (await perform(hub, "configs.get", {"topic": "short"}))["configs"][
+                "retention.ms"
+            ] == "1"
+
+    trio.run(look, clock=clock)
+    assert file.read_bytes() == content
+
+
+@pytest.mark.slow
+def test_a_secure_cluster_without_a_majority_opens_read_only_with_its_schemas(kept):
+    with cluster(topics=["orders:3"], node_ids=[4, 5, 7], secure=True, registry=True) as kafka:
+        schema = json.dumps({"schema": '"string"'}).encode()
+        url = f"{kafka.registry_url}/subjects/orders-value/versions"
+        urlopen(Request(url, schema, {"Content-Type": "application/json"})).close()
+        kafka.stop(4)
+        kafka.produce("orders", [{"value": b"\0\0\0\0\1\6abc", "partition": i} for i in range(3)])
+        kafka.kill(5)
+        password = kafka.client_settings()["sasl.password"].encode()
+        assert report(kafka, "test_it")[-1].startswith("The data is kept.")
+    (file,) = kept.iterdir()
+    with zipfile.ZipFile(file) as files:
+        assert not any(password in files.read(name) for name in files.namelist())
+
+    with console(file) as call:
+        assert "cannot be changed" in call("topics.delete", topic="orders")
+        assert "cannot be changed" in call("records.produce", topic="orders", record=[None, None])
+        assert call("records", topic="orders").count(r"\"abc\"") == 3
+        assert "orders-value" in call("schemas")
+
+
+@pytest.mark.slow
+def test_pytest_keeps_only_failed_tests_in_a_private_directory(tmp_path):
+    source = """
+import pytest
+from kbroker.testing import broker
+def test_passes(kafka): pass
+@pytest.mark.xfail
+def test_expected(kafka): assert False
+def test_fails(kafka, monkeypatch):
+    monkeypatch.chdir("tmp")
+    assert False
+def test_block():
+    with broker(): pytest.fail("no")
+"""
+    output = Session(tmp_path, source).run("--kafka-keep-dir=kept")
+    files = list((tmp_path / "kept").iterdir())
+    assert sorted("test_fails" in each.name for each in files) == [False, True]
+    assert all(str(each) in output for each in files)
+    if os.name == "posix":
+        assert not any(each.stat().st_mode & 0o077 for each in (*files, tmp_path / "kept"))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("status", "options"), [(0, []), (3, []), (3, ["--nodes", "2"])])
+def test_run_keeps_the_data_only_if_its_command_fails(tmp_path, status, options):
+    words = [*KBROKER, "run", "--topic", "t", "--keep-dir", tmp_path, *options, "--"]
+    words += [sys.executable, "-c", f"exit({status})"]
+    result = subprocess.run(words, capture_output=True, text=True)
+    assert result.returncode == status
+    assert ("t: 0 records\nThe data is kept." in result.stderr) is bool(status)
+    assert len(list(tmp_path.iterdir())) == bool(status)
+
+
+def test_a_directory_that_cannot_be_written_is_reported_with_the_failure(kept):
+    kept.write_text("a file")
+    with pytest.raises(KeyError, match=r"The data was not kept.*exists"), broker():
+        raise KeyError
+
+
+def test_only_the_oldest_files_that_kbroker_has_written_are_deleted(tmp_path, monkeypatch):
+    monkeypatch.setattr(archive, "KEPT_MAX", 2)
+
+    def write(age_s):
+        path = Path(archive.write_archive(str(tmp_path), EMPTY, {}))
+        os.utime(path, (1000 - age_s,) * 2)
+        return path
+
+    write(9).rename(tmp_path / "renamed.kbroker")
+    write(8).write_text("the user's own")
+    (tmp_path / "directory.kbroker").mkdir()
+    (tmp_path / "notes.txt").touch()
+    others = set(tmp_path.iterdir())
+    own = [write(age_s) for age_s in (4, 3, 2, 1)]
+    assert set(tmp_path.iterdir()) == others | set(own[2:])
+
+
+def test_open_explains_a_file_that_it_cannot_read(tmp_path, monkeypatch):
+    with monkeypatch.context() as patch:
+        patch.setattr(archive, "FORMAT", 2)
+        newer = Path(archive.write_archive(str(tmp_path), EMPTY, {}))
+    (tmp_path / "cut").write_bytes(newer.read_bytes()[:50])
+    errors = {newer.name: "newer", "cut": "damaged", "gone": "Only the newest", ".": "Cannot open"}
+    for name, text in errors.items():
+        with pytest.raises(UserError, match=text):
+            archive.extract_archive(str(tmp_path / name), str(tmp_path / "copy"))
