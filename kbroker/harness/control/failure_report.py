@@ -71,6 +71,8 @@ def _describe(request: Fields) -> str:
 
 async def _topics(hub: Hub) -> list[str]:
     await hub.check_majority()
+    running = {each.id for each in await hub.running()}
+    away = {-1, *hub.nodes} - running
     async with hub.client() as cluster:
         await cluster.refresh(None)
         topics = [each for each in cluster.topics.values() if not each.is_internal]
@@ -79,16 +81,16 @@ async def _topics(hub: Hub) -> list[str]:
         lines = []
         for topic in topics[:LINES_MAX]:
             mark = " (created automatically)" if topic.topic_id in hub.auto_created else ""
-            lines.append(f"{topic.name}: {await _contents(cluster, topic)}{mark}")
+            lines.append(f"{topic.name}: {await _contents(cluster, topic, away)}{mark}")
     if len(topics) > LINES_MAX:
         lines.append(f"and {len(topics) - LINES_MAX} more")
     return _titled("Topics:", lines)
 
 
-async def _contents(cluster: Cluster, topic: Topic) -> str:
+async def _contents(cluster: Cluster, topic: Topic, away: set[int]) -> str:
     """Count a topic's records. Offsets would also count markers and what compaction removed."""
-    if leaderless := sum(each.leader < 0 for each in topic.partitions):
-        return f"{count_text(leaderless, 'partition')} without a leader"
+    if leaderless := sum(each.leader in away for each in topic.partitions):
+        return f"{count_text(leaderless, 'partition')} without a running leader"
     partitions = [(topic.name, each.index) for each in topic.partitions]
     starts = await offsets_for(cluster, dict.fromkeys(partitions, BEGINNING))
     # The committed ones come first, so that a producer that still runs cannot make them too many.

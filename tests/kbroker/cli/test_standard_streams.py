@@ -39,7 +39,7 @@ STATES = (CLOSED, FULL, UNREAD)
 REASONS = {CLOSED: "Bad file descriptor", FULL: "No space left on device"}
 OK, ERROR, UNREAD_STATUS = 0, 1, 141
 
-SERVERS = ("serve", "cluster start", "console", "host")  # these run until they are stopped
+SERVERS = ("serve", "cluster start", "console", "open", "host")  # run until they are stopped
 ELSEWHERE = ("compat",)  # its statuses are its own, and compat/command/ tests them
 
 # Repeatable arguments for each command. {n} is a name that is unique to the case.

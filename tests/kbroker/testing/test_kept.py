@@ -103,7 +103,8 @@ def test_an_artifact_opened_a_week_later_expires_nothing(kept, tmp_path, monkeyp
         kafka.delete_records("short", before=1)
         for second in (1, 2, 3):
             kafka.produce("prices", [{"key": "k", "value": "v", "timestamp": second * 1000}])
-        kafka.produce("orders", ["a", "b"])
+        kafka.produce("orders", ["a" * 5000, "b"])  # enough for an index entry
+        kafka.produce("orders", [{"transaction": "abort", "records": ["x"]}])
         keys = kafka.client_settings() | {"group.protocol": protocol, "enable.auto.commit": False}
         keys["auto.offset.reset"] = "earliest"
         gone, member = (Consumer(keys | {"group.id": each}) for each in ("gone", "billing"))
@@ -119,6 +120,7 @@ def test_an_artifact_opened_a_week_later_expires_nothing(kept, tmp_path, monkeyp
         lines = report(kafka, "test_it")
         producer.commit_transaction(30)  # keeping has not disturbed the broker
         member.close()
+        del producer  # or it would go on dialling the port
     expected = lines[lines.index("Topics:") : -1]
     assert {"  short: 2 records", "  prices: 3 records", "  rdkafka: orders-0"} < set(expected)
     shutil.unpack_archive(shutil.make_archive(tmp_path / "artifact", "zip", kept), tmp_path / "far")
@@ -128,12 +130,14 @@ def test_an_artifact_opened_a_week_later_expires_nothing(kept, tmp_path, monkeyp
     monkeypatch.setattr(time, "time_ns", lambda: now_ns() + WEEK_S * 10**9)
     manifest = archive.extract_archive(str(file), copy := str(tmp_path / "copy"))
 
+    assert sum(each.stat().st_size for each in Path(copy).rglob("*")) < 1 << 20
+
     async def look():
         async with open_hub(None, has_tap=False) as hub, opened(hub, manifest, copy):
             for _ in range(3):
                 assert await report_lines(hub) == expected
                 async with hub.client() as client:
-                    assert [each.state for each in await list_transactions(client)] == ["Ongoing"]
+                    assert "Ongoing" in [each.state for each in await list_transactions(client)]
                 clock.jump(WEEK_S)
                 await trio.sleep(0.3)
             assert (await perform(hub, "configs.get", {"topic": "short"}))["configs"][
@@ -158,6 +162,8 @@ def test_a_secure_cluster_without_a_majority_opens_read_only_with_its_schemas(ke
     (file,) = kept.iterdir()
     with zipfile.ZipFile(file) as files:
         assert not any(password in files.read(name) for name in files.namelist())
+        logs = {files.read(f"{node}/0/orders-0/{0:020}.log") for node in (4, 5, 7)}
+        assert len(logs) == 1  # so even an unclean election of node 4 loses nothing
 
     with console(file) as call:
         assert "cannot be changed" in call("topics.delete", topic="orders")

@@ -33,13 +33,18 @@ def was_used(log_dir: str) -> bool:
         return False
 
 
-def read_files(log_dirs: Iterable[str], bytes_max: int) -> Files:
-    """Read all data. Raises ControlError if it is larger than `bytes_max`, and OSError."""
+def read_files(log_dirs: Iterable[str], bytes_max: int, skipped: tuple[str, ...] = ()) -> Files:
+    """Read all data, except files whose suffix is in `skipped`.
+
+    Raises ControlError if it is larger than `bytes_max`, and OSError.
+    """
     files: Files = {}
     left = bytes_max
     for path, entry in _entries(log_dirs):
         if entry.is_dir():
             files[path] = None
+            continue
+        if path.endswith(skipped):
             continue
         size = os.path.getsize(entry)
         left -= size

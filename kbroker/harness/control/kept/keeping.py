@@ -20,7 +20,7 @@ from kbroker.harness.control.agent.files import read_files
 from kbroker.harness.control.calls import Calls
 from kbroker.harness.control.errors import ControlError
 from kbroker.local.interpreter import kbroker_command
-from kbroker.storage.file_names import LOG
+from kbroker.storage.file_names import LOG, OFFSET_INDEX, TIME_INDEX
 from kbroker.system import commands
 
 from .archive import BYTES_MAX, KeptNode, Manifest, write_archive
@@ -32,6 +32,8 @@ if TYPE_CHECKING:
 
 READS_MAX: Final = 5
 CHECKPOINT_S: Final = 10.0
+# A running broker has reserved 10 MB for each active index, and a start rebuilds missing ones.
+_REBUILT: Final = (OFFSET_INDEX, TIME_INDEX)
 
 
 async def keep(hub: Hub, directory: str, test: str, report: str) -> str:
@@ -92,8 +94,8 @@ def _read(node: Node, bytes_max: int) -> Files:
 def _read_while_in_use(directory: str, bytes_max: int) -> Files:
     for _ in range(READS_MAX - 1):
         with suppress(FileNotFoundError):  # the broker has just renamed or deleted a file
-            return read_files([directory], bytes_max)
-    return read_files([directory], bytes_max)
+            return read_files([directory], bytes_max, _REBUILT)
+    return read_files([directory], bytes_max, _REBUILT)
 
 
 def _with_equal_replicas(files: Files, leaders: set[tuple[int, str]]) -> Files:

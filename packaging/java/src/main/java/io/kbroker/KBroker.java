@@ -148,7 +148,9 @@ public final class KBroker extends Operations implements AutoCloseable {
         if (started.isChecked() && !isClosed.get()) {
             Findings found = findings(options -> options.running(true).clear(true));
             if (found.findings().stream().anyMatch(finding -> finding.level().equals("error"))) {
-                throw new CheckFailedException(found.report());
+                var failure = new CheckFailedException(found.report());
+                addReportTo(failure);
+                throw failure;
             }
             if (!found.findings().isEmpty()) {
                 System.err.println(found.report());
