@@ -268,9 +268,8 @@ def test_with_check_a_clients_mistake_fails_the_stop_of_only_its_broker(host):
     findings = host.call(started["broker"], "findings")
     check_shape(findings, OPERATIONS["findings"].result)
     assert "had nothing to check" in host.ask("stop", broker=clean["broker"])["text"]
-    with pytest.raises(HostError, match=r"(?s)CheckFailed: .*stored-twice.*The data is kept"):
+    with pytest.raises(HostError, match=r"(?s)CheckFailed: .*stored-twice"):
         host.ask("stop", broker=started["broker"])
-    assert len(list(tmp_path.iterdir())) == 1
     with pytest.raises(HostError, match="is not running"):
         host.call(started["broker"], "status")
 
@@ -296,8 +295,9 @@ def test_a_report_does_not_use_up_the_findings_that_fail_the_stop(host, tmp_path
     store_twice(host, started)
     for _ in range(2):
         assert "stored-twice" in host.ask("report", broker=started["broker"])["text"]
-    with pytest.raises(HostError, match=r"(?s)CheckFailed: .*stored-twice"):
+    with pytest.raises(HostError, match=r"(?s)CheckFailed: .*stored-twice.*The data is kept"):
         host.ask("stop", broker=started["broker"])
+    assert len(list(tmp_path.iterdir())) == 1
 
 
 @pytest.mark.slow
