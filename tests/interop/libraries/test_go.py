@@ -206,7 +206,6 @@ def test_the_pages_commands_run_a_drill_with_the_built_program(tmp_path, clone):
     assert re.search(r"^baseline +ok", printed, re.MULTILINE), printed
 
 
-@pytest.mark.full
 def test_the_pages_commands_install_the_library_and_run_a_test(tmp_path, clone):
     (tmp_path / "waiting_test.go").write_text(WAITING_TEST.replace("5 * time.Minute", "0"))
     run(tmp_path, "go", "mod", "init", "example.com/waiting")
