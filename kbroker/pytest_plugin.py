@@ -33,7 +33,6 @@ import pytest
 # These capture the system's functions, which must happen before a conftest.py patches them.
 import kbroker.system.processes
 import kbroker.system.templates  # noqa: F401
-from kbroker.local.keep_dir import KEEP_DIR_VARIABLE, keep_dir
 
 if TYPE_CHECKING:
     from collections.abc import Generator
@@ -123,7 +122,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         "--kafka-keep-dir",
         metavar="DIR",
         help="keep the data of failed tests in this directory, for kbroker open (default: "
-        f"${KEEP_DIR_VARIABLE})",
+        "$KBROKER_TEST_KEEP_DIR)",
     )
     parser.addini(
         IN_PROCESS,
@@ -150,17 +149,28 @@ def pytest_configure(config: pytest.Config) -> None:
     config.pluginmanager.register(series := _Series(), SERIES)
     config.add_cleanup(series.discard)
     config.pluginmanager.register(_Judge())
+    if config.option.kafka_keep_dir or _has_variables():
+        _set_keep_dir(config)
+    config.addinivalue_line(
+        "markers",
+        "kafka(topics=..., settings=..., port=..., nodes=...): arguments for the broker of the "
+        "kafka or kafka_cluster fixture, as for kbroker.testing.broker and cluster",
+    )
+
+
+def _has_variables() -> bool:
+    return any(name.startswith("KBROKER_TEST_") for name in os.environ)
+
+
+def _set_keep_dir(config: pytest.Config) -> None:
+    from kbroker.local.keep_dir import KEEP_DIR_VARIABLE, keep_dir
+
     if directory := keep_dir(os.environ, config.option.kafka_keep_dir):
         # Absolute, since tests change directories. The variable reaches `kbroker.testing.broker`.
         config.option.kafka_keep_dir = directory
         patch = pytest.MonkeyPatch()
         patch.setenv(KEEP_DIR_VARIABLE, directory)
         config.add_cleanup(patch.undo)
-    config.addinivalue_line(
-        "markers",
-        "kafka(topics=..., settings=..., port=..., nodes=...): arguments for the broker of the "
-        "kafka or kafka_cluster fixture, as for kbroker.testing.broker and cluster",
-    )
 
 
 @pytest.hookimpl(tryfirst=True)
@@ -282,8 +292,7 @@ def pytest_terminal_summary(terminalreporter: Any) -> None:
 
 
 def _is_check_asked(config: pytest.Config) -> bool:
-    has_variables = any(name.startswith("KBROKER_TEST_") for name in os.environ)
-    if not has_variables and not config.getoption("kafka_check"):
+    if not _has_variables() and not config.getoption("kafka_check"):
         return False
     from kbroker.testing.verdicts import is_checked
 
