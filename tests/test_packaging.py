@@ -7,6 +7,7 @@ import shutil
 import subprocess
 import sys
 import sysconfig
+import tarfile
 import tomllib
 import zipfile
 from pathlib import Path
@@ -31,6 +32,14 @@ PLATFORMS = [
     ("win32", "Windows", "nt", "AMD64"),
 ]
 RENEW = "run: python packaging/versions.py"
+WORKING_PROGRAM = """
+echo "$@" "$KAFKA_BOOTSTRAP_SERVERS" >> "$0.calls"
+case $1 in
+    run) until [ "$1" = -- ]; do shift; done; shift; exec "$@" ;;
+    produce) { cat; echo; } >> "$0.records" ;;
+    consume) cat "$0.records" ;;
+esac
+"""
 
 
 def test_every_source_folder_is_a_listed_package():
@@ -104,14 +113,47 @@ def test_a_wheel_has_nothing_that_an_earlier_build_has_left(tmp_path):
         assert [each for each in wheel.namelist() if each.endswith(".py")] == ["kbroker/kept.py"]
 
 
+def test_the_sdist_has_the_files_that_its_tests_read_and_no_build_output(tmp_path):
+    read = {".ci/step", ".github/workflows/ci.yml", "packaging/build", "packaging/go/go.mod"}
+    output = {"docs/examples/junit/target/A.class", "packaging/node/node_modules/a/index.js"}
+    for name in read | output:
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).touch()
+    shutil.copy(ROOT / "MANIFEST.in", tmp_path)
+    (tmp_path / "pyproject.toml").write_text(
+        'project = {name = "kbroker", version = "1"}\ntool.setuptools.packages = []\n', "utf-8"
+    )
+
+    build = [sys.executable, "-c", "import setuptools.build_meta as b; b.build_sdist('.')"]
+    subprocess.run(build, cwd=tmp_path, check=True)
+
+    with tarfile.open(tmp_path / "kbroker-1.tar.gz") as sdist:
+        packed = {each.removeprefix("kbroker-1/") for each in sdist.getnames()}
+    assert packed & (read | output) == read
+
+
 @pytest.fixture
 def archive_build(tmp_path, monkeypatch):
     """Provide the variables of packaging/archive/build, set to pack an empty source."""
     monkeypatch.delenv("KBROKER_VERSIONS", raising=False)
+    monkeypatch.delenv("KBROKER_COMPILE", raising=False)
     monkeypatch.setattr(sys, "argv", ["build", str(tmp_path), "--pack"])
     script = runpy.run_path(str(ROOT / "packaging/archive/build"))["main"].__globals__
     script["copy_source"] = Path.mkdir
     return script
+
+
+def freeze_as(program):
+    """Return a replacement for the build's `freeze`, whose program is this shell code."""
+
+    def freeze(work, source, folder):
+        (folder / "_internal").mkdir(parents=True)
+        shutil.copy(source / "versions.txt", folder / "_internal")
+        text = f'#!/bin/sh\n[ "$1" != --version ] || exec echo kbroker 1\n{program}\n'
+        (folder / "kbroker").write_text(text, "utf-8")
+        (folder / "kbroker").chmod(0o755)
+
+    return freeze
 
 
 @needs_posix("sh")
@@ -121,18 +163,44 @@ def archive_build(tmp_path, monkeypatch):
     ids=["crashes", "reads nothing"],
 )
 def test_a_program_that_fails_leaves_no_artifact(archive_build, tmp_path, capfd, program, message):
-    def freeze(work, source, folder):
-        (folder / "_internal").mkdir(parents=True)
-        text = f'#!/bin/sh\n[ "$1" != --version ] || exec echo kbroker 1\n{program}\n'
-        (folder / "kbroker").write_text(text, "utf-8")
-        (folder / "kbroker").chmod(0o755)
-
-    archive_build["freeze"] = freeze
+    archive_build["freeze"] = freeze_as(program)
     with pytest.raises(SystemExit, match="smoke_test"):
         archive_build["main"]()
 
     assert message in capfd.readouterr().err
     assert list(tmp_path.iterdir()) == []
+
+
+@needs_posix("sh")
+def test_a_build_tries_tls_codecs_and_schemas_without_the_builders_settings(
+    archive_build, tmp_path, monkeypatch
+):
+    monkeypatch.setenv("KAFKA_BOOTSTRAP_SERVERS", "the-builders-broker")
+    archive_build["freeze"] = freeze_as(WORKING_PROGRAM)
+    archive_build["main"]()
+
+    words = set((tmp_path / "kbroker/kbroker.calls").read_text("utf-8").split())
+    assert {"--secure", "--decode"} <= words
+    assert {f"--compression={each}" for each in ("gzip", "snappy", "lz4", "zstd")} <= words
+    assert {f"--value-subject={each}" for each in ("AVRO", "JSON", "PROTOBUF")} <= words
+    assert "the-builders-broker" not in words
+
+
+@needs_posix("sh")
+def test_other_versions_cause_a_new_build_whose_failure_keeps_the_earlier_program(
+    archive_build, tmp_path
+):
+    archive_build["freeze"] = freeze_as(WORKING_PROGRAM)
+    archive_build["main"]()
+    archive_build["freeze"] = freeze_as("exit 1")
+    archive_build["main"]()  # nothing has changed, so nothing is built
+
+    archive_build["write_versions"] = lambda target: target.write_text("trio==1", "utf-8")
+    with pytest.raises(SystemExit, match="smoke_test"):
+        archive_build["main"]()
+
+    kept = (tmp_path / "kbroker/_internal/versions.txt").read_text("utf-8")
+    assert kept.splitlines()[1:] == pinned_lines()
 
 
 def test_an_unknown_choice_of_versions_is_refused(archive_build, monkeypatch):
