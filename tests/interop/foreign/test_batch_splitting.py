@@ -12,12 +12,13 @@ LIMIT = "kbroker.max.decompressed.batch.bytes"
 
 @pytest.mark.full
 def test_java_splits_a_batch_over_the_decompression_limit_and_loses_no_record(tmp_path):
-    broker = Kbroker(tmp_path)
+    # Batches grow slowly from 1 MB. They would reach the default limit only after a GB.
+    broker = Kbroker(tmp_path, {LIMIT: "1200000"})
     broker.start()
-    config = {"compression_type": "zstd", "batch_size": "1000000", "linger_ms": "1000"}
+    config = {"compression_type": "zstd", "batch_size": "1000000", "linger_ms": "30000"}
     try:
         with load.producer(broker, acks="all", **config) as produce:
-            produce("documents", 15_000, 97_000)  # raises unless every record is acknowledged
+            produce("documents", 1_500, 97_000)  # raises unless every record is acknowledged
         assert LIMIT in broker.log.read_text("utf-8"), "no batch has reached the limit"
     finally:
         broker.wipe()
