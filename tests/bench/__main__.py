@@ -65,7 +65,8 @@ def main() -> int:
                 traceback.print_exc()
                 failed.append(name)
             print(f"\n{name}, in {time.monotonic() - began_s:.0f} s:\n")
-            print(table(measured.samples, rows), *missed_targets(measured.samples, rows), sep="\n")
+            missed = missed_targets(measured.samples, rows)
+            print(table(measured.samples, rows), *measured.notes, *missed, sep="\n")
             sys.stdout.flush()
     if failed:
         print(f"failed: {' '.join(failed)}", file=sys.stderr)

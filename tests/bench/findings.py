@@ -16,10 +16,12 @@ class Findings:
 
     values: dict[str, float] = field(default_factory=dict)
     series: dict[str, list[Point]] = field(default_factory=dict)
+    notes: list[str] = field(default_factory=list)  # sentences for the text below the table
 
     def add(self, other: Findings) -> None:
         self.values |= other.values
         self.series |= other.series
+        self.notes += other.notes
 
 
 Results = Iterator[tuple[str, Findings]]  # each with the name of its column

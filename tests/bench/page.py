@@ -28,11 +28,13 @@ class Measured:
     versions: dict[str, str]
     samples: Samples = field(default_factory=dict)
     series: dict[str, dict[str, list[Point]]] = field(default_factory=dict)
+    notes: list[str] = field(default_factory=list)
 
     def add(self, column: str, found: Findings) -> None:
         for row, value in found.values.items():
             self.samples.setdefault(column, {}).setdefault(row, []).append(value)
         self.series.setdefault(column, {}).update(found.series)
+        self.notes += found.notes
 
     @property
     def measured_versions(self) -> list[str]:
@@ -56,7 +58,10 @@ def write(page: Path, name: str, measured: Measured) -> None:
         f"Part `{name}`, measured on {datetime.now(UTC):%Y-%m-%d}{_exceptions(text, measured)}."
     )
     caption = textwrap.fill(
-        f"{part.method} {origin}", LINE_WIDTH, break_long_words=False, break_on_hyphens=False
+        " ".join([part.method, *measured.notes, origin]),
+        LINE_WIDTH,
+        break_long_words=False,
+        break_on_hyphens=False,
     )
     content = f"{table(measured.samples, part.rows)}\n\n{caption}"
     draw(measured, page.parent / "plots")  # first, so that a failed part keeps its table

@@ -133,6 +133,17 @@ PARTS = {
             _row("keyed.uncompiled", "an ordinary topic, installed without a compiler", "CPU-s"),
         ),
     ),
+    "producers": Part(
+        f"In a cell, a new producer writes {_FULL.codec_small_records:,} JSON values of 100 B or "
+        f"{_FULL.codec_large_records} of 50 KB to one partition, with its default batch size. "
+        f"The brokers take turns, after {_FULL.codec_warm_ups} passes of the Java client to warm "
+        "up. The CPU of Apache Kafka's compiler is left out.",
+        (
+            _row("producers.best", "CPU over Apache Kafka's: the best cell", "x"),
+            _row("producers.median", "the median cell", "x"),
+            _row("producers.worst", "the worst cell", "x", limit=1.5),
+        ),
+    ),
     "requests": Part(
         "The load comes from 50 connections, each with one request in flight. A Produce or Fetch "
         "carries one record. Apache Kafka is measured after its compiler has become idle.",

@@ -18,7 +18,7 @@ _TICKS_PER_S = os.sysconf("SC_CLK_TCK")
 
 # Fields of /proc/PID/stat after the command's closing parenthesis, counted from 0 (proc(5) has +3).
 _PARENT = 1
-_UTIME, _STIME, _CHILD_UTIME, _CHILD_STIME = 11, 12, 13, 14
+_CHILD_UTIME, _CHILD_STIME = 13, 14
 
 
 def cpu_s(pid: int) -> float:
@@ -28,15 +28,12 @@ def cpu_s(pid: int) -> float:
 
 def jit_cpu_s(pid: int) -> float:
     """Return the CPU seconds of a JVM's compiler threads, or 0 for another program."""
-    ticks = 0
+    used_ns = 0
     for thread in Path(f"/proc/{pid}/task").iterdir():
-        try:
-            name, _, fields = (thread / "stat").read_text().rpartition(")")
-        except (FileNotFoundError, ProcessLookupError):
-            continue  # the thread has ended
-        if "CompilerThre" in name:
-            ticks += sum(int(fields.split()[i]) for i in (_UTIME, _STIME))
-    return ticks / _TICKS_PER_S
+        with suppress(FileNotFoundError, ProcessLookupError):  # the thread has ended
+            if "CompilerThre" in (thread / "comm").read_text():
+                used_ns += int((thread / "schedstat").read_text().split()[0])
+    return used_ns / 1e9
 
 
 def wait_until_quiet() -> None:

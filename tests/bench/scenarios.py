@@ -34,6 +34,7 @@ from tests.bench.findings import Findings, at
 from tests.bench.frames import batch, produce_frame
 from tests.bench.probe import produce_first
 from tests.bench.process_stats import RssOverTime, rss_bytes
+from tests.bench.producers import cells
 from tests.bench.rows import OURS
 from tests.bench.series import fresh_test, series
 from tests.bench.share_group import share_consumers
@@ -180,6 +181,7 @@ SCENARIOS = (
 )
 # These groups start their own brokers, of the given columns, and make their own rounds.
 COMPARISONS: dict[str, Callable[[list[Column], Path, Sizes], Results]] = {
+    "producers": cells.compare,
     "image": image,
     "libraries": libraries.starts,
     "failover": clusters.pauses,

@@ -14,12 +14,15 @@ from tests.bench import clusters, columns, load, page, process_stats
 from tests.bench.exchanges import Client
 from tests.bench.findings import Findings, distribution, percentile
 from tests.bench.parts import GROUPS, PARTS
+from tests.bench.producers import cells
 from tests.bench.rows import KFAKE, OURS, PEER, missed_targets, table
 from tests.bench.scenarios import COMPARISONS, SCENARIOS, Scenario, start
 from tests.bench.sizes import QUICK
 from tests.bench.workloads import WORKLOADS
+from tests.interop.foreign.environments import find_python
 
 VERSIONS = {OURS: "kbroker 9.9", PEER: "Apache Kafka 8.8", KFAKE: "kfake 7.7"}
+NEED_MORE_THAN_KBROKER = {"image", "libraries", "producers"}
 POINTS = [(1.0, 20.0), (50.0, 30.0)]
 SERIES = {
     "throughput": {"latency": POINTS, "memory": POINTS},
@@ -71,14 +74,14 @@ def test_a_part_replaces_only_its_own_table_and_plots(name, copied_page):
     measured = page.Measured(VERSIONS)
     for column in (OURS, PEER):
         values = {row.name: 7.0 for row in PARTS[name].rows}
-        measured.add(column, Findings(values, SERIES.get(name, {})))
+        measured.add(column, Findings(values, SERIES.get(name, {}), ["A note."]))
     page.write(copied_page, name, measured)
     head, rest = copied_page.read_text().split(f"<!-- {name} -->")
     content, tail = rest.split(f"<!-- /{name} -->")
     assert before.startswith(f"{head}<!-- {name} -->")
     assert before.endswith(f"<!-- /{name} -->{tail}")
     assert content.count("\n| ") == 1 + len(PARTS[name].rows)
-    assert PARTS[name].method in " ".join(content.split())
+    assert f"{PARTS[name].method} A note." in " ".join(content.split())
     assert "with kbroker 9.9, Apache Kafka 8.8" in " ".join(content.split())
     plots = {each.stem: each.read_text() for each in copied_page.parent.glob("plots/*")}
     expected = {"throughput": {"throughput", "latency", "memory"}, "growth": {"growth"}}
@@ -174,6 +177,19 @@ def test_a_run_with_a_refused_record_gives_no_figure(running_broker):
             produce("t", 1, 2_000_000)
 
 
+@pytest.mark.slow
+def test_the_producers_part_names_its_worst_cell_and_what_it_did_not_run(tmp_path, monkeypatch):
+    (client,) = (each for each in cells.CLIENTS if each.name == "aiokafka")
+    missing = client._replace(name="ancient", build=lambda: [find_python("1.0")])
+    monkeypatch.setattr(cells, "CLIENTS", [client._replace(codecs=("lz4",)), missing])
+    brokers = [columns.kbroker(), columns.kbroker()._replace(name=PEER)]
+    ((_, found),) = cells.compare(brokers, tmp_path, QUICK)
+    assert found.values.keys() == {row.name for row in PARTS["producers"].rows}
+    worst, not_run = found.notes[:2]
+    assert worst.startswith("The worst of 2 cells is aiokafka, codec lz4, ")
+    assert "aiokafka with none, gzip, snappy, zstd (not built in); ancient (needs" in not_run
+
+
 def test_every_small_request_workload_completes_requests(running_broker):
     for workload in WORKLOADS:
         with Client(running_broker, workload, f"t-{workload.name}") as client:
@@ -181,7 +197,7 @@ def test_every_small_request_workload_completes_requests(running_broker):
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("name", sorted(PARTS.keys() - {"image", "libraries"}))  # these need more
+@pytest.mark.parametrize("name", sorted(PARTS.keys() - NEED_MORE_THAN_KBROKER))
 def test_a_quick_run_measures_every_row_of_a_part(name, tmp_path):
     options = ["--quick", "--only", "kbroker", "--folder", str(tmp_path), name]
     with subprocess.Popen([sys.executable, "-m", "tests.bench", *options], cwd=REPOSITORY) as run:

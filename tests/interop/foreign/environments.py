@@ -92,11 +92,11 @@ def built(name, sources, build, *lock_files) -> Path:
     return fill_once(folder, lambda: build(sources, folder))
 
 
-def build_go(sources, folder: Path) -> None:
-    """Build the program `applications` in the folder, with the dependencies of `go/`."""
+def build_go(sources, folder: Path, module: Path = GO_MODULE) -> None:
+    """Build the program `applications` in the folder, with the dependencies of `module`."""
     # Named files are built with the dependencies of the current folder's module.
     command = [go(), "build", "-o", folder / "applications", *sources]
-    subprocess.run(command, cwd=GO_MODULE, check=True)
+    subprocess.run(command, cwd=module, check=True)
 
 
 def install_js(sources, folder: Path) -> None:
