@@ -3,6 +3,8 @@
 Kafka's ProduceRequest.validateRecords, UnifiedLog.analyzeAndValidateRecords and LogValidator. Every
 record of a client's batch is validated, and the header's largest timestamp is set from the records:
 some clients write the last one there. A coordinator's records are read only if a setting needs it.
+
+A Produce validates TURN_BYTES of records at once. A larger batch goes to `validate_in_steps`.
 """
 
 from __future__ import annotations
@@ -12,8 +14,10 @@ from typing import TYPE_CHECKING
 from kbroker.storage.append_origin import Origin
 from kbroker.storage.errors import (
     CorruptBatch,
+    DecompressedBatchTooLarge,
     InvalidRecord,
     InvalidTimestamp,
+    OverBudget,
     RecordError,
     RecordTooLarge,
 )
@@ -28,7 +32,6 @@ from kbroker.storage.record.batch import (
     LOG_OVERHEAD,
     MAGIC,
     MAGIC_AT,
-    NO_LEADER_EPOCH,
     NO_TIMESTAMP,
     TIMESTAMP_TYPE_MASK,
     TRANSACTIONAL_MASK,
@@ -39,15 +42,30 @@ from kbroker.storage.record.batch import (
     set_max_timestamp,
     verify_crc,
 )
-from kbroker.storage.record.builder import BatchBuilder, encode_batch
-from kbroker.storage.record.compression import Codec, codec_of
+from kbroker.storage.record.compression import Codec, codec_of, pieces
 from kbroker.storage.record.crc import crc32c
 from kbroker.storage.record.legacy_batch import LENGTH_MIN
-from kbroker.storage.record.record import RECORD_BYTES_MAX, read_headers, spans
-from kbroker.storage.record.scanning import MALFORMED, check, invalid_record, scanner
+from kbroker.storage.record.record import RECORD_BYTES_MAX
+from kbroker.storage.record.scanning import (
+    MALFORMED,
+    WHY_NOT_COMPILED,
+    check,
+    invalid_record,
+    scanner,
+)
 
 if TYPE_CHECKING:
+    from collections.abc import Iterator
+
     from kbroker.storage.log_config import LogConfig
+    from kbroker.storage.record.incremental_compression import Steps
+    from kbroker.storage.record.scanner import Checked, Rejected, Rules
+    from kbroker.storage.turn_budget import TurnBudget
+
+# The decompressed bytes that one connection may have validated in one turn of the event loop.
+TURN_BYTES = (1 if WHY_NOT_COMPILED else 4) << 20
+# A byte that is compressed again counts this many times, so 128 KiB of them use up a turn.
+_RECOMPRESSION_WEIGHT = TURN_BYTES // (128 << 10)
 
 LOG_APPEND_TIME = "LogAppendTime"
 PRODUCER = "producer"
@@ -101,12 +119,14 @@ def validate(
     config: LogConfig,
     now_ms: int,
     origin: Origin = Origin.CLIENT,
+    budget: TurnBudget | None = None,
 ) -> ValidatedBatch:
     """Validate the one batch in `view` for a leader's append.
 
     Raises CorruptBatch, InvalidRecord, InvalidTimestamp, RecordTooLarge or UnsupportedCompression,
     in Kafka's order of checks. The Produce handler makes the checks that do not depend on the log,
-    and passes a `view` of exactly one batch.
+    and passes a `view` of exactly one batch. It also passes a `budget`, and gets OverBudget if the
+    records exceed its rest or cannot be in memory at once.
     """
     size = len(view)
     # The next two tests never hold for a Produce. They guard against the broker's own writers.
@@ -133,33 +153,92 @@ def validate(
         _check_producer(header)
     if view.readonly:
         view = memoryview(bytearray(view))
-    return _apply_config(view, header, config, now_ms, origin)
+    return _apply_config(view, header, config, now_ms, origin, budget)
+
+
+def validate_in_steps(
+    view: memoryview, config: LogConfig, now_ms: int, budget: TurnBudget
+) -> Steps[ValidatedBatch]:
+    """Finish validating a client's writable batch for which `validate` has raised OverBudget.
+
+    kbroker.max.decompressed.batch.bytes limits the batch only if it must be in memory at once: here
+    for recompression, or later for the cleaner. Raises the other errors of `validate`.
+    """
+    # Not at the top: most brokers never need them.
+    from kbroker.storage.record.incremental_compression import decompression_errors
+    from kbroker.storage.record.stream_check import Window, check_stream
+
+    header = BatchHeader(view)
+    codec = header.codec
+    is_rebuilt = stored_codec(config, codec) is not codec
+    limit = config.max_decompressed_batch_bytes
+    is_limited = header.is_compressed and (is_rebuilt or config.compacts)
+    found = pieces(codec, view[HEADER:], limit if is_limited else INT64_MAX, block_bytes_max=limit)
+    content = bytearray()
+    window = Window(_copied(found, content) if is_rebuilt else found)
+    record_bytes_max = config.max_decompressed_message_bytes if codec else RECORD_BYTES_MAX
+    rules = _rules(header, config, now_ms)
+    try:
+        with decompression_errors(limit):
+            checked = yield from check_stream(window, header.record_count, record_bytes_max, rules)
+    except MALFORMED as error:
+        raise invalid_record(error) from error
+    finally:
+        weight = _RECOMPRESSION_WEIGHT if is_rebuilt else 1
+        budget.expects_large_batch = window.position * weight > TURN_BYTES
+    max_timestamp, is_sequential = _check_records(checked, header, config, now_ms, is_rebuilt)
+    if is_rebuilt:
+        view = yield from _rebuild(content, header, config, is_sequential)
+    return _stamped(view, BatchHeader(view), config, now_ms, max_timestamp, _CLIENT, is_rebuilt)
 
 
 def _apply_config(
-    view: memoryview, header: BatchHeader, config: LogConfig, now_ms: int, origin: Origin
+    view: memoryview,
+    header: BatchHeader,
+    config: LogConfig,
+    now_ms: int,
+    origin: Origin,
+    budget: TurnBudget | None,
 ) -> ValidatedBatch:
     """Check the records of a batch with a valid header, and rewrite it as the topic demands."""
     is_client = origin is _CLIENT
-    attributes = header.attributes
-    codec_wanted = codec_id = attributes & CODEC_MASK
-    if config.compression_type != PRODUCER and not attributes & CONTROL_MASK:
-        codec_wanted = _CODECS[config.compression_type]
-    is_rebuilt = codec_wanted != codec_id
+    is_rebuilt = False
+    if config.compression_type != PRODUCER and not header.is_control:
+        is_rebuilt = _CODECS[config.compression_type] != header.attributes & CODEC_MASK
     max_timestamp, is_sequential = header.max_timestamp, True
     if is_client or is_rebuilt or config.max_decompressed_message_bytes < RECORD_BYTES_MAX:
-        content = _decompressed(view, header, config) if codec_id else view[HEADER:].tobytes()
+        if budget is None:
+            content = _payload(view, header, config, config.max_decompressed_batch_bytes)
+        else:
+            weight = _RECOMPRESSION_WEIGHT if is_rebuilt else 1
+            content = _charged_payload(view, header, config, budget, weight)
         if is_client:
-            max_timestamp, is_sequential = _check_records(content, header, config, now_ms)
-        if is_rebuilt:
-            view = _rebuild(
-                content, header, config, Codec(codec_wanted), max_timestamp, is_sequential
+            base, earliest, latest, needs_key = _rules(header, config, now_ms)
+            try:
+                checked = check(content, header.record_count, base, earliest, latest, needs_key)
+            except MALFORMED as error:
+                raise invalid_record(error) from error
+            max_timestamp, is_sequential = _check_records(
+                checked, header, config, now_ms, is_rebuilt
             )
+        if is_rebuilt:
+            from kbroker.storage.record.incremental_compression import at_once
+
+            view = at_once(_rebuild(bytearray(content), header, config, is_sequential))
             header = BatchHeader(view)
-            if len(view) > config.max_message_bytes:
-                raise too_large(len(view), config)
-        elif codec_id and not is_sequential:
-            raise InvalidRecord("the offset deltas of compressed records must be 0, 1, 2, ...")
+    return _stamped(view, header, config, now_ms, max_timestamp, origin, is_rebuilt)
+
+
+def _stamped(
+    view: memoryview,
+    header: BatchHeader,
+    config: LogConfig,
+    now_ms: int,
+    max_timestamp: int,
+    origin: Origin,
+    is_rebuilt: bool,
+) -> ValidatedBatch:
+    """Give a valid batch the topic's timestamp type and its largest timestamp."""
     if config.message_timestamp_type == LOG_APPEND_TIME:
         validated = ValidatedBatch(view, header, origin, is_rebuilt)
         validated.set_append_time(now_ms)
@@ -255,61 +334,95 @@ def _check_producer(header: BatchHeader) -> None:
 # Records.
 
 
-def _decompressed(view: memoryview, header: BatchHeader, config: LogConfig) -> bytes:
-    """Return the payload of a compressed batch, if it and its records are within their limits."""
+def _payload(view: memoryview, header: BatchHeader, config: LogConfig, max_bytes: int) -> bytes:
+    """Return the payload of a batch, if it and its records are within their limits."""
     codec_of(header.attributes & CODEC_MASK)  # an unknown codec has an error of its own
     record_bytes_max = config.max_decompressed_message_bytes
-    max_bytes = config.max_decompressed_batch_bytes
     content, count = payload_up_to_oversized(view, header, record_bytes_max, max_bytes)
     if count < header.record_count:
         raise oversized(count, record_bytes_max)
     return content
 
 
+def _charged_payload(
+    view: memoryview, header: BatchHeader, config: LogConfig, budget: TurnBudget, weight: int
+) -> bytes:
+    """Return the payload, and charge each of its bytes `weight` times. Raises OverBudget."""
+    spent = budget.spent_bytes
+    spent_at_least = spent + header.length * weight
+    if spent_at_least > TURN_BYTES:
+        raise OverBudget
+    if not header.attributes & CODEC_MASK:
+        budget.spent_bytes = spent_at_least
+        return view[HEADER:].tobytes()
+    if budget.expects_large_batch:
+        raise OverBudget
+    max_bytes = min((TURN_BYTES - spent) // weight, config.max_decompressed_batch_bytes)
+    budget.spent_bytes = TURN_BYTES  # a decompression that fails may have used all of it
+    try:
+        content = _payload(view, header, config, max_bytes)
+    except DecompressedBatchTooLarge:
+        budget.expects_large_batch = not spent
+        raise OverBudget from None
+    budget.spent_bytes = max(spent_at_least, spent + len(content) * weight)
+    return content
+
+
+def _copied(found: Iterator[bytes], content: bytearray) -> Iterator[bytes]:
+    """Yield the pieces, and also add them to `content`."""
+    for piece in found:
+        content += piece
+        yield piece
+
+
+def _rules(header: BatchHeader, config: LogConfig, now_ms: int) -> Rules:
+    """Return the rules by which the scanner rejects a record of this batch."""
+    if config.message_timestamp_type == LOG_APPEND_TIME or header.attributes & TIMESTAMP_TYPE_MASK:
+        # No timestamp delta lies outside of these limits, so only missing keys are rejected.
+        return 0, INT64_MIN, INT64_MAX, config.compacts
+    earliest, latest = _allowed_timestamps(config, now_ms)
+    return header.base_timestamp, earliest, latest, config.compacts
+
+
+def _allowed_timestamps(config: LogConfig, now_ms: int) -> tuple[int, int]:
+    """Return the earliest and the latest timestamp that a topic with CreateTime accepts."""
+    before_max_ms = config.message_timestamp_before_max_ms
+    after_max_ms = config.message_timestamp_after_max_ms
+    # In Kafka, an age beyond 64 bits wraps around, and so exceeds the limit for the future.
+    is_limited = after_max_ms != INT64_MAX or before_max_ms != INT64_MAX
+    return now_ms - before_max_ms if is_limited else INT64_MIN, now_ms + after_max_ms
+
+
 def _check_records(
-    content: bytes, header: BatchHeader, config: LogConfig, now_ms: int
+    checked: Checked, header: BatchHeader, config: LogConfig, now_ms: int, is_rebuilt: bool
 ) -> tuple[int, bool]:
     """Return the records' largest timestamp, and whether their offset deltas are 0, 1, 2, ...
 
-    Raises InvalidRecord or InvalidTimestamp, which list the rejected records unless one is
-    malformed.
+    Raises InvalidRecord or InvalidTimestamp, which list any rejected records.
     """
-    earliest, latest = INT64_MIN, INT64_MAX
-    base_timestamp = 0  # with LogAppendTime, no timestamp can then be rejected
-    if config.message_timestamp_type != LOG_APPEND_TIME:
-        base_timestamp = header.base_timestamp
-        before_max_ms = config.message_timestamp_before_max_ms
-        after_max_ms = config.message_timestamp_after_max_ms
-        latest = now_ms + after_max_ms
-        # In Kafka, an age beyond 64 bits wraps around, and so exceeds the limit for the future.
-        if after_max_ms != INT64_MAX or before_max_ms != INT64_MAX:
-            earliest = now_ms - before_max_ms
-    try:
-        if header.attributes & TIMESTAMP_TYPE_MASK:
-            return _check_stamped_records(content, header, config, earliest, latest)
-        largest, is_sequential, rejected, has_invalid_timestamp = check(
-            content, header.record_count, base_timestamp, earliest, latest, config.compacts
-        )
-    except MALFORMED as error:
-        raise invalid_record(error) from error
-    if rejected:
+    largest, is_sequential, rejected, has_invalid_timestamp = checked
+    if header.attributes & TIMESTAMP_TYPE_MASK:
+        largest = _check_stamped_records(rejected, header, config, now_ms)
+    elif rejected:
+        earliest, latest = _allowed_timestamps(config, now_ms)
         errors = [
             RecordError(index, _NO_KEY if at is None else _out_of_range(at, earliest, latest))
             for index, at in rejected
         ]
         raise _rejection(errors, has_invalid_timestamp)
-    if largest > INT64_MAX:
+    elif largest > INT64_MAX:
         raise InvalidRecord(f"timestamp {largest} is out of range")
+    if not is_sequential and header.is_compressed and not is_rebuilt:
+        raise InvalidRecord("the offset deltas of compressed records must be 0, 1, 2, ...")
     return largest, is_sequential
 
 
 def _check_stamped_records(
-    content: bytes, header: BatchHeader, config: LogConfig, earliest: int, latest: int
-) -> tuple[int, bool]:
-    """Check a batch that claims LogAppendTime, in which every record has the header's timestamp."""
+    keyless: list[Rejected], header: BatchHeader, config: LogConfig, now_ms: int
+) -> int:
+    """Check a batch that claims LogAppendTime, and return the timestamp of all its records."""
     timestamp, count = header.max_timestamp, header.record_count
-    # No timestamp delta lies outside of these limits, so only missing keys are rejected.
-    _, is_sequential, keyless, _ = check(content, count, 0, INT64_MIN, INT64_MAX, config.compacts)
+    earliest, latest = _allowed_timestamps(config, now_ms)
     messages = {index: _NO_KEY for index, _ in keyless}
     problem = None
     if config.message_timestamp_type == LOG_APPEND_TIME or timestamp == NO_TIMESTAMP:
@@ -322,7 +435,7 @@ def _check_stamped_records(
     if messages:
         errors = [RecordError(*each) for each in messages.items()]
         raise _rejection(errors, problem in messages.values())
-    return max(timestamp, NO_TIMESTAMP), is_sequential
+    return max(timestamp, NO_TIMESTAMP)
 
 
 def _out_of_range(timestamp: int, earliest: int, latest: int) -> str:
@@ -336,48 +449,14 @@ def _rejection(errors: list[RecordError], has_invalid_timestamp: bool) -> Invali
 
 
 def _rebuild(
-    content: bytes,
-    header: BatchHeader,
-    config: LogConfig,
-    codec: Codec,
-    max_timestamp: int,
-    is_sequential: bool,
-) -> memoryview:
-    """Recompress the batch with `codec`, re-encoding records only if their deltas are off."""
-    attributes = header.attributes & TRANSACTIONAL_MASK
-    base_timestamp = header.base_timestamp
-    if not is_sequential or header.attributes & TIMESTAMP_TYPE_MASK:
-        builder = BatchBuilder()
-        append_time = header.max_timestamp if header.attributes & TIMESTAMP_TYPE_MASK else None
-        for span in spans(content, header.record_count):
-            _, timestamp_delta, key_at, key_size, value_at, value_size, headers_at, headers = span
-            timestamp = base_timestamp + timestamp_delta if append_time is None else append_time
-            first = builder.base_timestamp if builder.record_count else timestamp
-            delta = timestamp - first
-            if not (INT64_MIN <= timestamp <= INT64_MAX and INT64_MIN <= delta <= INT64_MAX):
-                raise InvalidRecord(f"timestamp {timestamp} is out of range")
-            builder.append(
-                timestamp,
-                content[key_at : key_at + key_size] if key_size >= 0 else None,
-                content[value_at : value_at + value_size] if value_size >= 0 else None,
-                read_headers(content, headers_at, headers),
-            )
-        content = bytes(builder.payload)
-        base_timestamp = builder.base_timestamp
-    return memoryview(
-        encode_batch(
-            content,
-            base_offset=0,
-            leader_epoch=NO_LEADER_EPOCH,
-            attributes=attributes,
-            codec=codec,
-            level=compression_level(config, codec),
-            last_offset_delta=header.last_offset_delta,
-            base_timestamp=base_timestamp,
-            max_timestamp=max_timestamp,
-            producer_id=header.producer_id,
-            producer_epoch=header.producer_epoch,
-            base_sequence=header.base_sequence,
-            record_count=header.record_count,
-        )
-    )
+    content: bytearray, header: BatchHeader, config: LogConfig, is_sequential: bool
+) -> Steps[memoryview]:
+    """Recompress a batch with the topic's codec. Raises RecordTooLarge if it grows too much."""
+    from kbroker.storage.record.recompression import recompress
+
+    codec = _CODECS[config.compression_type]
+    level = compression_level(config, codec)
+    view = yield from recompress(content, header, codec, level, is_sequential)
+    if len(view) > config.max_message_bytes:
+        raise too_large(len(view), config)
+    return view

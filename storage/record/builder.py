@@ -163,7 +163,7 @@ class BatchBuilder:
         self.record_count = offset_delta + 1
         return offset_delta
 
-    def append_copied(self, timestamp: int, content: bytes) -> None:
+    def append_copied(self, timestamp: int, content: Buffer) -> None:
         """Add a record from another batch, given its bytes from the key length on."""
         if not self.record_count:
             self.base_timestamp = timestamp

@@ -108,18 +108,21 @@ def pieces(
     max_bytes: int = DECOMPRESSED_BYTES_MAX,
     *,
     checks_lz4_header: bool = True,
+    block_bytes_max: int | None = None,
 ) -> Iterator[bytes]:
     """Decompress `data` lazily in pieces, so that a reader can stop early.
 
-    Raises CompressionError if the stream is corrupt or truncated, or exceeds `max_bytes`.
+    Raises CompressionError if the stream is corrupt or truncated, or exceeds `max_bytes`. A snappy
+    block is one piece whatever its size, so `block_bytes_max` can limit it further.
     """
     match codec:
         case Codec.NONE:
-            return _bounded([bytes(data)], max_bytes)
+            starts = range(0, len(data), _READ_BYTES)
+            return _bounded((bytes(data[at : at + _READ_BYTES]) for at in starts), max_bytes)
         case Codec.GZIP:
             return _decompress_gzip(data, max_bytes)
         case Codec.SNAPPY:
-            return _decompress_snappy(data, max_bytes)
+            return _decompress_snappy(data, max_bytes, min(max_bytes, block_bytes_max or max_bytes))
         case Codec.LZ4:
             from . import lz4_frame
 
@@ -176,7 +179,7 @@ def _decompress_gzip(data: Buffer, max_bytes: int) -> Iterator[bytes]:
         behind = memoryview(member.unused_data)
         if len(behind) < _GZIP_TRAILER.size:
             raise CompressionError("gzip: the stream ends early")
-        if _GZIP_TRAILER.unpack_from(behind) != (crc, size):
+        if _GZIP_TRAILER.unpack_from(behind) != (crc, size & 0xFFFF_FFFF):
             raise CompressionError("gzip: the checksum or the size of a member is wrong")
         source = behind[_GZIP_TRAILER.size :]
         if len(source) <= _GZIP_IGNORED_MAX:
@@ -222,11 +225,11 @@ def _compress_snappy(data: Buffer) -> bytes:
     return b"".join(out)
 
 
-def _decompress_snappy(data: Buffer, max_bytes: int) -> Iterator[bytes]:
+def _decompress_snappy(data: Buffer, max_bytes: int, block_bytes_max: int) -> Iterator[bytes]:
     """Decompress chunks until no chunk length is left, as SnappyInputStream does."""
     view = memoryview(data)
     if view[:8] != _SNAPPY_MAGIC:
-        yield _decompress_snappy_block(view, max_bytes)
+        yield _decompress_snappy_block(view, block_bytes_max)
         return
     remaining = max_bytes
     of_this_read = 0  # bytes
@@ -254,7 +257,9 @@ def _decompress_snappy(data: Buffer, max_bytes: int) -> Iterator[bytes]:
         end = start + int.from_bytes(view[position:start], "big")
         if end > size:
             raise CompressionError("snappy: the stream ends early")
-        block = _decompress_snappy_block(view[start:end], remaining, max_bytes)
+        block = _decompress_snappy_block(
+            view[start:end], min(remaining, block_bytes_max), block_bytes_max
+        )
         remaining -= len(block)
         of_this_read = (of_this_read + len(block)) % _SNAPPY_READ_BYTES
         yield block

@@ -35,27 +35,33 @@ _COUNTING_END = 1 << 20
 
 
 def check(
-    data: bytes, count: int, base_timestamp: int, earliest: int, latest: int, needs_key: bool
+    data: bytes,
+    count: int,
+    base_timestamp: int,
+    earliest: int,
+    latest: int,
+    needs_key: bool,
+    first_index: int = 0,
 ) -> scanner.Checked:
     """Validate every field of every record, exactly as `scanner.check` does."""
-    deltas = timestamp_delta_range(data, count, needs_key)
+    deltas = timestamp_delta_range(data, count, needs_key, first_index)
     if deltas is not None:
         oldest, newest = base_timestamp + deltas[0], base_timestamp + deltas[1]
         if earliest <= oldest and newest <= latest:
             return max(newest, -1), True, [], False
-    return scanner.check(data, count, base_timestamp, earliest, latest, needs_key)
+    return scanner.check(data, count, base_timestamp, earliest, latest, needs_key, first_index)
 
 
 def timestamp_delta_range(
-    data: bytes, record_count: int, needs_key: bool
+    data: bytes, record_count: int, needs_key: bool, first_index: int = 0
 ) -> tuple[int, int] | None:
     """Check all of the records, and return their smallest and largest timestamp delta.
 
-    Returns None unless the records are valid, their offset deltas are 0, 1, 2, ..., and with
-    `needs_key` each has a key. It also gives up at a record of 8 KiB or with 64 headers, and at
-    2**20 records.
+    Returns None unless the records are valid, their offset deltas count from `first_index`, and
+    with `needs_key` each has a key. It also gives up at a record of 8 KiB or with 64 headers, and
+    at a batch's record number 2**20.
     """
-    if not 0 < record_count < _COUNTING_END:
+    if not 0 < record_count < _COUNTING_END - first_index:
         return None
     steps, nullable, firsts, seconds = _STEPS, _NULLABLE_STEPS, _FIRST_STEPS, _SECOND_STEPS
     keys = steps if needs_key else nullable
@@ -64,7 +70,7 @@ def timestamp_delta_range(
     previous = -1
     end = 0
     try:
-        for third, second, first in islice(offset_deltas, record_count):
+        for third, second, first in islice(offset_deltas, first_index, first_index + record_count):
             start = end
             # `at` counts from the record's start, since Python does not allocate small integers.
             if size := steps[data[start]]:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import zlib
 from collections.abc import Generator
+from contextlib import contextmanager
 from functools import partial
 from typing import TYPE_CHECKING, TypeVar
 
@@ -21,7 +22,7 @@ from kbroker.storage.errors import (
 from .compression import ZSTD_LEVEL_DEFAULT, Codec, compress, pieces
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Iterator
 
     from .compression import Buffer
 
@@ -49,21 +50,29 @@ def decompressed(
 ) -> Steps[bytes]:
     """Decompress a batch's records. Raises InvalidRecord if corrupt or over `max_bytes`."""
     found = []
-    try:
+    with decompression_errors(max_bytes):
         for piece in pieces(codec, data, max_bytes, checks_lz4_header=checks_lz4_header):
             found.append(piece)
             yield RECORD_COST + len(piece)  # a stream can have any number of empty pieces
+    return b"".join(found)
+
+
+@contextmanager
+def decompression_errors(max_bytes: int) -> Iterator[None]:
+    """Convert the errors of a stream with the limit `max_bytes` into those of a batch."""
+    try:
+        yield
     except StreamTooLarge as error:
         raise DecompressedBatchTooLarge(max_bytes) from error
     except CompressionError as error:
         raise InvalidRecord(f"failed to decompress a record batch: {error}") from error
-    return b"".join(found)
 
 
 class Compressor:
     """Compresses the bytes that its user adds to `pending` into one stream."""
 
-    def __init__(self, codec: Codec, level: int | None = None) -> None:
+    def __init__(self, codec: Codec, level: int | None = None, total_bytes: int = -1) -> None:
+        """Begin a stream. zstd declares `total_bytes`, if given, which some readers rely on."""
         self.pending = bytearray()
         self._stream = bytearray()
         self._compress: Callable[[bytearray], bytes]
@@ -75,7 +84,7 @@ class Compressor:
             import zstandard
 
             level = ZSTD_LEVEL_DEFAULT if level is None else level
-            zstd = zstandard.ZstdCompressor(level=level).compressobj()
+            zstd = zstandard.ZstdCompressor(level=level).compressobj(total_bytes)
             self._compress, self._end = zstd.compress, zstd.flush
         else:
             empty = compress(codec, b"", level)
@@ -104,7 +113,8 @@ class Compressor:
     def finish(self) -> Steps[bytearray]:
         """Compress the rest, and return the whole stream."""
         yield from self.drain()
-        self._stream += self._compress(self.pending)
+        if self.pending:
+            self._stream += self._compress(self.pending)
         self._stream += self._end()
         return self._stream
 

@@ -21,6 +21,8 @@ if TYPE_CHECKING:
 REJECTED_MAX: Final = 10_000
 _NO_TIMESTAMP: Final = -1
 
+# The arguments of `check` from `base_timestamp` to `needs_key`.
+Rules = tuple[int, int, int, bool]
 # A record's index, and its timestamp if that is at fault, or None if its key is missing.
 Rejected = tuple[int, int | None]
 # The largest timestamp, whether the offset deltas are 0, 1, 2, ..., the first REJECTED_MAX rejected
@@ -36,19 +38,25 @@ Columns = tuple[list[int], list[int], list[bytes | None], list[bytes | None], li
 
 
 def check(
-    data: bytes, count: i64, base_timestamp: int, earliest: int, latest: int, needs_key: bool
+    data: bytes,
+    count: i64,
+    base_timestamp: int,
+    earliest: int,
+    latest: int,
+    needs_key: bool,
+    first_index: i64 = 0,
 ) -> Checked:
     """Validate every field of every record.
 
     A record is rejected if it lacks a key that it needs, or else if it has a timestamp that is not
-    from `earliest` to `latest`.
+    from `earliest` to `latest`. `first_index` is the number of the batch's records before `data`.
     """
     rejected: list[Rejected] = []
     largest = previous = _NO_TIMESTAMP
     is_sequential = is_in_range = True
     has_invalid_timestamp = False
     end: i64 = 0
-    for index in range(count):
+    for index in range(first_index, first_index + count):
         at, end, delta = _begin_record(data, end)
         offset_delta, at = _varint(data, at)
         if offset_delta != index:
@@ -74,6 +82,36 @@ def check(
     if end != len(data):
         raise ValueError("there are bytes after the last record")
     return largest, is_sequential, rejected, has_invalid_timestamp
+
+
+def skip_records(data: bytes, at: i64, stop: i64, count: i64, length_max: i64) -> tuple[int, int]:
+    """Pass over up to `count` records that end by `stop`. Return their end and their number.
+
+    Only lengths are read. It also stops before one that is negative or above `length_max`.
+    """
+    found: i64 = 0
+    while found < count and at + 5 <= stop:  # a length takes five bytes at most
+        length, start = _varint(data, at)
+        if length < 0 or length > length_max or start + length > stop:
+            break
+        at = start + length
+        found += 1
+    return at, found
+
+
+def skip_header_fields(data: bytes, at: i64, stop: i64, left: i64) -> tuple[int, int]:
+    """Pass over those of a record's last `left` header keys and values that begin before `stop`.
+
+    Returns the next position, which may lie beyond `data`, and the number still left.
+    """
+    while left and at < stop:
+        size, at = _varint(data, at)
+        if size >= 0:
+            at += size
+        elif not left & 1:
+            raise ValueError("a record header has no key")
+        left -= 1
+    return at, left
 
 
 def split(data: bytes, count: i64, base_offset: int, base_timestamp: int) -> Columns:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import shlex
 import sys
 import time
+from contextlib import contextmanager
 from statistics import mean, median
 from threading import Timer
 from typing import TYPE_CHECKING, NamedTuple
@@ -26,7 +27,7 @@ from tests.bench.rows import OURS
 from tests.bench.stalls import longest_ping
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Iterator
 
     from kbroker.compat.brokers import BrokerProcess
     from tests.bench.sizes import Sizes
@@ -95,14 +96,20 @@ def _compaction(broker: BrokerProcess, sizes: Sizes) -> float:
 
 
 def _uncompiled(beside: BrokerProcess, sizes: Sizes) -> float:
-    """Measure an ordinary topic on a second kbroker, which cannot import its compiled scanner."""
+    with without_compiled_scanner(beside) as broker:
+        topic = _create(broker, "uncompiled", {})
+        return _warm(broker, _produce, topic, WORKS["ordinary"], sizes.keyed_records)[0]
+
+
+@contextmanager
+def without_compiled_scanner(beside: BrokerProcess) -> Iterator[BrokerProcess]:
+    """Run a second kbroker, which cannot import its compiled scanner."""
     command = shlex.join([sys.executable, "-c", UNCOMPILED, "serve"])
     command += " --listen 127.0.0.1:{port} --data {data}"
     broker = CommandBroker(beside.folder / "uncompiled", name=OURS, command=command)
     broker.start()
     try:
-        topic = _create(broker, "uncompiled", {})
-        return _warm(broker, _produce, topic, WORKS["ordinary"], sizes.keyed_records)[0]
+        yield broker
     finally:
         broker.wipe()
 

@@ -175,6 +175,35 @@ PARTS = {
             _row("stalls.metadata.response", "Metadata, 10,000 partitions: response", "ms", 0),
         ),
     ),
+    "expansion": Part(
+        "One client sends a small Produce with zstd, while another sends ApiVersions every "
+        f"millisecond. The zeros are {_FULL.expanded_records} records of 900 kB for each of ten "
+        f"partitions. The headers are {_FULL.expanded_headers:,} in one record. A stall is the "
+        "broker's largest CPU time during one ping. A figure is the median of three requests, "
+        "after one to warm up.",
+        (
+            _row("expansion.zeros", "zeros: stall", "ms", 0, limit=100),
+            _row("expansion.zeros.cpu", "zeros: CPU", "ms", 0),
+            _row("expansion.headers", "headers: stall", "ms", 0, limit=100),
+            _row("expansion.headers.cpu", "headers: CPU", "ms", 0),
+            _row(
+                "expansion.uncompiled.zeros",
+                "zeros, no compiled scanner: stall",
+                "ms",
+                0,
+                limit=500,
+            ),
+            _row("expansion.uncompiled.zeros.cpu", "zeros, no compiled scanner: CPU", "ms", 0),
+            _row(
+                "expansion.uncompiled.headers",
+                "headers, no compiled scanner: stall",
+                "ms",
+                0,
+                limit=500,
+            ),
+            _row("expansion.uncompiled.headers.cpu", "headers, no compiled scanner: CPU", "ms", 0),
+        ),
+    ),
     "rolls": Part(
         f"One Produce makes {_FULL.rolled_partitions} partitions roll by `segment.ms`, while "
         "another client sends ApiVersions every millisecond.",

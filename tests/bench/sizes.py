@@ -37,6 +37,8 @@ class Sizes:
     codec_warm_ups: int = 3  # passes of the first library
     searches: int = 300  # by time
     described_groups: int = 2_000
+    expanded_records: int = 110
+    expanded_headers: int = 10_000_000
     rolled_partitions: int = 500
     first_starts: int = 5  # of each library
     further_starts: int = 200
@@ -72,6 +74,8 @@ QUICK = Sizes(
     codec_warm_ups=0,
     searches=10,
     described_groups=100,
+    expanded_records=2,
+    expanded_headers=100_000,
     rolled_partitions=20,
     first_starts=1,
     further_starts=3,

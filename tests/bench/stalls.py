@@ -86,22 +86,24 @@ def _measure(
 
 
 def longest_ping(
-    broker: BrokerProcess, send: Callable[[RawClient], object]
+    broker: BrokerProcess,
+    send: Callable[[RawClient], object],
+    clock: Callable[[], float] = time.perf_counter,
 ) -> tuple[float, float, bytes]:
     """Let `send` send a request, and ping the broker from another client until the response.
 
-    Return the longest ping and the time until the response, both in ms, and the response.
+    Return the longest ping and the time until the response, in ms of `clock`, and the response.
     """
     with _connect(broker) as asking, _connect(broker) as pinging, ThreadPoolExecutor(1) as reader:
         asking.exchange(API_VERSIONS_V0)
         pinging.exchange(API_VERSIONS_V0)
-        began, longest_s = time.perf_counter(), 0.0
+        began, longest_s = clock(), -1.0
         send(asking)
-        reading = reader.submit(lambda: (asking.read_frame(), time.perf_counter()))
-        while not (longest_s and reading.done()):
-            before = time.perf_counter()
+        reading = reader.submit(lambda: (asking.read_frame(), clock()))
+        while not (longest_s >= 0 and reading.done()):
+            before = clock()
             pinging.exchange(API_VERSIONS_V0)
-            longest_s = max(longest_s, time.perf_counter() - before)
+            longest_s = max(longest_s, clock() - before)
             time.sleep(PING_PAUSE_S)
         frame, ended = reading.result()
     return longest_s * 1000, (ended - began) * 1000, frame

@@ -156,7 +156,7 @@ async def _append_in_turns(
             turns = Turns()
             while True:
                 try:
-                    results.append(result := produce.handle(part.request, ctx))
+                    results.append(result := await produce.append_all(part.request, ctx))
                     unawaited.callback(abandon, result)
                 except CloseConnection as error:  # with acks=0, the other parts are still appended
                     failure = failure or error
@@ -165,12 +165,7 @@ async def _append_in_turns(
                 await turns.pause()
                 part = await turns.finish(_next_part(request, entries, ctx))
         # The timeout of each part began with its append, so waiting in order does not add them up.
-        responses = []
-        for result in results:
-            try:
-                responses.append(await completed(result))
-            except CloseConnection as error:  # a later part may still have to roll
-                failure = failure or error
+        responses = [await completed(result) for result in results]
     if failure is not None:
         raise failure
     return None if request.acks == ACKS_NONE else _joined(responses)

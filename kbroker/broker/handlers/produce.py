@@ -3,8 +3,9 @@
 1. A transactional producer's partitions are verified (`requests/transactional.py`).
 2. Each batch is checked (`requests/produce_checks.py`), validated and appended to its `Partition`.
    An error fails only that partition (`requests/produce_errors.py`).
-3. Batches that need a new segment are appended later, one in each turn of the event loop, because
-   creating files is slow (`partitions/rolls.py`).
+3. Some batches wait for later turns of the event loop: those beyond the connection's budget of
+   decompressed bytes, and those that need a new segment (`partitions/rolls.py`). They keep their
+   order, because a connection takes no other request meanwhile.
 4. The response waits until `acks` is satisfied (`requests/delayed_produce.py`). With acks=0 there
    is none, and an error closes the connection.
 
@@ -16,10 +17,12 @@ TRANSACTION_ABORTABLE - v12 adds partitions to the transaction (KIP-890) - v13 t
 
 from __future__ import annotations
 
+from contextlib import suppress
 from operator import attrgetter
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from kbroker.broker.partitions.partition import ACKS_NONE
+from kbroker.broker.partitions.turns import Turns
 from kbroker.broker.requests.delayed_produce import DelayedProduce
 from kbroker.broker.requests.leaders import current_leader
 from kbroker.broker.requests.parts import NAME, TOPIC_ID, each_once
@@ -42,7 +45,8 @@ from kbroker.broker.requests.transactional import (
     verify_transaction,
 )
 from kbroker.storage.append_origin import Origin
-from kbroker.storage.errors import RollDue
+from kbroker.storage.errors import OverBudget, RollDue
+from kbroker.storage.log.validator import TURN_BYTES, validate, validate_in_steps
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.produce import (
     PartitionProduceResponse,
@@ -86,12 +90,22 @@ async def _run_when_verified(
     return response
 
 
-class _PendingRoll(NamedTuple):
-    """A valid batch that needs a new segment, and its part of the response."""
+async def append_all(
+    request: ProduceRequest, ctx: RequestContext
+) -> ProduceResponse | DelayedProduce | None:
+    """Handle a request without a transaction, and return when only `acks` is left to wait for."""
+    produce = _Produce(request, ctx, None)
+    produce.append_or_queue()
+    await produce.append_waiting()
+    return produce.respond()
+
+
+class _Waiting(NamedTuple):
+    """A batch that waits for a later turn, and its part of the response."""
 
     topic: TopicProduceData
     partition: Partition
-    batch: ValidatedBatch
+    batch: ValidatedBatch | memoryview  # valid if it waits for a roll, and not for the budget
     result: PartitionProduceResponse
 
 
@@ -102,10 +116,10 @@ class _Produce:
         "_ctx",
         "_now_ms",
         "_pending_acks",
-        "_pending_rolls",
         "_request",
         "_response",
         "_verified",
+        "_waiting",
     )
 
     def __init__(
@@ -116,10 +130,15 @@ class _Produce:
         self._verified = verified  # None unless the producer is transactional
         self._now_ms = ctx.services.clock.wall_ms()
         self._response = ProduceResponse()
-        self._pending_rolls: list[_PendingRoll] = []
+        self._waiting: list[_Waiting] = []
         self._pending_acks: list[PendingAck] = []
 
     def run(self) -> ProduceResult:
+        self.append_or_queue()
+        return self._respond_later() if self._waiting else self.respond()
+
+    def append_or_queue(self) -> None:
+        """Append the batches that fit into this turn, and queue the others."""
         topics = self._request.topic_data
         if len(topics) > 1:
             by_id = self._ctx.api_version >= TOPIC_IDS_VERSION
@@ -136,12 +155,11 @@ class _Produce:
                 self._response.responses.append(
                     TopicProduceResponse(topic.name, topic.topic_id, results)
                 )
-        return self._roll_and_respond() if self._pending_rolls else self._respond()
 
     def _validate_and_append(
         self, topic: TopicProduceData, entry: PartitionProduceData
     ) -> PartitionProduceResponse:
-        """Append one partition's batch, or queue it if it needs a new segment."""
+        """Append one partition's batch, or queue it for a later turn."""
         result = PartitionProduceResponse(entry.index)
         partition = None
         try:
@@ -149,12 +167,17 @@ class _Produce:
             records = check_append(
                 entry.records, partition, self._request, self._ctx, self._verified
             )
-            batch = partition.validate(records, self._now_ms, _CLIENT)
+            budget = self._ctx.connection.budget
+            # A batch that waits is copied: the connection reuses its buffer when `handle` returns.
             try:
+                batch = validate(records, partition.log.config, self._now_ms, _CLIENT, budget)
                 self._append(partition, batch, result, may_roll=False)
+            except OverBudget:
+                records = memoryview(bytearray(records))
+                self._waiting.append(_Waiting(topic, partition, records, result))
             except RollDue:
-                batch.copy_buffer()  # the connection reuses its buffer when `handle` returns
-                self._pending_rolls.append(_PendingRoll(topic, partition, batch, result))
+                batch.copy_buffer()
+                self._waiting.append(_Waiting(topic, partition, batch, result))
         except Exception as error:
             self._fail_partition(topic, partition, result, error)
         return result
@@ -180,7 +203,7 @@ class _Produce:
         if future is not None:
             self._pending_acks.append((partition, future, result))
 
-    def _respond(self) -> ProduceResponse | DelayedProduce | None:
+    def respond(self) -> ProduceResponse | DelayedProduce | None:
         """Finish the request after its appends. Raises CloseConnection for an error with acks=0."""
         has_response = self._request.acks != ACKS_NONE
         if not has_response:
@@ -189,36 +212,62 @@ class _Produce:
             return DelayedProduce(self._request, self._response, self._pending_acks, self._ctx)
         return self._response if has_response else None
 
-    async def _roll_and_respond(self) -> ProduceResponse | None:
-        """Append the batches that need a new segment, and then finish the request."""
-        rolls = self._ctx.services.partitions.rolls
-        partitions = [each.partition for each in self._pending_rolls]
-        await rolls.save_epochs(partitions)
-        try:
-            for pending in self._pending_rolls:
-                await rolls.next_turn()
-                self._roll_and_append(pending)
-        finally:
-            # Flush the finished segments last: creating files is slower while threads sync others.
-            for partition in partitions:
-                partition.flush_soon()
-        response: ProduceResponse | None = await completed(self._respond())
+    async def _respond_later(self) -> ProduceResponse | None:
+        await self.append_waiting()
+        response: ProduceResponse | None = await completed(self.respond())
         return response
 
-    def _roll_and_append(self, pending: _PendingRoll) -> None:
-        """Append a batch that has waited, unless its partition has changed meanwhile."""
-        topic, validated_for, batch, result = pending
-        self._now_ms = self._ctx.services.clock.wall_ms()
-        partition = None
+    async def append_waiting(self) -> None:
+        """Append the queued batches."""
+        waiting, self._waiting = self._waiting, []
+        rolling = [each.partition for each in waiting if not isinstance(each.batch, memoryview)]
+        rolls = self._ctx.services.partitions.rolls
+        if rolling:
+            await rolls.save_epochs(rolling)
         try:
-            partition = find_partition(topic, result.index, self._ctx)
-            if partition is not validated_for:  # it was deleted and created again
-                raise RequestError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
-            check_again(partition, self._request.acks)
-            batch.renew_append_time(self._now_ms)
-            self._append(partition, batch, result, may_roll=True)
-        except Exception as error:
-            self._fail_partition(topic, partition, result, error)
+            for each in waiting:
+                try:
+                    batch = each.batch
+                    if isinstance(batch, memoryview):
+                        batch = await self._validate_in_turns(batch, each.partition)
+                        with suppress(RollDue):
+                            self._append_after_wait(each, batch, may_roll=False)
+                            continue
+                        rolling.append(each.partition)
+                        await rolls.save_epochs([each.partition])
+                    await rolls.next_turn()
+                    self._append_after_wait(each, batch, may_roll=True)
+                except Exception as error:
+                    self._fail_partition(each.topic, each.partition, each.result, error)
+        finally:
+            # Flush the finished segments last: creating files is slower while threads sync others.
+            for partition in rolling:
+                partition.flush_soon()
+
+    async def _validate_in_turns(self, records: memoryview, partition: Partition) -> ValidatedBatch:
+        """Validate a batch in the rest of this turn, or else in the next one, or else in many."""
+        services, budget = self._ctx.services, self._ctx.connection.budget
+        for _ in range(2):
+            with suppress(OverBudget):
+                return validate(records, partition.log.config, self._now_ms, _CLIENT, budget)
+            await services.partitions.rolls.next_turn()
+            budget.spent_bytes = 0
+        async with services.validations:
+            budget.spent_bytes = TURN_BYTES  # the next batch does not share the last of these turns
+            steps = validate_in_steps(records, partition.log.config, self._now_ms, budget)
+            return await Turns().finish(steps)
+
+    def _append_after_wait(
+        self, waiting: _Waiting, batch: ValidatedBatch, *, may_roll: bool
+    ) -> None:
+        """Append a batch that has waited. Raises an error if its partition has changed."""
+        self._now_ms = self._ctx.services.clock.wall_ms()
+        partition = find_partition(waiting.topic, waiting.result.index, self._ctx)
+        if partition is not waiting.partition:  # it was deleted and created again
+            raise RequestError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
+        check_again(partition, self._request.acks)
+        batch.renew_append_time(self._now_ms)
+        self._append(partition, batch, waiting.result, may_roll=may_roll)
 
     def _fail_partition(
         self,
@@ -233,7 +282,8 @@ class _Produce:
         if result.error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER:
             ctx = self._ctx
             name = topic_name(topic, ctx) if partition is None else partition.topic
-            leader = current_leader(partition, name, result.index, ctx.services)
+            replica = None if partition is None or partition.removed else partition
+            leader = current_leader(replica, name, result.index, ctx.services)
             add_leader_hint(leader, result, self._response, ctx)
 
 

@@ -109,6 +109,8 @@ class Services(NodeServices):
     stopping: trio.Event  # set when the broker begins to stop: long polls answer at once
     # Limits the requests that convert between record formats, each of which needs much memory.
     conversions: trio.CapacityLimiter = field(default_factory=lambda: trio.CapacityLimiter(2))
+    # Limits the batches that are validated over several turns, each of which holds a decompressor.
+    validations: trio.CapacityLimiter = field(default_factory=lambda: trio.CapacityLimiter(4))
     refused_batches: RefusedBatches = field(default_factory=RefusedBatches)
     # Each is called with the id of a topic that was created automatically.
     on_auto_creation: list[Callable[[bytes], None]] = field(default_factory=list)

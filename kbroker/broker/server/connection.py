@@ -112,6 +112,7 @@ class Connection:
                 self._postpone_reading()
             elif self._received.receive(self._transport):
                 self.waits_since = now_s
+                self.info.budget.spent_bytes = 0
                 self._handle_request()
             else:
                 self.close()
@@ -147,6 +148,7 @@ class Connection:
     def resume(self, result: Any, now_s: float) -> Send:
         """Take the result of the operation that it has waited for. Implements Owner."""
         self.waits_since = now_s
+        self.info.budget.spent_bytes = 0
         if self.state is DELAYED:
             self._response = result
             self._enter(RESPONDING)

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from kbroker.common.security.principal import ANONYMOUS, Principal
+from kbroker.storage.turn_budget import TurnBudget
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -29,6 +30,7 @@ class ConnectionInfo:
     throttled_until_s: float = 0.0  # Trio's time before which a quota lets no request be handled
     is_lost: bool = False
     is_enveloped: bool = False  # a broker holds the connection, and has forwarded the request
+    budget: TurnBudget = field(default_factory=TurnBudget, compare=False, repr=False)
 
     def when_lost(self, name: str, action: Callable[[], object]) -> None:
         """Call `action` once when the client is gone. It replaces the last action of this name."""

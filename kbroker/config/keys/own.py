@@ -148,9 +148,11 @@ class OwnKeys(Keyed):
         INT,
         100 * 1024 * 1024,
         at_least(1),
-        doc="The largest size to which the broker decompresses a record batch in memory: to check "
-        "its records, compact it or search it by timestamp. A Produce that needs more fails with "
-        "MESSAGE_TOO_LARGE. Use the same value on all brokers.",
+        doc="The largest size to which the broker decompresses a record batch in memory: to "
+        "recompress, convert or compact it, or to search it by timestamp. A Produce of a larger "
+        "batch fails with MESSAGE_TOO_LARGE if the topic is compacted or has another codec, or if "
+        "the batch has an old format or a snappy block of that size. Use the same value on all "
+        "brokers.",
     )
     kbroker_broker_suspect_ms = Key(
         "kbroker.broker.suspect.ms",

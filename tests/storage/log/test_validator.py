@@ -14,10 +14,12 @@ from kbroker.storage.errors import (
     CorruptBatch,
     InvalidRecord,
     InvalidTimestamp,
+    OverBudget,
     RecordTooLarge,
+    StorageError,
     UnsupportedCompression,
 )
-from kbroker.storage.log.validator import ValidatedBatch, validate
+from kbroker.storage.log.validator import TURN_BYTES, ValidatedBatch, validate, validate_in_steps
 from kbroker.storage.log_config import LogConfig
 from kbroker.storage.record.batch import (
     ATTRIBUTES_AT,
@@ -38,7 +40,9 @@ from kbroker.storage.record.batch import (
 )
 from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.storage.record.compression import Codec
+from kbroker.storage.record.incremental_compression import at_once
 from kbroker.storage.record.varint import append_varint
+from kbroker.storage.turn_budget import TurnBudget
 from tests.storage.golden import RECORDS
 from tests.storage.logs import as_read
 
@@ -66,8 +70,24 @@ def patch(batch: bytes, position: int, value: int, size: int, *, fix_crc: bool =
     return bytes(out)
 
 
+def in_steps(batch: bytes, config: LogConfig, now_ms: int) -> ValidatedBatch:
+    budget, view = TurnBudget(), memoryview(bytearray(batch))
+    budget.spent_bytes = TURN_BYTES
+    with pytest.raises(OverBudget):
+        validate(view, config, now_ms, Origin.CLIENT, budget)
+    return at_once(validate_in_steps(view[: BatchHeader(view).size_bytes], config, now_ms, budget))
+
+
 def accept(batch: bytes, config: LogConfig = CONFIG, now_ms: int = NOW_MS) -> ValidatedBatch:
-    validated = validate(memoryview(bytearray(batch)), config, now_ms)
+    """Validate a batch at once and in steps, which must have the same outcome."""
+    try:
+        validated = validate(memoryview(bytearray(batch)), config, now_ms)
+    except StorageError as error:
+        with pytest.raises(type(error)) as refusal:
+            in_steps(batch, config, now_ms)
+        assert vars(refusal.value) == vars(error)  # noqa: PT017
+        raise
+    assert in_steps(batch, config, now_ms).batch == validated.batch
     verify_crc(validated.batch)
     assert repr(BatchHeader(validated.batch)) == repr(validated.header)
     assert validated.header.size_bytes == len(validated.batch)

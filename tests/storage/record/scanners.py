@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import zlib
 from contextlib import suppress
 
 from kbroker.storage.errors import InvalidRecord
-from kbroker.storage.record import fallback_check, scanner
+from kbroker.storage.record import fallback_check, scanner, stream_check
 from kbroker.storage.record.batch import INT64_MAX, INT64_MIN
 from kbroker.storage.record.builder import append_record
+from kbroker.storage.record.incremental_compression import at_once
 from kbroker.storage.record.record import read_headers, spans
 from kbroker.storage.record.scanning import MALFORMED, invalid_record
 
@@ -48,6 +50,8 @@ def compare(compiled, data, count, limit=0, base=0):
         for other in (compiled, fallback_check):
             assert _outcome(other.check, data, count, *rules) == result
         assert isinstance(result, str) if found is None else result == _checked(found, *rules)
+        streamed = _outcome(_check_stream, data, count, rules)
+        assert isinstance(streamed, str) if found is None else streamed == result
     result = _outcome(_split, scanner, data, count, base)
     assert _outcome(_split, compiled, data, count, base) == result
     assert isinstance(result, str) if found is None else result == found
@@ -65,6 +69,14 @@ def _outcome(work, *arguments):
         return str(invalid_record(error))
     except InvalidRecord as error:
         return str(error)
+
+
+def _check_stream(data, count, rules):
+    """Use pieces and a window that are so small that their ends fall into every kind of field."""
+    size = 1 + zlib.crc32(data) % 50
+    pieces = (data[at : at + size] for at in range(0, len(data), size))
+    window = stream_check.Window(pieces, 26 + len(data) // 20)
+    return at_once(stream_check.check_stream(window, count, 2**31, rules))
 
 
 def _decode(data, count):

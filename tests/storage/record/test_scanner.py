@@ -120,3 +120,5 @@ def test_offset_deltas_of_one_two_and_three_bytes_are_checked(index, error):
         append_record(content, number + error * (number == index), 0, b"%d" % number, b"")
     assert timestamp_delta_range(bytes(content), 8200, True) == (None if error else (0, 0))
     assert scanner.check(bytes(content), 8200, 0, 0, 0, True) == (0, not error, [], False)
+    rest = bytes(content[scanner.skip_records(bytes(content), 0, len(content), 3, 99)[0] :])
+    assert timestamp_delta_range(rest, 8197, True, 3) == (None if error else (0, 0))

@@ -1,0 +1,146 @@
+"""A Produce that decompresses to many bytes is validated in turns, with bounded memory."""
+
+import tracemalloc
+
+import pytest
+import snappy
+import trio
+from trio.testing import wait_all_tasks_blocked
+
+from kbroker.broker.handlers import produce
+from kbroker.broker.requests.results import completed
+from kbroker.compat.kit import request_for
+from kbroker.storage.log.validator import TURN_BYTES
+from kbroker.storage.log_config import LogConfig
+from kbroker.storage.record.batch import HEADER, records
+from kbroker.storage.record.builder import NewRecord, build_batch
+from kbroker.storage.record.compression import Codec
+from kbroker.wire.errors import ErrorCode
+from kbroker.wire.messages.produce import PartitionProduceData
+from tests.kbroker.broker.broker_parts import NOW_MS
+from tests.kbroker.broker.handlers.data_path import DataPath, partition_state
+from tests.storage.record.test_hostile_batches import sealed
+
+
+@pytest.fixture
+def path(tmp_path):
+    return DataPath(tmp_path)
+
+
+def zeros(size, count=1, codec=Codec.ZSTD, timestamp=NOW_MS):
+    return build_batch([NewRecord(timestamp, b"k", bytes(size))] * count, codec=codec)
+
+
+def begin(path, *batches, ctx=None):
+    """Send a batch to each partition, and then reuse the buffers as a connection does."""
+    request = request_for.produce("t", None, acks=1)
+    buffers = [memoryview(bytearray(each)) for each in batches]
+    request.topic_data[0].partition_data = [PartitionProduceData(*it) for it in enumerate(buffers)]
+    result = produce.handle(request, ctx or path.context(0, 12))
+    for each in buffers:
+        each[:] = bytes(len(each))
+    return result
+
+
+async def codes(result):
+    return [each.error_code for each in (await completed(result)).responses[0].partition_responses]
+
+
+async def each_turn(result, look):
+    """Return what another task sees in each turn until the response."""
+    seen = [look()]
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(completed, result)
+        while nursery.child_tasks:
+            await trio.lowlevel.checkpoint()
+            seen.append(look())
+    return seen
+
+
+@pytest.mark.parametrize("codec", [Codec.GZIP, Codec.SNAPPY, Codec.LZ4, Codec.ZSTD])
+@pytest.mark.parametrize(
+    ("settings", "code"),
+    [
+        ({}, ErrorCode.NONE),
+        ({"cleanup_policy": frozenset({"compact"})}, ErrorCode.MESSAGE_TOO_LARGE),
+        ({"compression_type": "uncompressed"}, ErrorCode.MESSAGE_TOO_LARGE),
+    ],
+)
+async def test_a_batch_over_the_limit_is_refused_only_if_it_must_be_in_memory(
+    path, codec, settings, code
+):
+    partition = path.add("t", 0, config=LogConfig(max_decompressed_batch_bytes=50_000, **settings))
+    assert await codes(begin(path, zeros(97_000, 3, codec))) == [code]
+    assert partition.log_end_offset == (0 if code else 3)
+
+
+async def test_a_single_snappy_block_over_the_limit_is_refused(path):
+    path.add("t", 0, config=LogConfig(max_decompressed_batch_bytes=50_000))
+    block = snappy.compress(zeros(97_000, 1, Codec.NONE)[HEADER:])
+    sent = sealed(zeros(1, 1, Codec.SNAPPY), block)
+    assert await codes(begin(path, sent)) == [ErrorCode.MESSAGE_TOO_LARGE]
+
+
+async def test_the_batches_of_a_request_share_the_budget_of_each_turn(path):
+    partitions = [path.add("t", index) for index in range(6)]
+    result = begin(path, *[zeros(TURN_BYTES * 2 // 5)] * 6)
+    seen = await each_turn(result, lambda: sum(each.log_end_offset for each in partitions))
+    assert set(seen) == {2, 4, 6}
+
+
+async def test_a_refused_request_uses_up_the_budget_of_the_one_behind_it(path):
+    partition, ctx, size = path.add("t", 0), path.context(0, 12), TURN_BYTES * 3 // 5
+    refused = begin(path, zeros(size, timestamp=NOW_MS * 1000), ctx=ctx)
+    waiting = begin(path, zeros(size), ctx=ctx)
+    assert partition.log_end_offset == 0
+    assert await codes(refused) + await codes(waiting) == [ErrorCode.INVALID_TIMESTAMP, 0]
+
+
+@pytest.mark.parametrize("count", [1, 300])
+async def test_a_large_batch_takes_many_turns_and_little_memory(path, count):
+    partition, sent = path.add("t", 0), zeros(30_000_000 // count, count)
+    tracemalloc.start()
+    try:
+        seen = await each_turn(begin(path, sent), lambda: partition.log_end_offset)
+        assert tracemalloc.get_traced_memory()[1] < 10_000_000
+    finally:
+        tracemalloc.stop()
+    assert seen.count(0) > 14
+    assert seen[-1] == count
+
+
+async def test_a_batch_is_recompressed_in_turns(path):
+    partition = path.add("t", 0, config=LogConfig(compression_type="gzip"))
+    sent = zeros(200_000, 10)
+    assert (await each_turn(begin(path, sent), lambda: partition.log_end_offset)).count(0) > 14
+    (stored,) = partition.log.batches(0)
+    assert list(records(stored)) == list(records(memoryview(sent)))
+
+
+async def test_only_large_batches_wait_while_four_others_are_validated(path):
+    partitions = [path.add("t", index) for index in range(3)]
+    for other in range(4):
+        path.services.validations.acquire_on_behalf_of_nowait(other)
+    small = zeros(TURN_BYTES * 3 // 5)
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(completed, begin(path, small, small, zeros(TURN_BYTES)))
+        await wait_all_tasks_blocked()
+        assert [each.log_end_offset for each in partitions] == [1, 1, 0]
+        path.services.validations.release_on_behalf_of(0)
+    assert partitions[2].log_end_offset == 1
+
+
+async def test_a_leader_that_is_replaced_during_the_validation_refuses_the_batch(path):
+    partition = path.add("t", 0)
+    waiting = begin(path, zeros(TURN_BYTES))
+    partition.apply(partition_state(2, (1, 2), leader_epoch=7))
+    assert await codes(waiting) == [ErrorCode.NOT_LEADER_OR_FOLLOWER]
+    assert partition.log_end_offset == 0
+
+
+async def test_a_batch_that_was_validated_in_turns_can_roll(path):
+    partition = path.add("t", 0, config=LogConfig(segment_ms=1000))
+    for timestamp in (NOW_MS - 2000, NOW_MS):
+        assert await codes(begin(path, zeros(TURN_BYTES, timestamp=timestamp))) == [0]
+    assert [each.base_offset for each in partition.log.segments] == [0, 1]
+    assert partition in path.flush_requests
