@@ -44,7 +44,9 @@ from kbroker.storage.record.batch import (
 )
 from kbroker.storage.record.compression import Codec, codec_of, pieces
 from kbroker.storage.record.crc import crc32c
+from kbroker.storage.record.incremental_compression import at_once, decompression_errors
 from kbroker.storage.record.legacy_batch import LENGTH_MIN
+from kbroker.storage.record.recompression import recompress, step_bytes
 from kbroker.storage.record.record import RECORD_BYTES_MAX
 from kbroker.storage.record.scanning import (
     MALFORMED,
@@ -64,8 +66,6 @@ if TYPE_CHECKING:
 
 # The decompressed bytes that one connection may have validated in one turn of the event loop.
 TURN_BYTES = (1 if WHY_NOT_COMPILED else 4) << 20
-# A byte that is compressed again counts this many times, so 128 KiB of them use up a turn.
-_RECOMPRESSION_WEIGHT = TURN_BYTES // (128 << 10)
 
 LOG_APPEND_TIME = "LogAppendTime"
 PRODUCER = "producer"
@@ -164,8 +164,7 @@ def validate_in_steps(
     kbroker.max.decompressed.batch.bytes limits the batch only if it must be in memory at once: here
     for recompression, or later for the cleaner. Raises the other errors of `validate`.
     """
-    # Not at the top: most brokers never need them.
-    from kbroker.storage.record.incremental_compression import decompression_errors
+    # Not at the top: most brokers never need it.
     from kbroker.storage.record.stream_check import Window, check_stream
 
     header = BatchHeader(view)
@@ -184,7 +183,7 @@ def validate_in_steps(
     except MALFORMED as error:
         raise invalid_record(error) from error
     finally:
-        weight = _RECOMPRESSION_WEIGHT if is_rebuilt else 1
+        weight = _recompression_weight(config) if is_rebuilt else 1
         budget.expects_large_batch = window.position * weight > TURN_BYTES
     max_timestamp, is_sequential = _check_records(checked, header, config, now_ms, is_rebuilt)
     if is_rebuilt:
@@ -210,7 +209,7 @@ def _apply_config(
         if budget is None:
             content = _payload(view, header, config, config.max_decompressed_batch_bytes)
         else:
-            weight = _RECOMPRESSION_WEIGHT if is_rebuilt else 1
+            weight = _recompression_weight(config) if is_rebuilt else 1
             content = _charged_payload(view, header, config, budget, weight)
         if is_client:
             base, earliest, latest, needs_key = _rules(header, config, now_ms)
@@ -222,9 +221,10 @@ def _apply_config(
                 checked, header, config, now_ms, is_rebuilt
             )
         if is_rebuilt:
-            from kbroker.storage.record.incremental_compression import at_once
-
-            view = at_once(_rebuild(bytearray(content), header, config, is_sequential))
+            is_renumbered = not is_sequential or header.attributes & TIMESTAMP_TYPE_MASK
+            if is_renumbered and budget is not None:
+                raise OverBudget  # encoding each record again takes far longer than was charged
+            view = at_once(_rebuild(content, header, config, is_sequential))
             header = BatchHeader(view)
     return _stamped(view, header, config, now_ms, max_timestamp, origin, is_rebuilt)
 
@@ -368,6 +368,12 @@ def _charged_payload(
     return content
 
 
+def _recompression_weight(config: LogConfig) -> int:
+    """Return how many times a recompressed byte is charged, so that one step uses up a turn."""
+    codec = _CODECS[config.compression_type]
+    return TURN_BYTES // step_bytes(codec, compression_level(config, codec))
+
+
 def _copied(found: Iterator[bytes], content: bytearray) -> Iterator[bytes]:
     """Yield the pieces, and also add them to `content`."""
     for piece in found:
@@ -449,11 +455,9 @@ def _rejection(errors: list[RecordError], has_invalid_timestamp: bool) -> Invali
 
 
 def _rebuild(
-    content: bytearray, header: BatchHeader, config: LogConfig, is_sequential: bool
+    content: bytes | bytearray, header: BatchHeader, config: LogConfig, is_sequential: bool
 ) -> Steps[memoryview]:
     """Recompress a batch with the topic's codec. Raises RecordTooLarge if it grows too much."""
-    from kbroker.storage.record.recompression import recompress
-
     codec = _CODECS[config.compression_type]
     level = compression_level(config, codec)
     view = yield from recompress(content, header, codec, level, is_sequential)

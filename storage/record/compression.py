@@ -65,6 +65,9 @@ class Codec(IntEnum):
     ZSTD = 4
 
 
+_CODECS = {codec.value: codec for codec in Codec}  # calling an enum is slow
+
+
 def compress(codec: Codec, data: Buffer, level: int | None = None) -> bytes:
     """Compress `data` at compression.<codec>.level, or at Kafka's default for None."""
     match codec:
@@ -135,8 +138,8 @@ def pieces(
 def codec_of(codec_id: int) -> Codec:
     """Return the codec for attribute bits. Raises UnsupportedCompression for 5 to 7."""
     try:
-        return Codec(codec_id)
-    except ValueError:
+        return _CODECS[codec_id]
+    except KeyError:
         raise UnsupportedCompression(f"unknown compression type id: {codec_id}") from None
 
 

@@ -29,6 +29,7 @@ from .batch import (
     TimestampType,
 )
 from .compression import DECOMPRESSED_BYTES_MAX, Codec
+from .incremental_compression import RECORD_COST, at_once, decompressed
 from .record import RECORD_BYTES_MAX, Record
 
 if TYPE_CHECKING:
@@ -175,9 +176,6 @@ def _messages(
     max_bytes: int,
     message_bytes_max: int = RECORD_BYTES_MAX,
 ) -> Iterable[_Message]:
-    # Not at the top: a start without old logs does without it.
-    from .incremental_compression import at_once
-
     return at_once(_messages_in_steps(batch, header, max_bytes, message_bytes_max))
 
 
@@ -185,8 +183,6 @@ def _messages_in_steps(
     batch: memoryview, header: BatchHeader, max_bytes: int, message_bytes_max: int
 ) -> Steps[Iterable[_Message]]:
     """Check the framing of all messages in a batch, and return them with their real offsets."""
-    from .incremental_compression import RECORD_COST, decompressed
-
     codec = codec_of_wrapper(header)
     if codec is Codec.NONE:
         return [_Message(header.base_offset, header.max_timestamp, batch)]

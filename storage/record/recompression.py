@@ -8,7 +8,7 @@ from kbroker.storage.errors import InvalidRecord
 
 from .batch import INT64_MAX, INT64_MIN, NO_LEADER_EPOCH, TRANSACTIONAL_MASK, time_base
 from .builder import BatchBuilder, encode_batch
-from .compression import Codec
+from .compression import LZ4_LEVEL_DEFAULT, ZSTD_LEVEL_DEFAULT, Codec, compress
 from .incremental_compression import RECORD_COST, Compressor
 from .varint import VARLONG_BYTES_MAX, read_varint
 
@@ -17,22 +17,42 @@ if TYPE_CHECKING:
     from .incremental_compression import Steps
 
 
+def step_bytes(codec: Codec, level: int | None) -> int:
+    """Return the size of the largest payload that is compressed in one step."""
+    is_fast = (
+        level is None
+        or (codec is Codec.ZSTD and level <= ZSTD_LEVEL_DEFAULT)
+        or (codec is Codec.LZ4 and level == LZ4_LEVEL_DEFAULT)
+    )
+    return 1 << 20 if is_fast else 128 << 10
+
+
 def recompress(
-    content: bytearray, header: BatchHeader, codec: Codec, level: int | None, is_sequential: bool
+    content: bytes | bytearray,
+    header: BatchHeader,
+    codec: Codec,
+    level: int | None,
+    is_sequential: bool,
 ) -> Steps[memoryview]:
-    """Build a batch from the payload `content`, which is used up.
+    """Build a batch from the payload `content`, which may be used up.
 
     Records are encoded again only if their deltas are off. Raises InvalidRecord if a timestamp then
     does not fit. The batch keeps the largest timestamp of `header`.
     """
     base_timestamp, append_time = time_base(header)
     if not is_sequential or append_time is not None:
-        builder = yield from _renumbered(content, header)
+        builder = yield from _renumbered(_mutable(content), header)
         content, base_timestamp = builder.payload, builder.base_timestamp
-    compressor = Compressor(codec, level, len(content))
-    compressor.pending = content
+    stream: bytes | bytearray
+    if len(content) <= step_bytes(codec, level):
+        stream = compress(codec, content, level)
+        yield len(content)
+    else:
+        compressor = Compressor(codec, level, len(content))
+        compressor.pending = _mutable(content)
+        stream = yield from compressor.finish()
     batch = encode_batch(
-        (yield from compressor.finish()),
+        stream,
         base_offset=0,
         leader_epoch=NO_LEADER_EPOCH,
         attributes=header.attributes & TRANSACTIONAL_MASK | codec,
@@ -47,6 +67,10 @@ def recompress(
         record_count=header.record_count,
     )
     return memoryview(batch)
+
+
+def _mutable(content: bytes | bytearray) -> bytearray:
+    return content if isinstance(content, bytearray) else bytearray(content)
 
 
 def _renumbered(content: bytearray, header: BatchHeader) -> Steps[BatchBuilder]:

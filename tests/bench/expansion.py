@@ -21,7 +21,7 @@ from tests.bench import admin
 from tests.bench.columns import OURS
 from tests.bench.findings import Findings
 from tests.bench.keyed import without_compiled_scanner
-from tests.bench.process_stats import cpu_s
+from tests.bench.process_stats import cpu_clock
 from tests.bench.stalls import longest_ping
 
 if TYPE_CHECKING:
@@ -76,7 +76,7 @@ def _produce(broker: BrokerProcess, batches: list[bytes]) -> tuple[float, float]
     topic = TopicProduceData(name=TOPIC, partition_data=entries)
     request = ProduceRequest(acks=1, timeout_ms=30_000, topic_data=[topic])
     stall_ms, whole_ms, frame = longest_ping(
-        broker, lambda client: client.send(request, PRODUCE), lambda: cpu_s(broker.pid)
+        broker, lambda client: client.send(request, PRODUCE), cpu_clock(broker.pid)
     )
     if codes := error_codes(codec.decode(ProduceResponse, PRODUCE, frame, 4)):
         raise ValueError(f"the Produce has failed with the error codes {set(codes)}")

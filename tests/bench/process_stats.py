@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Self
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
     from types import TracebackType
 
 _LOOK_S = 0.5
@@ -23,7 +24,13 @@ _CHILD_UTIME, _CHILD_STIME = 13, 14
 
 def cpu_s(pid: int) -> float:
     """Return the CPU seconds of a process and its children, living or reaped."""
-    return sum(_own_cpu_s(member) for member in _family(pid))
+    return cpu_clock(pid)()
+
+
+def cpu_clock(pid: int) -> Callable[[], float]:
+    """Return a quick `cpu_s`, which looks for the children only once."""
+    family = _family(pid)
+    return lambda: sum(map(_own_cpu_s, family))
 
 
 def jit_cpu_s(pid: int) -> float:

@@ -398,14 +398,14 @@ async def test_a_request_that_is_cancelled_between_parts_leaves_no_wait_behind(
     path, parts_of_two, monkeypatch
 ):
     partitions = [path.add("t", index, replicas=(1, 2)) for index in range(5)]
-    waits, append = [], old_produce.produce.handle
+    waits, append = [], old_produce.produce.append_all
 
-    def append_and_cancel(*arguments):
+    async def append_and_cancel(*arguments):
         scope.cancel()
-        waits.append(append(*arguments))
+        waits.append(await append(*arguments))
         return waits[-1]
 
-    monkeypatch.setattr(old_produce.produce, "handle", append_and_cancel)
+    monkeypatch.setattr(old_produce.produce, "append_all", append_and_cancel)
     with trio.CancelScope() as scope:
         await handle_entries(path, *to_each(partitions), acks=-1)
     assert [each._callback for each in waits] == [None]

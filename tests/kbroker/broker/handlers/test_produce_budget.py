@@ -109,9 +109,10 @@ async def test_a_large_batch_takes_many_turns_and_little_memory(path, count):
     assert seen[-1] == count
 
 
-async def test_a_batch_is_recompressed_in_turns(path):
-    partition = path.add("t", 0, config=LogConfig(compression_type="gzip"))
-    sent = zeros(200_000, 10)
+@pytest.mark.parametrize("wanted", ["gzip", "snappy", "lz4", "zstd"])
+async def test_a_batch_is_recompressed_in_turns(path, wanted):
+    partition = path.add("t", 0, config=LogConfig(compression_type=wanted))
+    sent = zeros(200_000, 10, Codec.LZ4 if wanted == "zstd" else Codec.ZSTD)
     assert (await each_turn(begin(path, sent), lambda: partition.log_end_offset)).count(0) > 14
     (stored,) = partition.log.batches(0)
     assert list(records(stored)) == list(records(memoryview(sent)))
