@@ -100,7 +100,11 @@ class UnexpectedAppendOffset(StorageError):
 
 
 class RollDue(StorageError):
-    """The batch needs a new segment, and the caller has asked not to roll now."""
+    """An append needs a new segment, and has written nothing. Repeat it after `Log.roll_for`."""
+
+    def __init__(self, base_offset: int) -> None:
+        super().__init__(f"a new segment must begin at offset {base_offset}")
+        self.base_offset = base_offset
 
 
 # Appends: the producer is refused.

@@ -215,6 +215,18 @@ class LeaderEpochCache:
         """Return True if `flush` has to write the file."""
         return self._below(end_offset, self.entries) != self._below(end_offset, self._stored)
 
+    def is_saved(self, end_offset: int) -> bool:
+        """Return True if the file gives the right epoch for each offset below `end_offset`.
+
+        Unlike `is_stale`, this ignores what `truncate_from_start` has dropped.
+        """
+        entries = self._below(end_offset, self.entries)
+        if not entries:
+            return True
+        stored = self._below(end_offset, self._stored)[-len(entries) :]
+        start_offset = entries[0][1]
+        return [(epoch, max(offset, start_offset)) for epoch, offset in stored] == entries
+
     @staticmethod
     def _below(end_offset: int, entries: list[tuple[int, int]]) -> list[tuple[int, int]]:
         return [entry for entry in entries if entry[1] < end_offset]

@@ -12,7 +12,6 @@ class AppendInfo:
         "first_offset",
         "last_offset",
         "log_start_offset",
-        "rolled",
     )
 
     def __init__(
@@ -21,7 +20,6 @@ class AppendInfo:
         last_offset: int,
         append_time_ms: int,
         log_start_offset: int,
-        rolled: bool = False,
         duplicate: bool = False,
     ) -> None:
         self.first_offset = first_offset
@@ -29,4 +27,3 @@ class AppendInfo:
         self.append_time_ms = append_time_ms  # -1 unless the topic stamps with LogAppendTime
         self.log_start_offset = log_start_offset
         self.duplicate = duplicate  # nothing was written
-        self.rolled = rolled  # a segment was finished: time to flush it

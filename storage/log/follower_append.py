@@ -5,7 +5,6 @@ They come from the leader of the partition, or from the Raft leader of the metad
 
 from __future__ import annotations
 
-from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
 from kbroker.storage.append_origin import Origin
@@ -30,14 +29,25 @@ if TYPE_CHECKING:
 def append_assigned(
     log: Log, records: memoryview, *, leader_epoch: int, now_ms: int, origin: Origin
 ) -> AppendInfo:
+    """Append like `append_to_active`, but roll at once instead of raising RollDue."""
+    return log.with_roll(
+        lambda: append_to_active(
+            log, records, leader_epoch=leader_epoch, now_ms=now_ms, origin=origin
+        )
+    )
+
+
+def append_to_active(
+    log: Log, records: memoryview, *, leader_epoch: int, now_ms: int, origin: Origin
+) -> AppendInfo:
     """Append any number of whole batches; a batch that is cut off at the end is left out.
 
     `leader_epoch` is the epoch in which they were written (RAFT_LEADER) or fetched (REPLICATION,
     where -1 allows any).
 
     Raises CorruptBatch, InvalidRecord (a batch does not fit `leader_epoch`), OffsetsOutOfOrder,
-    UnexpectedAppendOffset (below the log's end) or DiskError. Nothing has been appended then, and
-    after DiskFull the log goes on.
+    UnexpectedAppendOffset (below the log's end), RollDue or DiskError. Nothing has been appended
+    then, and after DiskFull the log goes on.
 
     They go into one segment, even if that exceeds `segment.bytes` then: the leader may have larger
     segments.
@@ -52,31 +62,22 @@ def append_assigned(
         return AppendInfo(end_offset, end_offset - 1, NO_TIMESTAMP, log.log_start_offset)
     producers = log.producers
     last_offset = assigned.end_offset - 1
-    before = log.segments.active
     aborted = producers.aborted_among(assigned.batches)
     if aborted:
-        log.with_descriptors(
-            partial(
-                log.index_aborted,
-                aborted,
-                len(assigned.records),
-                assigned.max_timestamp,
-                last_offset,
-                now_ms,
-                first_offset=assigned.first_offset,
-            )
+        log.index_aborted(
+            aborted,
+            len(assigned.records),
+            assigned.first_offset,
+            last_offset,
+            assigned.max_timestamp,
         )
     try:
-        segment = log.with_descriptors(
-            partial(
-                log.write,
-                assigned.records,
-                last_offset,
-                assigned.max_timestamp,
-                assigned.offset_of_max_timestamp,
-                now_ms,
-                first_offset=assigned.first_offset,
-            )
+        log.write(
+            assigned.records,
+            assigned.first_offset,
+            last_offset,
+            assigned.max_timestamp,
+            assigned.offset_of_max_timestamp,
         )
     except DiskError as error:
         if not isinstance(error, DiskFull):
@@ -96,13 +97,7 @@ def append_assigned(
         completed = producers.update(header, batch)
         if completed is not None:
             producers.complete_transaction(completed)
-    return AppendInfo(
-        assigned.first_offset,
-        last_offset,
-        NO_TIMESTAMP,
-        log.log_start_offset,
-        segment is not before,
-    )
+    return AppendInfo(assigned.first_offset, last_offset, NO_TIMESTAMP, log.log_start_offset)
 
 
 class _AssignedBatches(NamedTuple):
@@ -119,7 +114,7 @@ class _AssignedBatches(NamedTuple):
 def _check(
     records: memoryview, origin: Origin, leader_epoch: int, log_end_offset: int
 ) -> _AssignedBatches | None:
-    """Validate the batches, or return None if none is whole. Raises like `append_assigned`."""
+    """Validate the batches, or return None if none is whole. Raises like `append_to_active`."""
     found: list[tuple[BatchHeader, memoryview]] = []
     end_offset = 0
     max_timestamp = NO_TIMESTAMP

@@ -16,23 +16,16 @@ class LogOwner(Protocol):
         """Lower the owner's offsets if the log has become shorter (`Log.reconcile`)."""
         ...
 
-    def flush_soon(self) -> bool:
-        """Have the log flushed in the background. Return False if it must sync by itself."""
-        ...
-
     def release_descriptors(self) -> bool:
         """Have other logs close files, and return True if any did."""
         ...
 
 
 class DefaultOwner:
-    """An owner that has no offsets, no background flushes and no other logs."""
+    """An owner that has no offsets and no other logs."""
 
     def fit_to_log(self) -> None:
         pass
-
-    def flush_soon(self) -> bool:
-        return False
 
     def release_descriptors(self) -> bool:
         return False

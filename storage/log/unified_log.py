@@ -6,6 +6,9 @@ epochs and the producers' state. `log_start_offset` is the first offset that may
 in, and so is the time. The rarer operations are functions of other modules: `follower_append`,
 `flush`, `truncation`, `retention`, `timestamp_search`, `lifecycle`.
 
+An append does not roll. If it needs a new segment, `_segment_for` raises RollDue, and the caller
+repeats it after `roll_for`. So a caller can wait in between, for its turn or for the disk.
+
 Every call blocks. Only `FlushPlan.run` is thread-safe. After a failed write or fsync the log is
 offline, because what is on the disk is unknown: a second fsync may succeed although the first one
 dropped pages. Only a restart with its recovery can go on.
@@ -33,11 +36,7 @@ from kbroker.storage.producer.append_checks import Duplicate
 from kbroker.storage.producer.snapshot import snapshot_name
 from kbroker.storage.producer.state import ProducerState
 from kbroker.storage.producer.state_rebuild import replay_producers
-from kbroker.storage.record.batch import (
-    INT32_MAX,
-    NO_PRODUCER_ID,
-    pack_batch_start,
-)
+from kbroker.storage.record.batch import NO_PRODUCER_ID, pack_batch_start
 
 from .append_info import AppendInfo
 from .epoch_rebuild import add_missing_epochs, lacks_last_epoch
@@ -73,7 +72,6 @@ class Log:
 
     __slots__ = (
         "_disk",
-        "_roll_postponed_at",
         "ages",
         "checkpoint_queue",
         "cleaned_to",
@@ -143,7 +141,6 @@ class Log:
         # Below this offset there is one record of each key (`cleaner`). None: it was not cleaned.
         self.cleaned_to: int | None = None
         self.owner = owner
-        self._roll_postponed_at = -1  # the log end offset at the last time
         # A cleaned segment that is not in place yet, but that crash recovery would swap in.
         self.swapped_in: LogSegment | None = None
         # Runs a write that may use the disk space which the log directory holds back.
@@ -176,7 +173,7 @@ class Log:
         A power loss may take the old segment and spare the new one. A leader that did not know the
         epochs in that gap would make its followers truncate them.
         """
-        return self.epochs.has_several and self.epochs.is_stale(self.log_end_offset)
+        return self.epochs.has_several and not self.epochs.is_saved(self.log_end_offset)
 
     @property
     def is_offline(self) -> bool:
@@ -228,16 +225,15 @@ class Log:
         now_ms: int,
         transaction_version: int = -1,
         verification: Verification | None = None,
-        may_roll: bool = True,
     ) -> AppendInfo:
         """Append one batch as the leader, setting its offsets and epoch in place.
 
         A producer's retry is not written again, and returns the offsets of the first append. See
         `ProducerState.check_and_prepare` for `transaction_version`, `verification` and its errors.
 
-        Also raises RecordBatchTooLarge, DiskError, and without `may_roll` RollDue if the batch
-        needs a new segment. Nothing is appended then. The log survives DiskFull, but goes offline
-        after any other failure of a write. Use `follower_append` for batches that have offsets.
+        Also raises RecordBatchTooLarge, RollDue and DiskError. Nothing is appended then. The log
+        survives DiskFull, but goes offline after any other failure of a write. Use
+        `follower_append` for batches that have offsets.
         """
         if self.offline_error is not None:
             raise self.offline_error
@@ -252,7 +248,6 @@ class Log:
             partition = f"{self.topic}-{self.partition}"
             raise RecordBatchTooLarge(size, partition, self.config.segment_bytes)
         last_offset = first_offset + header.last_offset_delta
-        active_before = self.segments.active
         producer_update = None
         if header.producer_id != NO_PRODUCER_ID:
             checked = self.producers.check_and_prepare(
@@ -272,13 +267,13 @@ class Log:
                 )
             producer_update = checked
             if producer_update.is_aborted:
-                self._index_abort_marker(producer_update, header, last_offset, now_ms)
+                self._index_abort_marker(producer_update, header, last_offset)
         pack_batch_start(batch, 0, first_offset, header.length, leader_epoch)
         try:
             # A batch without a producer id has not loaded this state yet. Loading replays the log,
             # so it must come before the write.
             producers = self.producers
-            segment = self._write_one(batch, last_offset, header.max_timestamp, now_ms, may_roll)
+            self.write(batch, first_offset, last_offset, header.max_timestamp, last_offset)
         except RollDue:
             raise  # nothing was written
         except DiskFull:  # nothing was written either
@@ -300,24 +295,9 @@ class Log:
         except Exception as error:
             self._fail_append(error)
             raise
-        has_rolled = segment is not active_before
         return AppendInfo(
-            first_offset, last_offset, validated.append_time_ms, self.log_start_offset, has_rolled
+            first_offset, last_offset, validated.append_time_ms, self.log_start_offset
         )
-
-    def _write_one(
-        self, batch: memoryview, last_offset: int, max_timestamp: int, now_ms: int, may_roll: bool
-    ) -> LogSegment:
-        """Write one batch. If file descriptors have run out, close idle files and retry once."""
-        offset_of_timestamp = last_offset
-        try:
-            return self.write(
-                batch, last_offset, max_timestamp, offset_of_timestamp, now_ms, may_roll
-            )
-        except OutOfDescriptors:
-            if not self.owner.release_descriptors():
-                raise
-        return self.write(batch, last_offset, max_timestamp, offset_of_timestamp, now_ms, may_roll)
 
     def _fail_append(self, error: Exception) -> None:
         """Go offline: the batch may be in the file, and the next one must not reuse its offsets."""
@@ -326,37 +306,35 @@ class Log:
         self.fail(error)
 
     def _index_abort_marker(
-        self, producer: ProducerAppendInfo, marker: BatchHeader, last_offset: int, now_ms: int
+        self, producer: ProducerAppendInfo, marker: BatchHeader, last_offset: int
     ) -> None:
         """Index the transaction that a marker aborts, if the producer has one open."""
         aborted = self.producers.aborted_by(producer, last_offset)
         if aborted is not None:
-            size, timestamp = marker.size_bytes, marker.max_timestamp
-            self.with_descriptors(
-                partial(self.index_aborted, [aborted], size, timestamp, last_offset, now_ms)
+            self.index_aborted(
+                [aborted], marker.size_bytes, self.log_end_offset, last_offset, marker.max_timestamp
             )
 
     def index_aborted(
         self,
         aborted: list[AbortedTransaction],
         append_bytes: int,
-        max_timestamp: int,
+        first_offset: int,
         last_offset: int,
-        now_ms: int,
-        *,
-        first_offset: int = 0,
+        max_timestamp: int,
     ) -> None:
         """Index aborted transactions before `write` appends their markers.
 
         The disk might otherwise have space for the markers but not the index. After a crash the
-        index is rebuilt from the markers. Raises DiskError on failure.
+        index is rebuilt from the markers. Raises RollDue like `write`, and DiskError on failure.
         """
+
+        def index() -> None:
+            segment = self._segment_for(append_bytes, first_offset, last_offset, max_timestamp)
+            segment.indexes.txn.append(*aborted)
+
         with self.offline_after_error(but_disk_full=True):
-            if self.segments.active.should_roll(
-                self.config, append_bytes, max_timestamp, last_offset, now_ms
-            ):
-                self._roll_or_postpone(append_bytes, last_offset, now_ms, first_offset)
-            self.segments.active.indexes.txn.append(*aborted)
+            self.with_descriptors(index)
 
     def unindex_aborted(self, first_offset: int) -> None:
         """Undo `index_aborted` from `first_offset` on, after the markers failed to append.
@@ -369,27 +347,36 @@ class Log:
     def write(
         self,
         batches: memoryview,
+        first_offset: int,
         last_offset: int,
         max_timestamp: int,
         offset_of_max_timestamp: int,
-        now_ms: int,
-        may_roll: bool = True,
-        *,
-        first_offset: int = 0,
-    ) -> LogSegment:
-        """Write whole batches without updating other state, and return their segment.
+    ) -> None:
+        """Write whole batches to the active segment, without updating other state.
 
-        A new segment begins at `first_offset` if that is above the log end. After DiskFull or
-        RollDue nothing was written, and the call may be retried.
+        After DiskFull or RollDue nothing was written, and the call may be retried.
         """
-        segment = self.segments.active
-        if segment.should_roll(self.config, len(batches), max_timestamp, last_offset, now_ms):
-            if not may_roll:
-                raise RollDue(f"{self} needs a new segment")
-            self._roll_or_postpone(len(batches), last_offset, now_ms, first_offset)
-            segment = self.segments.active
-        segment.append(batches, last_offset, max_timestamp, offset_of_max_timestamp)
-        return segment
+        try:  # with_descriptors, inlined for speed
+            segment = self._segment_for(len(batches), first_offset, last_offset, max_timestamp)
+            segment.append(batches, last_offset, max_timestamp, offset_of_max_timestamp)
+        except OutOfDescriptors:
+            if not self.owner.release_descriptors():
+                raise
+            segment = self._segment_for(len(batches), first_offset, last_offset, max_timestamp)
+            segment.append(batches, last_offset, max_timestamp, offset_of_max_timestamp)
+
+    def _segment_for(
+        self, append_bytes: int, first_offset: int, last_offset: int, max_timestamp: int
+    ) -> LogSegment:
+        """Return the active segment, or raise RollDue if Kafka would roll for this append."""
+        active = self.segments.active
+        is_due = active.should_roll(
+            self.config, append_bytes, max_timestamp, last_offset, self.now_ms
+        )
+        # A segment that was begun for this append takes it, whatever its size.
+        if is_due and active.base_offset != first_offset:
+            raise RollDue(first_offset)
+        return active
 
     def assign_epoch(self, leader_epoch: int) -> None:
         """Start a leader epoch at the log end offset, without writing to disk."""
@@ -492,19 +479,28 @@ class Log:
                 self.directory.note_unsynced(snapshot)
         return True
 
-    def _roll_or_postpone(
-        self, append_bytes: int, last_offset: int, now_ms: int, first_offset: int
-    ) -> None:
-        """Roll for an append, or leave that to a later one if it would wait for the disk."""
-        # A thread may save the epochs between `index_aborted` and `write`, which must agree.
-        if self.needs_epoch_save or self._roll_postponed_at == self.log_end_offset:
-            active = self.segments.active
-            fits = active.fits(last_offset) and active.size + append_bytes <= INT32_MAX
-            if fits and self.owner.flush_soon():
-                self._roll_postponed_at = self.log_end_offset
-                return
-            self.epochs.flush(self.log_end_offset)
-        self.roll(now_ms, first_offset=first_offset)
+    def roll_for(self, due: RollDue) -> None:
+        """Start the segment that an append has just asked for. Raises DiskError on failure.
+
+        It waits for the disk if the log `needs_epoch_save`.
+        """
+        try:
+            if self.needs_epoch_save:
+                self.with_descriptors(partial(self.epochs.flush, self.log_end_offset))
+            self.with_descriptors(partial(self.roll, self.now_ms, first_offset=due.base_offset))
+        except DiskFull:
+            raise  # it may be tried again
+        except Exception as error:
+            self._fail_append(error)
+            raise
+
+    def with_roll(self, append: Callable[[], T]) -> T:
+        """Call `append`. If it needs a new segment, roll at once and call it again."""
+        try:
+            return append()
+        except RollDue as due:
+            self.roll_for(due)
+        return append()
 
     def begin_cut(self) -> None:
         """Abort any cleaning before a truncation. The caller syncs the directory."""

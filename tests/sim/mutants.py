@@ -67,6 +67,14 @@ class Mutant(NamedTuple):
 
 MUTANTS = [
     Mutant(
+        "a replica appends to a full segment until its leader epochs are saved",
+        "storage/log/unified_log.py",
+        "if is_due and active",
+        "if is_due and not self.needs_epoch_save and active",
+        nodes=4,
+        storm="long",
+    ),
+    Mutant(
         "recovery rebuilds the leader epochs from the surviving batches",
         "storage/log/epoch_rebuild.py",
         "if each[1] >= from_offset)",

@@ -107,7 +107,8 @@ def append_batch(
     log: Log, batch: memoryview, *, now_ms: int, origin: Origin = Origin.CLIENT, **options: Any
 ) -> AppendInfo:
     """Validate a batch and append it, as a leader does."""
-    return log.append(validate(batch, log.config, now_ms, origin), now_ms=now_ms, **options)
+    validated = validate(batch, log.config, now_ms, origin)
+    return log.with_roll(lambda: log.append(validated, now_ms=now_ms, **options))
 
 
 def append(

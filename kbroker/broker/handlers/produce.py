@@ -18,6 +18,7 @@ TRANSACTION_ABORTABLE - v12 adds partitions to the transaction (KIP-890) - v13 t
 from __future__ import annotations
 
 from contextlib import suppress
+from functools import partial
 from operator import attrgetter
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -171,7 +172,7 @@ class _Produce:
             # A batch that waits is copied: the connection reuses its buffer when `handle` returns.
             try:
                 batch = validate(records, partition.log.config, self._now_ms, _CLIENT, budget)
-                self._append(partition, batch, result, may_roll=False)
+                self._append(partition, batch, result)
             except OverBudget:
                 records = memoryview(bytearray(records))
                 self._waiting.append(_Waiting(topic, partition, records, result))
@@ -183,17 +184,12 @@ class _Produce:
         return result
 
     def _append(
-        self,
-        partition: Partition,
-        batch: ValidatedBatch,
-        result: PartitionProduceResponse,
-        *,
-        may_roll: bool,
+        self, partition: Partition, batch: ValidatedBatch, result: PartitionProduceResponse
     ) -> None:
         """Append a batch, put its offsets in `result`, and note if `acks` makes it wait."""
         verified = self._verified
         verification = None if verified is None else verified.verifications.get(partition)
-        appended = partition.append_validated(batch, self._now_ms, verification, may_roll=may_roll)
+        appended = partition.append_validated(batch, self._now_ms, verification)
         future = partition.acks_future(appended, self._request.acks)
         if self._ctx.on_appended is not None and not appended.duplicate:
             self._ctx.on_appended(partition, appended.first_offset)  # for the checker
@@ -231,18 +227,17 @@ class _Produce:
                     if isinstance(batch, memoryview):
                         batch = await self._validate_in_turns(batch, each.partition)
                         with suppress(RollDue):
-                            self._append_after_wait(each, batch, may_roll=False)
+                            self._append_after_wait(each, batch)
                             continue
                         rolling.append(each.partition)
-                        await rolls.save_epochs([each.partition])
-                    await rolls.next_turn()
-                    self._append_after_wait(each, batch, may_roll=True)
+                    append = partial(self._append_after_wait, each, batch)
+                    await rolls.append(each.partition, append)
                 except Exception as error:
                     self._fail_partition(each.topic, each.partition, each.result, error)
         finally:
             # Flush the finished segments last: creating files is slower while threads sync others.
             for partition in rolling:
-                partition.flush_soon()
+                partition.request_flush(partition)
 
     async def _validate_in_turns(self, records: memoryview, partition: Partition) -> ValidatedBatch:
         """Validate a batch in the rest of this turn, or else in the next one, or else in many."""
@@ -257,9 +252,7 @@ class _Produce:
             steps = validate_in_steps(records, partition.log.config, self._now_ms, budget)
             return await Turns().finish(steps)
 
-    def _append_after_wait(
-        self, waiting: _Waiting, batch: ValidatedBatch, *, may_roll: bool
-    ) -> None:
+    def _append_after_wait(self, waiting: _Waiting, batch: ValidatedBatch) -> None:
         """Append a batch that has waited. Raises an error if its partition has changed."""
         self._now_ms = self._ctx.services.clock.wall_ms()
         partition = find_partition(waiting.topic, waiting.result.index, self._ctx)
@@ -267,7 +260,7 @@ class _Produce:
             raise RequestError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
         check_again(partition, self._request.acks)
         batch.renew_append_time(self._now_ms)
-        self._append(partition, batch, waiting.result, may_roll=may_roll)
+        self._append(partition, batch, waiting.result)
 
     def _fail_partition(
         self,

@@ -18,7 +18,6 @@ from kbroker.storage.checkpoint.checkpoint_files import CLEAN_SHUTDOWN, PARTITIO
 from kbroker.storage.errors import CorruptBatch, CorruptFile, DiskError, InvalidRecord
 from kbroker.storage.log.flush import abandon_flush, begin_flush, finish_flush
 from kbroker.storage.log.follower_append import append_assigned
-from kbroker.storage.log.owner import DefaultOwner
 from kbroker.storage.log.retention import delete_old_segments
 from kbroker.storage.log.truncation import (
     increment_log_start_offset,
@@ -94,7 +93,6 @@ def open_metadata_log(
         now_ms=now_ms,
         topic_id=METADATA_TOPIC_ID,
         keeps_synced=True,
-        owner=_QuorumOwner(),
     )
     log = open_log()
     if not _ends_as_recorded(log):
@@ -145,11 +143,6 @@ def _ends_as_recorded(log: Log) -> bool:
             f"the log ends at offset {log.log_end_offset}, but it was synced up to {expected}",
         )
     return log.log_end_offset == expected
-
-
-class _QuorumOwner(DefaultOwner):
-    def flush_soon(self) -> bool:
-        return True  # the quorum's driver flushes after every append
 
 
 class MetadataLog:

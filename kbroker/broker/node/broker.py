@@ -277,6 +277,7 @@ class Broker:
         """Run every task that outlives the client connections."""
         async with trio.open_nursery() as logs:
             await logs.start(parts.replicas.flusher.run)
+            logs.start_soon(parts.table.rolls.run)
             if self._authentication is not None:
                 await self._authentication.start(logs)
             async with trio.open_nursery() as state:

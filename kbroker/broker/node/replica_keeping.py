@@ -75,6 +75,7 @@ def create_replica_keeping(
             connect=connect,
             store=store,
             moves=moves,
+            rolls=table.rolls,
             throttle=follower_throttle(configs),
             own_epoch=lambda: registration.broker_epoch,
             address_of=address_of,

@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from kbroker.storage.append_origin import Origin
-from kbroker.storage.errors import DiskError
-from kbroker.storage.log.follower_append import append_assigned
+from kbroker.storage.errors import DiskError, RollDue
+from kbroker.storage.log.follower_append import append_to_active
 from kbroker.storage.log.truncation import increment_log_start_offset
 from kbroker.storage.record.batch import INT64_MAX
 
@@ -25,26 +25,18 @@ def append_fetched(
 ) -> None:
     """Append fetched records, and follow the leader's high watermark and log start offset.
 
-    Raises the same errors as `append_assigned`.
+    Raises the errors of `append_to_active`, but RollDue only if the epochs must be saved first.
     """
     log = partition.log
     if records:
         try:
-            info = append_assigned(
-                log,
-                records,
-                leader_epoch=partition.leader_epoch,
-                now_ms=now_ms,
-                origin=Origin.REPLICATION,
-            )
-        except DiskError as error:
-            partition.note_failure(error)
-            raise
-        flush_messages = log.config.flush_messages
-        if flush_messages < INT64_MAX and log.unflushed_records >= flush_messages:
-            partition.begin_flush(info.first_offset)
-        elif info.rolled:
+            _append(partition, records, now_ms)
+        except RollDue as due:
+            if log.needs_epoch_save:
+                raise
+            partition.roll_for(due)
             partition.request_flush(partition)
+            _append(partition, records, now_ms)
     high_watermark = min(high_watermark, log.log_end_offset)
     if high_watermark > partition.high_watermark:
         partition.advance_high_watermark(high_watermark)
@@ -59,3 +51,24 @@ async def wait_flushed(partition: Partition) -> None:
     """Wait until the log is flushed as far as `flush.messages` demands."""
     while partition.flushing is not None and not partition.offline and not partition.removed:
         await partition.flushing.ended.wait()
+
+
+def _append(partition: Partition, records: memoryview, now_ms: int) -> None:
+    log = partition.log
+    epoch_before = log.epochs.latest_epoch
+    try:
+        info = append_to_active(
+            log,
+            records,
+            leader_epoch=partition.leader_epoch,
+            now_ms=now_ms,
+            origin=Origin.REPLICATION,
+        )
+    except DiskError as error:
+        partition.note_failure(error)
+        raise
+    if log.epochs.latest_epoch != epoch_before and partition.on_new_epoch is not None:
+        partition.on_new_epoch(partition)
+    flush_messages = log.config.flush_messages
+    if flush_messages < INT64_MAX and log.unflushed_records >= flush_messages:
+        partition.begin_flush(info.first_offset)

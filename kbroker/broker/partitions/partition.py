@@ -22,6 +22,7 @@ from kbroker.storage.errors import (
     DiskError,
     DiskFull,
     OutOfDescriptors,
+    RollDue,
     is_out_of_space,
 )
 from kbroker.storage.log.validator import validate
@@ -80,6 +81,7 @@ class Partition:
         "log",
         "node_id",
         "offline",
+        "on_new_epoch",
         "on_offline",
         "on_start_moved",
         "removed",
@@ -114,6 +116,8 @@ class Partition:
         # Set on a follower, whose leader must learn of these events.
         self.on_offline: Callable[[Partition], None] | None = None
         self.on_start_moved: Callable[[Partition], None] | None = None
+        # Called after the first append in a leader epoch. The table sets it.
+        self.on_new_epoch: Callable[[Partition], None] | None = None
         self.removed = False
         self.counts: TopicCounts | None = None  # while metrics are on
         self.request_flush = request_flush
@@ -265,12 +269,10 @@ class Partition:
         now_ms: int,
         verification: Verification | None,
         transaction_version: int = -1,
-        *,
-        may_roll: bool,
     ) -> AppendInfo:
         """Append a batch as the leader, move the high watermark, and wake waiting fetches.
 
-        Raises the errors of `Log.append`. After a roll, the caller must call `flush_soon`.
+        Raises the errors of `Log.append`. After RollDue, repeat it in `Rolls.append`.
         """
         log = self.log
         try:
@@ -280,13 +282,14 @@ class Partition:
                 now_ms=now_ms,
                 transaction_version=transaction_version,
                 verification=verification,
-                may_roll=may_roll,
             )
         except DiskError as error:
             self.note_failure(error)
             raise
         if info.duplicate:
             return info
+        if info.first_offset == self.epoch_start and self.on_new_epoch is not None:
+            self.on_new_epoch(self)
         if (counts := self.counts) is not None:
             counts.bytes_in += log.last_append_bytes
             counts.records_in += info.last_offset - info.first_offset + 1
@@ -328,12 +331,25 @@ class Partition:
         Raises StorageError if nothing was written.
         """
         batch = self.validate(records, now_ms, origin)
-        info = self.append_validated(
-            batch, now_ms, verification, transaction_version, may_roll=True
-        )
-        if info.rolled:
-            self.flush_soon()
+        try:
+            info = self.append_validated(batch, now_ms, verification, transaction_version)
+        except RollDue as due:
+            self._roll_at_once(due)
+            info = self.append_validated(batch, now_ms, verification, transaction_version)
         return CommitFuture(self._commits, info.last_offset)
+
+    def _roll_at_once(self, due: RollDue) -> None:
+        """Roll for a writer that cannot wait, even if the epochs must be synced on the loop."""
+        self.roll_for(due)
+        self.request_flush(self)
+
+    def roll_for(self, due: RollDue) -> None:
+        """Roll like `Log.roll_for`. The caller must request a flush of the finished segment."""
+        try:
+            self.log.roll_for(due)
+        except DiskError as error:
+            self.note_failure(error)
+            raise
 
     def begin_flush(self, held_from: int) -> None:
         """Hold back the records from `held_from` on until they are flushed."""
@@ -459,10 +475,6 @@ class Partition:
             log.assign_epoch(self.leader_epoch)
             if self.followers is not None:
                 self.followers.epoch_start = end_offset
-
-    def flush_soon(self) -> bool:
-        self.request_flush(self)
-        return True
 
     def release_descriptors(self) -> bool:
         return self._store.release_descriptors()

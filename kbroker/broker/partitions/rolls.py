@@ -1,7 +1,8 @@
-"""Keeps the event loop free when producers make many partitions roll at once, as by `segment.ms`.
+"""Keeps the event loop free when many partitions roll at once, as by `segment.ms`.
 
-A roll creates several files, so a broker makes one in each turn of the loop. New leader epochs
-must be durable before it (`Log.needs_epoch_save`), and are written in worker threads.
+A roll creates several files, so producers make one in each turn of the loop. New leader epochs must
+be durable before it (`Log.needs_epoch_save`). Worker threads save an epoch as soon as it has a
+record, so a producer or a follower seldom waits for that.
 """
 
 from __future__ import annotations
@@ -12,27 +13,64 @@ from typing import TYPE_CHECKING
 import trio
 
 from kbroker.common.containment import contained
-from kbroker.storage.errors import DiskError
+from kbroker.storage.errors import DiskError, OutOfDescriptors, RollDue
+from kbroker.wire.errors import ErrorCode, RequestError
 
 from .flusher import FLUSH_THREADS_MAX
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
+    from collections.abc import Callable, Iterator, Sequence
 
     from .partition import Partition
 
+# A batch tries so often to roll. A save may fail, or another epoch may begin during it.
+ATTEMPTS_MAX = 3
+
 
 class Rolls:
-    """The queue of a broker's appends that have raised RollDue."""
+    """Saves a broker's leader epochs, and queues its producers' appends that raised RollDue."""
 
     def __init__(self) -> None:
         self._threads = trio.CapacityLimiter(FLUSH_THREADS_MAX)
         self._turn = trio.StrictFIFOLock()
+        self._unsaved: dict[Partition, None] = {}
+        self._has_unsaved = trio.Event()
+
+    async def run(self) -> None:
+        """Serve `save_epochs_soon` until cancelled."""
+        while True:
+            await self._has_unsaved.wait()
+            partitions, self._unsaved = list(self._unsaved), {}
+            self._has_unsaved = trio.Event()
+            await self.save_epochs(partitions)
+
+    def save_epochs_soon(self, partition: Partition) -> None:
+        """Have `save_epochs` called in the background."""
+        if partition.log.needs_epoch_save:
+            self._unsaved[partition] = None
+            self._has_unsaved.set()
+
+    async def append(self, partition: Partition, append: Callable[[], None]) -> None:
+        """Call `append` in a turn of its own, and roll if it still needs a new segment.
+
+        The caller must request a flush afterwards. Raises the errors of `append`, DiskError if the
+        roll fails, and RequestError if the epochs cannot be saved.
+        """
+        for _ in range(ATTEMPTS_MAX):
+            await self.next_turn()
+            try:
+                return append()
+            except RollDue as due:
+                if not partition.log.needs_epoch_save:
+                    partition.roll_for(due)
+                    return append()
+            await self.save_epochs([partition])
+        raise RequestError(ErrorCode.KAFKA_STORAGE_ERROR)
 
     async def save_epochs(self, partitions: Sequence[Partition]) -> None:
         """Sync the leader epochs that these partitions need to roll.
 
-        A partition whose disk fails goes offline. A full disk or a bug postpones its roll.
+        A partition whose disk fails goes offline. A full disk or a bug leaves its epochs unsaved.
         """
         left = iter(partitions)
         async with trio.open_nursery() as nursery:
@@ -63,5 +101,7 @@ async def _save(partition: Partition) -> None:
         with log.offline_after_error(but_disk_full=True), suppress(FileNotFoundError):
             await trio.to_thread.run_sync(write)
     except DiskError as error:
+        if isinstance(error, OutOfDescriptors):
+            partition.release_descriptors()
         if log is partition.log and not partition.removed:
             partition.note_failure(error)

@@ -44,6 +44,7 @@ class PartitionTable:
             partition.counts = counts.of(partition.topic, partition.topic_id)
 
     def add(self, partition: Partition) -> None:
+        partition.on_new_epoch = self.rolls.save_epochs_soon
         if self._counts is not None:
             partition.counts = self._counts.of(partition.topic, partition.topic_id)
         partitions = self._by_name.setdefault(partition.topic, {})

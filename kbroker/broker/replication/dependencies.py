@@ -9,6 +9,7 @@ if TYPE_CHECKING:
 
     from kbroker.broker.log_dirs.moves import Moves
     from kbroker.broker.log_dirs.store import LogStore
+    from kbroker.broker.partitions.rolls import Rolls
     from kbroker.broker.partitions.throttles import Throttle
     from kbroker.client.connection import Connect
     from kbroker.common.clock import Clock
@@ -23,6 +24,7 @@ class FetcherDependencies(NamedTuple):
     connect: Connect
     store: LogStore
     moves: Moves
+    rolls: Rolls
     throttle: Throttle
     own_epoch: Callable[[], int]
     address_of: Callable[[int], tuple[str, int] | None]

@@ -26,7 +26,7 @@ from kbroker.client.errors import ClientError, Disconnected, check, error_code
 from kbroker.common.alarm import Alarm
 from kbroker.common.containment import contain
 from kbroker.common.jobs import keep_running
-from kbroker.storage.errors import DiskError, DiskFull, StorageError
+from kbroker.storage.errors import DiskError, DiskFull, RollDue, StorageError
 from kbroker.storage.record.any_format import first_offset
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.errors import ErrorCode
@@ -56,7 +56,7 @@ if TYPE_CHECKING:
 # most this often.
 INTERRUPTED_AFTER_S: Final = 0.02
 INTERRUPTED_EVERY_S: Final = 0.25
-# A partition whose `flush.messages` flush takes longer is paused, so that others can continue.
+# A partition that waits longer for a flush or for its epochs is paused, so that others go on.
 FLUSHED_WITHIN_S: Final = 0.5
 # Bounds on a throttle pause. The maximum lets a changed rate take effect.
 THROTTLED_S_MIN, THROTTLED_S_MAX = 0.01, 1.0
@@ -86,6 +86,8 @@ class Fetcher:
         self._paused: dict[Key, Following] = {}  # after errors, or throttled
         self._resume_at = math.inf  # when the first pause ends
         self._behind: dict[Key, Following] = {}  # unpaused, and possibly out of sync
+        self._rolling: dict[Key, Following] = {}  # their records wait for saved epochs
+        self._nursery: trio.Nursery | None = None
         self._news = trio.Event()
         self._retry_s = RETRY_S  # the next pause after a failed request
         # The alarm cancels the scope if the Fetch in flight times out or is interrupted.
@@ -149,6 +151,7 @@ class Fetcher:
     async def run(self) -> None:
         """Fetch until cancelled."""
         async with trio.open_nursery() as nursery:
+            self._nursery = nursery
             self.truncator.start(nursery)
             nursery.start_soon(self._alarm.run)
             await keep_running(f"fetching from broker {self.leader_id}", self._follow)
@@ -353,6 +356,8 @@ class Fetcher:
                     flushing[key] = following
         if self.truncator.unsaved:
             await self.truncator.save_until_done()
+        if self._rolling:
+            await self._wait_for_epochs()
         if not flushing:
             return
         with trio.move_on_after(FLUSHED_WITHIN_S):
@@ -362,6 +367,30 @@ class Fetcher:
             if following.partition.flushing and self._following.get(key) is following:
                 # A slow disk must not delay other partitions.
                 self._pause(key, following, following.pause_s)
+
+    async def _wait_for_epochs(self) -> None:
+        """Save the epochs of the partitions that could not roll, and have them fetched again."""
+        rolling, self._rolling = self._rolling, {}
+        saved = trio.Event()
+
+        async def save() -> None:
+            await self._around.rolls.save_epochs([each.partition for each in rolling.values()])
+            for each in rolling.values():
+                each.is_saving = False
+            saved.set()
+
+        assert self._nursery is not None
+        self._nursery.start_soon(save)  # a task that waits for a thread cannot be cancelled
+        with trio.move_on_after(FLUSHED_WITHIN_S):
+            await saved.wait()
+        for key, following in rolling.items():
+            if self._following.get(key) is not following:
+                continue
+            if following.partition.log.needs_epoch_save:  # the disk is slow or full
+                self._pause(key, following, following.pause_s)
+                following.pause_s = self._longer(following.pause_s)
+            else:
+                self._changed[key] = following
 
     async def _take_one(self, key: Key, following: Following, data: PartitionData) -> None:
         partition = following.partition
@@ -384,6 +413,10 @@ class Fetcher:
                 self._changed[key] = following
             if code is ErrorCode.NONE:
                 return
+        except RollDue:
+            following.is_saving = True
+            self._rolling[key] = following
+            return
         except DiskFull as error:
             self._around.store.report_trouble(f"{partition} cannot be written", error)
             why = str(error)

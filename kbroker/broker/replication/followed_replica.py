@@ -18,11 +18,12 @@ RETRY_S: Final = 0.01
 class Following:
     """One replica, for as long as it follows one leader in one epoch."""
 
-    __slots__ = ("cut", "is_asked", "is_verified", "partition", "pause_s", "retry_at")
+    __slots__ = ("cut", "is_asked", "is_saving", "is_verified", "partition", "pause_s", "retry_at")
 
     def __init__(self, partition: Partition) -> None:
         self.partition = partition
         self.is_asked = False  # included in a request to the leader
+        self.is_saving = False  # its leader epochs, for a roll
         self.is_verified = False  # known to have nothing but a prefix of this leader's log
         self.pause_s = RETRY_S
         self.retry_at = -math.inf  # on Trio's clock
@@ -30,5 +31,5 @@ class Following:
 
     @property
     def is_busy(self) -> bool:
-        """Whether its log is being flushed or truncated, so that it must not fetch."""
-        return bool(self.partition.flushing or self.cut)
+        """Whether its log is being synced or truncated, so that it must not fetch."""
+        return bool(self.partition.flushing or self.is_saving or self.cut)

@@ -226,6 +226,7 @@ def new_fetchers(services: Services, connect: Connect = connect_nowhere) -> Fetc
             connect=connect,
             store=services.log_store,
             moves=services.moves,
+            rolls=services.partitions.rolls,
             throttle=follower_throttle(services.configs),
             own_epoch=lambda: 1,
             address_of=lambda broker_id: (

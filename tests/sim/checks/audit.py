@@ -22,11 +22,12 @@ def expected(*invariants: str, kinds: tuple[str, ...] = ("",)) -> Expected:
 
 
 def of_leaders(*kinds: str) -> Expected:
-    """Return the invariants of `history` that even a single replica has."""
+    """Return the invariants that even a single replica has."""
     return expected(
         "an epoch has one leader",
         "a leader has all committed records",
         "an offset keeps its epoch",
+        "a segment stays within segment.bytes",
         "replicas have the same committed records",
         kinds=kinds,
     )

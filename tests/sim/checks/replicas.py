@@ -197,6 +197,24 @@ class Replicas(Observer):
             replica.epochs.forget_from(replica.partition.log_end_offset)
         replica.is_changed = True
 
+    def after_write(self, node: Node, path: str, position: int, size: int) -> None:
+        """Check that no append takes a segment beyond `segment.bytes`, except its first.
+
+        As in Apache Kafka, a follower puts all that it has fetched into one segment.
+        """
+        if not position or not path.endswith(SEGMENT):
+            return
+        found = self._by_directory.get((node.id, path.rpartition("/")[0]))
+        if found is None or (partition := found[1].partition) is None or partition.removed:
+            return
+        self._model.count("a segment stays within segment.bytes", partition.topic)
+        segment_bytes = partition.log.config.segment_bytes
+        if position + size > segment_bytes:
+            self._violation = self._violation or Violation(
+                f"{node.name} grows {path} from {position} to {position + size} bytes, "
+                f"but segment.bytes is {segment_bytes}"
+            )
+
     def before_start(self, node: Node) -> None:
         self._look()
         is_clean = self._starting[node] = self.has_stopped_cleanly(node)

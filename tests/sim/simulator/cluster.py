@@ -80,6 +80,9 @@ class Observer:
     def before_call(self, node: Node, operation: str, path: str) -> None:
         """Note a disk call that is about to take effect."""
 
+    def after_write(self, node: Node, path: str, position: int, size: int) -> None:
+        """Note that `size` bytes were written to a file."""
+
     def before_start(self, node: Node) -> None:
         """Note that a process is about to start."""
 
@@ -101,6 +104,7 @@ class NodeDisk(SimDisk):
         # When the current process last got each injected error, by its text.
         self.injected: dict[str, float] = {}
         self.before_call: Callable[[str, str], None]
+        self.after_write: Callable[[str, int, int], None]
         self._world = world
         self._name = name
         self._is_serving = is_serving
@@ -156,6 +160,7 @@ class NodeDisk(SimDisk):
             raise PowerLoss
 
     def wrote(self, path: str, position: int, content: bytes) -> None:
+        self.after_write(path, position, len(content))
         if self._world.trace is not None:
             self._world.note(
                 f"{self._name} wrote {len(content)} at {position} {crc32(content):08x}"
@@ -250,6 +255,7 @@ class Node:
         """Replace the node's observer."""
         self.observer = observer
         self.disk.before_call = partial(observer.before_call, self)
+        self.disk.after_write = partial(observer.after_write, self)
 
     def format(self, initial: InitialVoters) -> None:
         """Format an empty disk for a dynamic quorum."""

@@ -33,6 +33,10 @@ MAY_SYNC = frozenset(
         # Once, when a segment follows one that recovery has truncated. The checkpoint already
         # claims that it is durable, so the next recovery would skip it.
         "storage/log/recovery_point.py:Durability.sync_before_roll",
+        # At most once in a leader epoch, if a roll comes before a thread has saved that epoch. A
+        # coordinator, a marker and the quorum append in the step in which they decide.
+        "kbroker/broker/partitions/partition.py:Partition._roll_at_once",
+        "kbroker/broker/metadata_log/log.py:MetadataLog._append",
         # Once for a damaged file. After a clean stop, files are checked at their first use, in the
         # middle of a read or an append that needs them repaired.
         "storage/segment/log_segment.py:LogSegment.rebuild_indexes",

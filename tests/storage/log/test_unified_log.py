@@ -157,8 +157,7 @@ def test_a_coordinator_append_skips_client_batch_validation() -> None:
 
 def test_a_segment_rolls_before_it_exceeds_segment_bytes() -> None:
     log = open_at(new_disk(), replace(SMALL, segment_bytes=3 * ONE))
-    rolled = [append(log).rolled for _ in range(7)]
-    assert rolled == [False, False, False, True, False, False, True]
+    fill(log, 7)
     assert base_offsets(log) == [0, 3, 6]
     assert [segment.size for segment in log.segments] == [3 * ONE, 3 * ONE, ONE]
 
@@ -483,7 +482,7 @@ def test_an_abort_marker_that_hits_a_full_disk_changes_neither_log_nor_index(fil
     assert log.first_unstable_offset(3) is None
 
 
-def test_an_abort_marker_that_rolls_the_segment_reports_the_roll() -> None:
+def test_an_abort_marker_that_rolls_the_segment_is_indexed_in_the_new_one() -> None:
     disk = new_disk()
     log = open_at(disk)
     log.owner.release_descriptors = lambda: True
@@ -492,8 +491,8 @@ def test_an_abort_marker_that_rolls_the_segment_reports_the_roll() -> None:
     log.update_config(replace(SMALL, segment_bytes=len(batch)))
     # Succeeds after other logs free descriptors.
     disk.fail_next("create", errno.EMFILE, file_names.LOG)
-    info = append_batch(log, abort_of(7), leader_epoch=0, now_ms=NOW_MS, origin=Origin.COORDINATOR)
-    assert info.rolled
+    append_batch(log, abort_of(7), leader_epoch=0, now_ms=NOW_MS, origin=Origin.COORDINATOR)
+    assert base_offsets(log) == [0, 1]
     assert log.segments.active.indexes.txn.records() == [AbortedTransaction(7, 0, 1, 2)]
 
 

@@ -10,13 +10,16 @@ import trio
 
 from kbroker.broker.handlers import produce
 from kbroker.broker.partitions.follower_writes import append_fetched
+from kbroker.broker.partitions.rolls import ATTEMPTS_MAX
 from kbroker.broker.requests.results import completed
 from kbroker.broker.requests.services import CloseConnection
 from kbroker.compat.kit import batches, request_for
 from kbroker.storage.append_origin import Origin
 from kbroker.storage.checkpoint.checkpoint_files import read_leader_epochs
+from kbroker.storage.errors import RollDue
 from kbroker.storage.log import validator
 from kbroker.storage.log.flush import flush
+from kbroker.storage.log.truncation import increment_log_start_offset
 from kbroker.storage.log_config import LogConfig
 from kbroker.storage.record.batch import (
     BatchHeader,
@@ -85,6 +88,13 @@ def abort(partition):
         is_control=True,
     )
     partition.append_marker(bytearray(marker), NOW_MS, 0)
+
+
+def replicate(partition, offset, timestamp):
+    """Have the partition follow in epoch 7, and give it a batch."""
+    partition.apply(partition_state(2, (1, 2), leader_epoch=7))
+    records = batches.batch(b"v", timestamps=[timestamp], base_offset=offset, leader_epoch=7)
+    append_fetched(partition, memoryview(records), 0, 0, NOW_MS)
 
 
 def base_offsets(partition):
@@ -160,36 +170,63 @@ async def test_a_leader_that_is_replaced_before_the_roll_refuses_the_batch(path)
     assert partition.log_end_offset == 2
 
 
-@pytest.mark.parametrize(
-    ("error", "outcome"), [(errno.ENOSPC, (0, 2)), (errno.EIO, (ErrorCode.KAFKA_STORAGE_ERROR, -1))]
-)
-async def test_a_partition_whose_epochs_cannot_be_saved_does_not_roll(path, error, outcome):
+@pytest.mark.parametrize("error", [errno.ENOSPC, errno.EIO])
+async def test_a_partition_whose_epochs_cannot_be_saved_refuses_the_batch(path, error):
     partitions = [due_to_roll(path, index) for index in (0, 1)]
-    path.disk.fail_next("append", error, partitions[0].log.epochs.path)
-    assert await outcomes(begin(path, 0, 1)) == [outcome, (0, 2)]
+    for _ in range(ATTEMPTS_MAX):
+        path.disk.fail_next("append", error, partitions[0].log.epochs.path)
+    assert await outcomes(begin(path, 0, 1)) == [(ErrorCode.KAFKA_STORAGE_ERROR, -1), (0, 2)]
     assert list(map(base_offsets, partitions)) == [[0], [0, 2]]
+    assert partitions[0].offline == (error == errno.EIO)
 
 
-def test_a_follower_postpones_its_roll_until_a_flush_has_saved_the_epochs(path):
-    def replicate(offset):
-        records = batches.batch(b"v", timestamps=[NOW_MS], base_offset=offset, leader_epoch=6)
-        append_fetched(partition, memoryview(records), 0, 0, NOW_MS)
-
+async def test_a_batch_rolls_if_a_second_attempt_saves_the_epochs(path):
     partition = due_to_roll(path)
-    partition.apply(partition_state(2, (1, 2), leader_epoch=7))
-    replicate(2)
-    assert (base_offsets(partition), path.flush_requests) == ([0], [partition])
+    path.disk.fail_next("append", errno.ENOSPC, partition.log.epochs.path)
+    assert await outcomes(begin(path, 0)) == [(0, 2)]
+    assert base_offsets(partition) == [0, 2]
+
+
+@pytest.mark.parametrize(("offset", "timestamp"), [(2, NOW_MS), (2**40, EARLIER_MS)])
+def test_a_follower_that_must_roll_appends_nothing_until_its_epochs_are_saved(
+    path, offset, timestamp
+):
+    partition = due_to_roll(path)
+    with pytest.raises(RollDue):
+        replicate(partition, offset, timestamp)
+    assert (base_offsets(partition), partition.log_end_offset) == ([0], 2)
     flush(partition.log)
-    replicate(3)
-    assert base_offsets(partition) == [0, 3]
+    replicate(partition, offset, timestamp)
+    assert (base_offsets(partition), path.flush_requests) == ([0, offset], [partition])
 
 
-def test_an_abort_marker_stays_with_its_index_entry_if_the_epochs_are_saved_meanwhile(path):
+async def test_a_new_epoch_is_saved_after_its_first_record_and_not_again_after_a_deletion(path):
+    async def saved():
+        with trio.fail_after(30):
+            while partition.log.needs_epoch_save:  # noqa: ASYNC110 (there is no event)
+                await trio.sleep(0.001)
+        return read_leader_epochs(path.disk, partition.log.epochs.path)
+
     partition = due_to_roll(path)
-    partition.request_flush = lambda each: flush(each.log)
+    partition.append(batch(b"old", timestamp=EARLIER_MS), EARLIER_MS, Origin.CLIENT)
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(path.table.rolls.run)
+        assert await saved() == [(5, 0), (6, 1)]
+        replicate(partition, 3, EARLIER_MS)
+        assert await saved() == [(5, 0), (6, 1), (7, 3)]
+        nursery.cancel_scope.cancel()
+    increment_log_start_offset(partition.log, 2)
+    assert partition.log.epochs.entries == [(6, 2), (7, 3)]
+    assert not partition.log.needs_epoch_save
+
+
+def test_a_marker_saves_the_epochs_itself_and_rolls_at_once(path):
+    partition = due_to_roll(path)
     partition.append(transactional(0, EARLIER_MS), NOW_MS, Origin.CLIENT)
     abort(partition)
-    assert (base_offsets(partition), partition.log.recovery_point) == ([0], 3)
+    assert (base_offsets(partition), path.flush_requests) == ([0, 3], [partition])
+    assert [len(each.indexes.txn.records()) for each in partition.log.segments] == [0, 1]
+    assert read_leader_epochs(path.disk, partition.log.epochs.path) == [(5, 0), (6, 1)]
 
 
 async def test_a_batch_whose_transaction_ends_before_the_roll_is_refused(path):
@@ -223,20 +260,11 @@ async def test_a_batch_that_rolls_is_not_acknowledged_without_its_follower(
     assert await outcomes(waiting) == [(error, -1)]
 
 
-def test_a_follower_does_not_postpone_the_roll_for_an_offset_that_its_segment_cannot_index(path):
-    partition = due_to_roll(path)
-    partition.apply(partition_state(2, (1, 2), leader_epoch=7))
-    records = batches.batch(b"v", base_offset=2**40, leader_epoch=6)
-    append_fetched(partition, memoryview(records), 0, 0, NOW_MS)
-    assert base_offsets(partition) == [0, 2**40]
-    assert read_leader_epochs(path.disk, partition.log.epochs.path) == [(5, 0), (6, 1)]
-
-
-async def test_an_exception_while_epochs_are_saved_only_postpones_that_roll(path, monkeypatch):
+async def test_an_exception_while_epochs_are_saved_fails_only_that_batch(path, monkeypatch):
     def fail(end_offset):
         raise KeyError(end_offset)
 
     partitions = [due_to_roll(path, index) for index in (0, 1)]
     monkeypatch.setattr(partitions[0].log.epochs, "begin_flush", fail)
-    assert await outcomes(begin(path, 0, 1)) == [(0, 2), (0, 2)]
+    assert await outcomes(begin(path, 0, 1)) == [(ErrorCode.KAFKA_STORAGE_ERROR, -1), (0, 2)]
     assert list(map(base_offsets, partitions)) == [[0], [0, 2]]

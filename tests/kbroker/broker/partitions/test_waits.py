@@ -53,7 +53,7 @@ def catch_up(partition):
 
 def produce(partition, acks):
     validated = partition.validate(batch(b"x"), NOW_MS, Origin.CLIENT)
-    appended = partition.append_validated(validated, NOW_MS, None, may_roll=True)
+    appended = partition.append_validated(validated, NOW_MS, None)
     return partition.acks_future(appended, acks)
 
 

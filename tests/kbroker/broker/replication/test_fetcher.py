@@ -32,6 +32,28 @@ async def test_a_follower_appends_fetched_batches_and_fetches_from_its_new_log_e
         assert rig.leader.connections == 1
 
 
+async def test_a_partition_that_waits_for_its_epochs_to_roll_does_not_delay_the_others(
+    autojump_clock: trio.testing.MockClock,
+) -> None:
+    async with following(2, {"internal.segment.bytes": "400"}) as rig:
+        log = rig.partition.log
+        rig.disk.put(f"{log.epochs.path}.tmp", b"")
+        synced = rig.disk.hold_syncs(f"{log.epochs.path}.tmp")
+        try:
+            (await rig.leader.asked()).answer(some((0, 1, 3), (1, 1, 5)))
+            (await rig.leader.asked()).answer(some((2, 1, 5)), some((0, 1, 7), index=1))
+            asked = await rig.leader.asked()
+            assert (asked.positions, asked.forgotten) == ({1: (1, 7)}, [0])
+        finally:
+            synced.set()
+        asked.answer()
+        asked = await asked_for(rig, 0)
+        assert asked.positions == {0: (2, 5)}
+        asked.answer(some((2, 1, 5)))
+        assert (await rig.leader.asked()).positions == {0: (3, 5)}
+        assert [each.base_offset for each in log.segments] == [0, 2]
+
+
 async def test_a_follower_reports_its_new_log_start_offset_after_retention(
     autojump_clock: trio.testing.MockClock,
 ) -> None:
