@@ -2,6 +2,9 @@
 
 Its image includes uncommitted records. A node that loses leadership drops the active controller,
 and with it those records. Source: QuorumController.
+
+A decision on many entries takes several turns of the event loop. Nothing else is written meanwhile,
+so it sees one state of the image. Its records are then appended and replayed in one turn.
 """
 
 from __future__ import annotations
@@ -9,6 +12,9 @@ from __future__ import annotations
 import logging
 from typing import TYPE_CHECKING, Final, TypeVar
 
+import trio
+
+from kbroker.common.steps import STEP_COST_MAX, converted
 from kbroker.wire.errors import ErrorCode, RequestError
 
 from .bootstrap import first_records, late_records
@@ -22,15 +28,17 @@ from .image.to_records import controller_record
 from .own_registration import own_image
 from .raft.roles import NEVER
 from .raft.voters import Membership
-from .records import encode_records
+from .records import encode_record
 from .state.automatic_elections import START_MS, AutomaticElections
 from .state.brokers import decide_fence_silent_brokers
+from .state.result import Result
 from .state.sessions import BrokerSessions
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
     from random import Random
 
+    from kbroker.storage.record.incremental_compression import Steps
     from kbroker.wire.message import Message, Request
 
     from .channel import Caller
@@ -39,9 +47,10 @@ if TYPE_CHECKING:
     from .driver import Driver
     from .settings import ControllerSettings
     from .state.config_schema import ConfigSchema
-    from .state.result import Result
 
     ResponseT = TypeVar("ResponseT", bound=Message)
+
+T = TypeVar("T")
 
 logger = logging.getLogger(__name__)
 
@@ -91,6 +100,14 @@ class ActiveController:
         self._turn_ms_max = max(settings.broker_session_timeout_ms // 4, 1)
         self._turn_due_ms = NEVER
         self._lacks_room = False
+        self._deciding = trio.StrictFIFOLock()
+        self._is_decision_paused = False
+        self._has_put_off_writes = False  # `on_turn` came while a decision was paused
+
+    @property
+    def can_write(self) -> bool:
+        """Whether this node still leads in the epoch of this controller."""
+        return self.epoch == self._driver.node.epoch and self._driver.can_append
 
     def activate(self, bootstrap: Sequence[Message], *, lacks_bootstrap: bool) -> int:
         """Write a new leader's first records and return the offset from which it serves.
@@ -124,24 +141,86 @@ class ActiveController:
         if self.image.controllers.get(me.controller_id) != me:
             self.write([controller_record(me)])
 
-    def serve(
+    async def serve(
         self, decision: Decision, request: Request[ResponseT], caller: Caller | None
     ) -> ResponseT:
         """Decide on a request and append the resulting records.
 
         Raises RequestError if the request is refused or the records cannot be written.
         """
+        if not self._deciding.locked():
+            self._deciding.acquire_nowait()
+        elif (response := self._serve_without_writing(decision, request, caller)) is not None:
+            return response
+        else:
+            await self._deciding.acquire()
+        try:
+            return await self._decide_and_write(decision, request, caller)
+        finally:
+            self._deciding.release()
+
+    def _serve_without_writing(
+        self, decision: Decision, request: Request[ResponseT], caller: Caller | None
+    ) -> ResponseT | None:
+        """Return the response if the request only renews a session, which must not wait."""
+        if decision.note is None:
+            return None
         context = self._context(self._driver.now_ms(), caller)
-        result: Result[ResponseT] = decision.decide(context, request)
+        decided = decision.decide(context, request)
+        assert isinstance(decided, Result)
+        result: Result[ResponseT] = decided
+        if result.records:
+            return None
+        decision.note(context, request, result)
+        return result.response
+
+    async def _decide_and_write(
+        self, decision: Decision, request: Request[ResponseT], caller: Caller | None
+    ) -> ResponseT:
+        self._check_active()
+        if self._has_put_off_writes:
+            # A queue of long decisions must not keep a dead broker from being fenced.
+            self.on_turn(self._driver.now_ms())
+            self._check_active()
+        context = self._context(self._driver.now_ms(), caller)
+        decided = decision.decide(context, request)
+        result: Result[ResponseT] = (
+            decided if isinstance(decided, Result) else await self._in_turns(decided)
+        )
+        values: list[bytes] = []
+        if decision.is_atomic:
+            values = await self._in_turns(converted(result.records, self._encode))
         if decision.note is not None:
             decision.note(context, request, result)
         if result.kraft_version is not None:
             self._driver.change_membership(self._raised(result.kraft_version))
         if decision.is_atomic:
-            self.write_atomically(result.records)
+            self._write_atomically(result.records, tuple(values))
         else:
             self.write(result.records)
         return result.response
+
+    async def _in_turns(self, steps: Steps[T]) -> T:
+        """Return the result of the steps. Raises RequestError if leadership is lost in a pause."""
+        cost = 0
+        try:
+            while True:
+                cost += next(steps)
+                if cost >= STEP_COST_MAX:
+                    cost, self._is_decision_paused = 0, True
+                    await trio.lowlevel.checkpoint()
+                    self._check_active()
+        except StopIteration as end:
+            result: T = end.value
+            return result
+        finally:
+            self._is_decision_paused = False
+            if self._has_put_off_writes:
+                self._driver.wake()
+
+    def _check_active(self) -> None:
+        if not self.can_write:
+            raise RequestError(ErrorCode.NOT_CONTROLLER)
 
     def _context(self, now_ms: int, caller: Caller | None = None) -> DecisionContext:
         return DecisionContext(
@@ -163,7 +242,7 @@ class ActiveController:
 
         A crash may leave only the first batches.
         """
-        values = self._encode(records)
+        values = tuple(map(self._encode, records))
         start, size = 0, 0
         for index, value in enumerate(values):
             size += len(value)
@@ -172,9 +251,8 @@ class ActiveController:
                 start, size = index, len(value)
         self._append(records[start:], values[start:])
 
-    def write_atomically(self, records: Sequence[Message]) -> None:
+    def _write_atomically(self, records: Sequence[Message], values: Sequence[bytes]) -> None:
         """Append and replay records in one batch. Raises RequestError if they do not fit."""
-        values = self._encode(records)
         size, most = sum(map(len, values)), self._driver.batch_bytes_max
         if size > most:
             raise RequestError(
@@ -184,11 +262,11 @@ class ActiveController:
             )
         self._append(records, values)
 
-    def _encode(self, records: Sequence[Message]) -> tuple[bytes, ...]:
-        """Encode records up front, so that one that cannot be written is never replayed."""
+    def _encode(self, record: Message) -> bytes:
+        """Encode a record up front, so that one that cannot be written is never replayed."""
         # The cluster's first batch is written at the metadata.version that it sets.
         fresh = self._settings.levels.fresh[METADATA_VERSION]
-        return encode_records(records, self.image.metadata_version or fresh)
+        return encode_record(record, self.image.metadata_version or fresh)
 
     def _append(self, records: Sequence[Message], values: Sequence[bytes]) -> None:
         if not records:
@@ -231,6 +309,9 @@ class ActiveController:
 
         Raises RequestError if the disk is full.
         """
+        self._has_put_off_writes = self._is_decision_paused
+        if self._has_put_off_writes:
+            return NEVER
         for _ in range(FENCED_A_TURN_MAX):
             result = decide_fence_silent_brokers(self._context(now_ms))
             if result.response is None:

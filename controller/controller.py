@@ -348,10 +348,10 @@ class Controller:
         if isinstance(row, Reconfiguration):
             return cast("ResponseT", await self._reconfigure(row, request))
         active = self._active
-        if active is None or active.epoch != self.epoch or not self._driver.can_append:
+        if active is None or not active.can_write:
             raise RequestError(ErrorCode.NOT_CONTROLLER)
         try:
-            response = active.serve(row, request, caller)
+            response = await active.serve(row, request, caller)
         except RequestError as error:
             if error.code is ErrorCode.DUPLICATE_BROKER_REGISTRATION:
                 self._look_for_predecessor(cast("BrokerRegistrationRequest", request).broker_id)

@@ -2,7 +2,8 @@
 
 Most requests are decided by the active controller alone: `decide(context, request)` returns the
 records to write and the response, which is sent when the records are committed and applied. A
-request that only reads the metadata is decided in the same way, and has no records.
+request that only reads the metadata is decided in the same way, and has no records. If a client
+can ask for many changes at once, the function is a generator that yields its costs (`Steps`).
 
 Some requests ask about the quorum itself. Any node of the quorum answers them at once. Others
 change who votes, which is written into the log beside the metadata.
@@ -28,11 +29,14 @@ from .state.brokers import note_heartbeat, note_registration
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
+    from kbroker.storage.record.incremental_compression import Steps
     from kbroker.wire.message import Message
 
     from .context import DecisionContext, QuorumContext
     from .state.result import Result
     from .voter_changes import VoterChange
+
+    Decide = Callable[[DecisionContext, Any], Result[Any] | Steps[Result[Any]]]
 
 
 class Decision(NamedTuple):
@@ -49,9 +53,9 @@ class Decision(NamedTuple):
     note: Callable[[DecisionContext, Any, Result[Any]], None] | None = None
 
     @property
-    def decide(self) -> Callable[[DecisionContext, Any], Result[Any]]:
+    def decide(self) -> Decide:
         """The decision function, which raises RequestError to refuse a request."""
-        found: Callable[[DecisionContext, Any], Result[Any]] = _function(self.function)
+        found: Decide = _function(self.function)
         return found
 
 

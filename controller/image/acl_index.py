@@ -1,4 +1,4 @@
-"""The ACL records of a metadata image, by id and by resource pattern."""
+"""The ACL records of a metadata image, by id and by resource pattern and principal."""
 
 from __future__ import annotations
 
@@ -8,6 +8,8 @@ from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from kbroker.wire.records.access_control_entry_record import AccessControlEntryRecord
+
+    ByPrincipal = dict[str, dict[bytes, AccessControlEntryRecord]]  # and then by id
 from kbroker.common.security.acl import WILDCARD, PatternType
 
 
@@ -17,7 +19,7 @@ class AclIndex(Mapping[bytes, "AccessControlEntryRecord"]):
     def __init__(self) -> None:
         self.revision = object()  # replaced by each change, so that caches can tell they are stale
         self._by_id: dict[bytes, AccessControlEntryRecord] = {}
-        self._by_pattern: dict[tuple[int, int, str], dict[bytes, AccessControlEntryRecord]] = {}
+        self._by_pattern: dict[tuple[int, int, str], ByPrincipal] = {}
         self._prefix_lengths: Counter[int] = Counter()
 
     def __getitem__(self, acl_id: bytes) -> AccessControlEntryRecord:
@@ -36,7 +38,8 @@ class AclIndex(Mapping[bytes, "AccessControlEntryRecord"]):
         self.remove(record.id)
         self.revision = object()
         self._by_id[record.id] = record
-        self._by_pattern.setdefault(_pattern(record), {})[record.id] = record
+        siblings = self._by_pattern.setdefault(_pattern(record), {})
+        siblings.setdefault(record.principal, {})[record.id] = record
         if record.pattern_type == PatternType.PREFIXED:
             self._prefix_lengths[len(record.resource_name)] += 1
 
@@ -47,11 +50,16 @@ class AclIndex(Mapping[bytes, "AccessControlEntryRecord"]):
             return
         self.revision = object()
         siblings = self._by_pattern[_pattern(record)]
-        del siblings[acl_id]
+        del siblings[record.principal][acl_id]
+        if not siblings[record.principal]:
+            del siblings[record.principal]
         if not siblings:
             del self._by_pattern[_pattern(record)]
         if record.pattern_type == PatternType.PREFIXED:
-            self._prefix_lengths -= Counter([len(record.resource_name)])
+            length = len(record.resource_name)
+            self._prefix_lengths[length] -= 1
+            if not self._prefix_lengths[length]:
+                del self._prefix_lengths[length]
 
     def copy(self) -> AclIndex:
         other = AclIndex()
@@ -59,19 +67,20 @@ class AclIndex(Mapping[bytes, "AccessControlEntryRecord"]):
             other.add(record)
         return other
 
-    def with_pattern(
-        self, resource_type: int, pattern_type: int, name: str
-    ) -> Iterator[AccessControlEntryRecord]:
-        """Yield the ACLs that have exactly this pattern."""
-        yield from self._by_pattern.get((resource_type, pattern_type, name), {}).values()
+    def of_principal(
+        self, resource_type: int, pattern_type: int, name: str, principal: str
+    ) -> ValuesView[AccessControlEntryRecord]:
+        """Return the ACLs that have exactly this pattern and this principal."""
+        siblings = self._by_pattern.get((resource_type, pattern_type, name), {})
+        return siblings.get(principal, {}).values()
 
-    def covering(self, resource_type: int, name: str) -> Iterator[AccessControlEntryRecord]:
-        """Yield the ACLs of a resource: those with its name, a prefix of it, or the wildcard."""
-        yield from self.with_pattern(resource_type, PatternType.LITERAL, name)
-        yield from self.with_pattern(resource_type, PatternType.LITERAL, WILDCARD)
+    def covering(self, resource_type: int, name: str) -> list[ByPrincipal]:
+        """Return the ACLs of each pattern with a resource's name, a prefix, or the wildcard."""
+        patterns = [(resource_type, PatternType.LITERAL, each) for each in (name, WILDCARD)]
         for length in self._prefix_lengths:
             if length <= len(name):
-                yield from self.with_pattern(resource_type, PatternType.PREFIXED, name[:length])
+                patterns.append((resource_type, PatternType.PREFIXED, name[:length]))
+        return [self._by_pattern[each] for each in patterns if each in self._by_pattern]
 
 
 def _pattern(record: AccessControlEntryRecord) -> tuple[int, int, str]:

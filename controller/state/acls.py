@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from itertools import chain
 from typing import TYPE_CHECKING
 
 from kbroker.common.security.acl import (
@@ -11,9 +12,9 @@ from kbroker.common.security.acl import (
     AclResource,
     PatternType,
     Permission,
-    is_selected,
 )
 from kbroker.common.security.hosts import parse_address, parse_range
+from kbroker.common.steps import CHANGE_COST, ENTRY_COST, converted
 from kbroker.controller.features import CIDR_HOSTS_SINCE
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.create_acls import (
@@ -33,12 +34,14 @@ from kbroker.wire.records.access_control_entry_record import AccessControlEntryR
 from kbroker.wire.records.remove_access_control_entry_record import RemoveAccessControlEntryRecord
 from kbroker.wire.uuids import random_uuid
 
+from .acl_selection import select
 from .assignments import RECORDS_A_REQUEST_MAX, TOO_MANY_RECORDS
 from .result import Result
 
 if TYPE_CHECKING:
     from kbroker.common.releases.release import Release
     from kbroker.controller.context import DecisionContext
+    from kbroker.storage.record.incremental_compression import Steps
     from kbroker.wire.message import Message
 
 TWO_PHASE_COMMIT = "transaction.two.phase.commit.enable"  # came with the operation (KIP-939)
@@ -46,16 +49,20 @@ TWO_PHASE_COMMIT = "transaction.two.phase.commit.enable"  # came with the operat
 
 def decide_create_acls(
     context: DecisionContext, request: CreateAclsRequest
-) -> Result[CreateAclsResponse]:
+) -> Steps[Result[CreateAclsResponse]]:
     """Create each valid ACL that does not exist yet. Raises RequestError to refuse them all."""
     _check_authorizer(context)
-    acls = [_acl(each) for each in request.creations]
-    index = context.image.kept.acls
-    patterns = dict.fromkeys((a.resource_type, a.pattern_type, a.resource_name) for a in acls)
-    present = {Acl.of(each) for pattern in patterns for each in index.with_pattern(*pattern)}
+    acls = yield from converted(request.creations, _acl)
+    present: set[Acl] = set()
+    for key in dict.fromkeys(
+        (a.resource_type, a.pattern_type, a.resource_name, a.principal) for a in acls
+    ):
+        present.update((yield from converted(context.image.kept.acls.of_principal(*key), Acl.of)))
+        yield ENTRY_COST
     records: list[Message] = []
     results: list[AclCreationResult] = []
     for acl in acls:
+        yield CHANGE_COST
         try:
             _check_acl(acl, context.settings.release)
             _check_host(acl.host, context)
@@ -73,16 +80,21 @@ def decide_create_acls(
 
 def decide_delete_acls(
     context: DecisionContext, request: DeleteAclsRequest
-) -> Result[DeleteAclsResponse]:
+) -> Steps[Result[DeleteAclsResponse]]:
     """Remove the ACLs that each filter selects. Raises RequestError without an authorizer."""
     _check_authorizer(context)
-    acls = {acl_id: Acl.of(record) for acl_id, record in context.image.kept.acls.items()}
-    removed: dict[bytes, Acl] = {}
+    ids = list(context.image.kept.acls)
+    acls = yield from converted(context.image.kept.acls.values(), Acl.of)
+    selections = yield from select(acls, request.filters)
+    removed: dict[int, DeleteAclsMatchingAcl] = {}  # by position in `acls`
     results: list[DeleteAclsFilterResult] = []
-    for wanted in request.filters:
-        selected = {acl_id: acl for acl_id, acl in acls.items() if is_selected(acl, wanted)}
+    for wanted, lists in zip(request.filters, selections, strict=True):
+        total = sum(map(len, lists))
+        selected = sorted(chain(*lists)) if total <= RECORDS_A_REQUEST_MAX else []
+        new = [each for each in selected if each not in removed]
+        yield CHANGE_COST + len(selected) * ENTRY_COST
         problem = _filter_problem(wanted, context.settings.release)
-        if len(removed) + sum(each not in removed for each in selected) > RECORDS_A_REQUEST_MAX:
+        if max(total, len(removed) + len(new)) > RECORDS_A_REQUEST_MAX:
             problem = (
                 f"Cannot remove more than {RECORDS_A_REQUEST_MAX} acls in a single delete "
                 "operation."
@@ -92,12 +104,14 @@ def decide_delete_acls(
                 DeleteAclsFilterResult(error_code=ErrorCode.INVALID_REQUEST, error_message=problem)
             )
             continue
-        removed.update(selected)
-        matching = [
-            DeleteAclsMatchingAcl(error_message=None, **acl._asdict()) for acl in selected.values()
-        ]
+        for position in new:
+            removed[position] = DeleteAclsMatchingAcl(
+                error_message=None, **acls[position]._asdict()
+            )
+            yield ENTRY_COST
+        matching = [removed[each] for each in selected]
         results.append(DeleteAclsFilterResult(error_message=None, matching_acls=matching))
-    records = tuple(RemoveAccessControlEntryRecord(id=acl_id) for acl_id in removed)
+    records = tuple(RemoveAccessControlEntryRecord(id=ids[each]) for each in removed)
     return Result(records, DeleteAclsResponse(filter_results=results))
 
 

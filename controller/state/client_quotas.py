@@ -6,6 +6,7 @@ import math
 from typing import TYPE_CHECKING, Final, TypeAlias
 
 from kbroker.common.security.hosts import parse_quota_address
+from kbroker.common.steps import CHANGE_COST, converted
 from kbroker.controller.quota_entities import (
     CLIENT_KEYS,
     CONNECTION_CREATION_RATE,
@@ -32,6 +33,7 @@ if TYPE_CHECKING:
 
     from kbroker.controller.context import DecisionContext
     from kbroker.controller.image.plain_records import KeptRecords
+    from kbroker.storage.record.incremental_compression import Steps
     from kbroker.wire.message import Message
 
 Entity: TypeAlias = tuple[tuple[str, str | None], ...]
@@ -47,11 +49,12 @@ _FRACTION_MAX: Final = 1e-6
 
 def decide_alter_client_quotas(
     context: DecisionContext, request: AlterClientQuotasRequest
-) -> Result[AlterClientQuotasResponse]:
+) -> Steps[Result[AlterClientQuotasResponse]]:
     """Apply all changes of an entity or none. Raises RequestError if there are too many."""
     records: list[Message] = []
     problems: dict[Entity, str | None] = {}
     for entry in request.entries:
+        yield CHANGE_COST
         entity = tuple(
             sorted({each.entity_type: each.entity_name for each in entry.entity}.items())
         )
@@ -59,25 +62,26 @@ def decide_alter_client_quotas(
             parts = ", ".join(f"{kind}={'null' if name is None else name}" for kind, name in entity)
             problems[entity] = f"Ignoring duplicate entity ClientQuotaEntity(entries={{{parts}}})"
             continue
-        found = [_entity_problem(entity), *(_value_problem(entity, op) for op in entry.ops)]
-        problems[entity] = next(filter(None, found), None)
+        found = (_value_problem(entity, op) for op in entry.ops)
+        problems[entity] = _entity_problem(entity) or next(filter(None, found), None)
         if problems[entity] is None:
             records += _changes(entity, entry.ops, context.image.kept)
     if len(records) > RECORDS_A_REQUEST_MAX:
         raise RequestError(ErrorCode.POLICY_VIOLATION, TOO_MANY_RECORDS)
-    entries = [
-        AlterClientQuotasResponseEntryData(
-            error_code=ErrorCode.NONE if problem is None else ErrorCode.INVALID_REQUEST,
-            error_message=problem,
-            entity=[
-                AlterClientQuotasResponseEntityData(entity_type=kind, entity_name=name)
-                for kind, name in entity
-            ],
-        )
-        for entity, problem in problems.items()
-    ]
+    entries = yield from converted(problems.items(), lambda each: _result(*each))
     return Result(
         () if request.validate_only else tuple(records), AlterClientQuotasResponse(entries=entries)
+    )
+
+
+def _result(entity: Entity, problem: str | None) -> AlterClientQuotasResponseEntryData:
+    return AlterClientQuotasResponseEntryData(
+        error_code=ErrorCode.NONE if problem is None else ErrorCode.INVALID_REQUEST,
+        error_message=problem,
+        entity=[
+            AlterClientQuotasResponseEntityData(entity_type=kind, entity_name=name)
+            for kind, name in entity
+        ],
     )
 
 

@@ -13,6 +13,7 @@ from collections import Counter
 from typing import TYPE_CHECKING, Final, TypeVar
 
 from kbroker.common.containment import refusal
+from kbroker.common.steps import CHANGE_COST, ENTRY_COST
 from kbroker.controller.bootstrap import MIN_INSYNC_REPLICAS
 from kbroker.controller.features import CORDONED_DIRECTORIES_SINCE
 from kbroker.controller.topic_names import invalid_topic_name
@@ -35,6 +36,7 @@ if TYPE_CHECKING:
     from kbroker.controller.channel import Caller
     from kbroker.controller.context import DecisionContext
     from kbroker.controller.image.metadata_image import MetadataImage
+    from kbroker.storage.record.incremental_compression import Steps
     from kbroker.wire.message import Message
     from kbroker.wire.messages.incremental_alter_configs import (
         AlterableConfig,
@@ -56,9 +58,9 @@ _WITH_LISTS: Final = (ResourceType.TOPIC, ResourceType.BROKER)
 
 def decide_incremental_alter_configs(
     context: DecisionContext, request: IncrementalAlterConfigsRequest
-) -> Result[IncrementalAlterConfigsResponse]:
+) -> Steps[Result[IncrementalAlterConfigsResponse]]:
     """Change each resource's configs atomically, and independently of other resources."""
-    records, errors = _decide(request.resources, lambda each: _alter(context, each))
+    records, errors = yield from _decide(request.resources, lambda each: _alter(context, each))
     response = IncrementalAlterConfigsResponse(
         responses=[
             AlterConfigsResourceResponse(
@@ -75,9 +77,9 @@ def decide_incremental_alter_configs(
 
 def decide_alter_configs(
     context: DecisionContext, request: alter_configs.AlterConfigsRequest
-) -> Result[alter_configs.AlterConfigsResponse]:
+) -> Steps[Result[alter_configs.AlterConfigsResponse]]:
     """Replace all configs of each resource atomically, and independently of the others."""
-    records, errors = _decide(request.resources, lambda each: _replace(context, each))
+    records, errors = yield from _decide(request.resources, lambda each: _replace(context, each))
     response = alter_configs.AlterConfigsResponse(
         responses=[
             alter_configs.AlterConfigsResourceResponse(
@@ -94,12 +96,13 @@ def decide_alter_configs(
 
 def _decide(
     resources: Sequence[ResourceT], change: Callable[[ResourceT], list[Message]]
-) -> tuple[tuple[Message, ...], list[tuple[ErrorCode, str | None]]]:
+) -> Steps[tuple[tuple[Message, ...], list[tuple[ErrorCode, str | None]]]]:
     """Return the records of all valid changes, and an error code and message per resource."""
     mentions = count_mentions(resources)
     records: list[Message] = []
     errors: list[tuple[ErrorCode, str | None]] = []
     for resource in resources:
+        yield CHANGE_COST + len(resource.configs) * ENTRY_COST
         code, message = ErrorCode.NONE, None
         try:
             check_mentions(resource, mentions)
@@ -278,12 +281,8 @@ def _new_value(
             if current is None:
                 current = schema.default_text(resource_type, config.name)
             parts = [part for part in (current or "").split(",") if part]
-            for part in given.rstrip(",").split(","):
-                if operation == ConfigOperation.SUBTRACT and part in parts:
-                    parts.remove(part)
-                elif operation == ConfigOperation.APPEND and part not in parts:
-                    parts.append(part)
-            new = ",".join(parts)
+            edit = _appended if operation == ConfigOperation.APPEND else _subtracted
+            new = ",".join(edit(parts, given.rstrip(",").split(",")))
         case unknown:
             # Kafka's controller does not handle this case cleanly.
             raise RequestError(ErrorCode.INVALID_REQUEST, f"Unknown operations type {unknown}")
@@ -294,6 +293,22 @@ def _new_value(
             f"{VALUE_LENGTH_MAX} bytes.",
         )
     return new
+
+
+def _appended(parts: list[str], given: list[str]) -> list[str]:
+    present = set(parts)
+    return parts + [part for part in dict.fromkeys(given) if part not in present]
+
+
+def _subtracted(parts: list[str], given: list[str]) -> list[str]:
+    """Remove the first occurrence of a part for each time that it is given."""
+    left = Counter(given)
+    kept = []
+    for part in parts:
+        left[part] -= 1
+        if left[part] < 0:
+            kept.append(part)
+    return kept
 
 
 def _no_list(resource_type: int, operation: ConfigOperation, key: str) -> str:

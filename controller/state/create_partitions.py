@@ -9,6 +9,7 @@ from collections import Counter
 from typing import TYPE_CHECKING, Final
 
 from kbroker.common.containment import refusal
+from kbroker.common.steps import CHANGE_COST, ENTRY_COST
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.create_partitions import (
     CreatePartitionsResponse,
@@ -28,6 +29,7 @@ from .result import Result
 if TYPE_CHECKING:
     from kbroker.controller.context import DecisionContext
     from kbroker.controller.image.metadata_image import MetadataImage, TopicImage
+    from kbroker.storage.record.incremental_compression import Steps
     from kbroker.wire.message import Message
     from kbroker.wire.messages.create_partitions import (
         CreatePartitionsRequest,
@@ -39,7 +41,7 @@ TOO_MANY_PARTITIONS: Final = "Excessively large number of additional partitions 
 
 def decide_create_partitions(
     context: DecisionContext, request: CreatePartitionsRequest
-) -> Result[CreatePartitionsResponse]:
+) -> Steps[Result[CreatePartitionsResponse]]:
     """Add partitions to each topic independently, unless the request exceeds its limit.
 
     A request with no positive timeout times out at once, as in Kafka's controller queue.
@@ -55,8 +57,9 @@ def decide_create_partitions(
     records: list[Message] = []
     quota = MutationQuota(context, refuses_since=3)
     for topic in once:
+        yield CHANGE_COST
         try:
-            made = _grow(context, topic)
+            made = yield from _grow(context, topic)
             quota.charge(len(made))
             result = _result(topic.name, ErrorCode.NONE, None)
         except Exception as error:
@@ -89,7 +92,7 @@ def _result(name: str, code: ErrorCode, message: str | None) -> CreatePartitions
     return CreatePartitionsTopicResult(name=name, error_code=code, error_message=message)
 
 
-def _grow(context: DecisionContext, asked: CreatePartitionsTopic) -> list[Message]:
+def _grow(context: DecisionContext, asked: CreatePartitionsTopic) -> Steps[list[Message]]:
     """Return the records of a topic's new partitions.
 
     Raises RequestError if the topic is unknown, or the count or assignment is invalid.
@@ -116,10 +119,11 @@ def _grow(context: DecisionContext, asked: CreatePartitionsTopic) -> list[Messag
             f"Attempted to add {added} additional partition(s), but only "
             f"{len(asked.assignments)} assignment(s) were specified.",
         )
-    return [
-        new_partition(image, topic.topic_id, partition_id, replicas)
-        for partition_id, replicas in enumerate(_assign(context, topic, asked), present)
-    ]
+    records: list[Message] = []
+    for partition_id, replicas in enumerate(_assign(context, topic, asked), present):
+        records.append(new_partition(image, topic.topic_id, partition_id, replicas))
+        yield ENTRY_COST
+    return records
 
 
 def _assign(

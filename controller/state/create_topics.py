@@ -9,6 +9,7 @@ from functools import cache
 from typing import TYPE_CHECKING
 
 from kbroker.common.containment import refusal
+from kbroker.common.steps import CHANGE_COST, ENTRY_COST
 from kbroker.controller.image.parts import collision_key
 from kbroker.controller.topic_names import CLUSTER_METADATA, INTERNAL_TOPICS, invalid_topic_name
 from kbroker.wire.codes import ResourceType
@@ -41,6 +42,7 @@ if TYPE_CHECKING:
     from kbroker.controller.context import DecisionContext
     from kbroker.controller.image.metadata_image import MetadataImage
     from kbroker.controller.settings import ControllerSettings
+    from kbroker.storage.record.incremental_compression import Steps
     from kbroker.wire.message import Message
     from kbroker.wire.messages.create_topics import CreatableTopic, CreateTopicsRequest
 
@@ -49,7 +51,7 @@ if TYPE_CHECKING:
 
 def decide_create_topics(
     context: DecisionContext, request: CreateTopicsRequest
-) -> Result[CreateTopicsResponse]:
+) -> Steps[Result[CreateTopicsResponse]]:
     """Create each topic independently. If the request exceeds a limit, all of them fail.
 
     A request with no positive timeout times out at once, as in Kafka's controller queue.
@@ -67,6 +69,7 @@ def decide_create_topics(
     try:
         _check_partition_bound(wanted, context.settings)
         for topic in wanted:
+            yield CHANGE_COST
             if topic.name == CLUSTER_METADATA:
                 refused.append(
                     _refusal(
@@ -77,7 +80,7 @@ def decide_create_topics(
                 )
                 continue
             try:
-                made, result = _create(context, topic, plain)
+                made, result = yield from _create(context, topic, plain)
                 quota.charge(result.num_partitions)
                 if spellings is not None:
                     _claim_spelling(spellings, topic.name)
@@ -134,7 +137,7 @@ def _create(
     context: DecisionContext,
     topic: CreatableTopic,
     plain: Callable[[], list[CreatableTopicConfigs]],
-) -> tuple[list[Message], CreatableTopicResult]:
+) -> Steps[tuple[list[Message], CreatableTopicResult]]:
     """Return one topic's records and result. Raises RequestError if it cannot be created.
 
     `plain` returns the config list of a topic without overrides.
@@ -151,10 +154,9 @@ def _create(
         )
         for key, value in values.items()
     ]
-    records += [
-        new_partition(image, topic_id, partition_id, replicas)
-        for partition_id, replicas in enumerate(assignments)
-    ]
+    for partition_id, replicas in enumerate(assignments):
+        records.append(new_partition(image, topic_id, partition_id, replicas))
+        yield ENTRY_COST
     result = CreatableTopicResult(
         name=topic.name,
         topic_id=topic_id,

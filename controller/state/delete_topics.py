@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from kbroker.common.steps import ENTRY_COST
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.delete_topics import DeletableTopicResult, DeleteTopicsResponse
@@ -19,18 +20,19 @@ from .result import Result
 if TYPE_CHECKING:
     from kbroker.controller.context import DecisionContext
     from kbroker.controller.image.metadata_image import MetadataImage
+    from kbroker.storage.record.incremental_compression import Steps
     from kbroker.wire.messages.delete_topics import DeleteTopicsRequest
 
 
 def decide_delete_topics(
     context: DecisionContext, request: DeleteTopicsRequest
-) -> Result[DeleteTopicsResponse]:
+) -> Steps[Result[DeleteTopicsResponse]]:
     """Delete topics. Results are shuffled, so that absent and hidden topics look alike.
 
     A request with no positive timeout times out at once, as in Kafka's controller queue.
     """
     decision = _Decision(context.image)
-    decision.read(request)
+    yield from decision.read(request)
     results = decision.results
     doomed = decision.doomed
     code, message = ErrorCode.NONE, None
@@ -43,7 +45,7 @@ def decide_delete_topics(
     if code is not ErrorCode.NONE:
         return Result((), DeleteTopicsResponse(responses=_refuse_all(request, code, message)))
     quota = MutationQuota(context, refuses_since=5)
-    decision.charge(quota)
+    yield from decision.charge(quota)
     results += [
         DeletableTopicResult(name=name, topic_id=topic_id, error_code=ErrorCode.NONE)
         for topic_id, name in doomed.items()
@@ -86,12 +88,13 @@ class _Decision:
             )
         )
 
-    def read(self, request: DeleteTopicsRequest) -> None:
+    def read(self, request: DeleteTopicsRequest) -> Steps[None]:
         names: dict[str, int] = {}
         ids: dict[bytes, int] = {}
         for name in request.topic_names:
             names[name] = names.get(name, 0) + 1
         for topic in request.topics:
+            yield ENTRY_COST
             if topic.name is not None and topic.topic_id != ZERO_UUID:
                 self._refuse(
                     topic.name,
@@ -110,12 +113,13 @@ class _Decision:
                     ErrorCode.INVALID_REQUEST,
                     "Neither topic name nor id were specified.",
                 )
-        self._read_ids(ids)
-        self._read_names(names, ids)
+        yield from self._read_ids(ids)
+        yield from self._read_names(names, ids)
 
-    def charge(self, quota: MutationQuota) -> None:
+    def charge(self, quota: MutationQuota) -> Steps[None]:
         """Charge each deletion, and refuse those that exceed the quota."""
         for topic_id, name in list(self.doomed.items()):
+            yield ENTRY_COST
             try:
                 quota.charge(len(self._image.topics[name].partitions))
             except RequestError as error:
@@ -124,8 +128,9 @@ class _Decision:
                     DeletableTopicResult(name=name, topic_id=topic_id, error_code=error.code)
                 )
 
-    def _read_ids(self, ids: dict[bytes, int]) -> None:
+    def _read_ids(self, ids: dict[bytes, int]) -> Steps[None]:
         for topic_id, times in ids.items():
+            yield ENTRY_COST
             topic = self._image.topics_by_id.get(topic_id)
             if times > 1:
                 self._refuse(None, topic_id, ErrorCode.INVALID_REQUEST, "Duplicate topic id.")
@@ -134,8 +139,9 @@ class _Decision:
             else:
                 self.doomed[topic_id] = topic.name
 
-    def _read_names(self, names: dict[str, int], ids: dict[bytes, int]) -> None:
+    def _read_names(self, names: dict[str, int], ids: dict[bytes, int]) -> Steps[None]:
         for name, times in names.items():
+            yield ENTRY_COST
             topic = self._image.topics.get(name)
             if times > 1:
                 self._refuse(name, ZERO_UUID, ErrorCode.INVALID_REQUEST, "Duplicate topic name.")

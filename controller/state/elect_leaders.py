@@ -8,6 +8,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from kbroker.common.containment import refusal
+from kbroker.common.steps import CHANGE_COST
 from kbroker.controller.image.parts import NO_LEADER
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.elect_leaders import (
@@ -24,6 +25,7 @@ from .topic_settings import topic_min_isr
 if TYPE_CHECKING:
     from kbroker.controller.context import DecisionContext
     from kbroker.controller.image.metadata_image import MetadataImage, TopicImage
+    from kbroker.storage.record.incremental_compression import Steps
     from kbroker.wire.messages.elect_leaders import ElectLeadersRequest
     from kbroker.wire.records.partition_change_record import PartitionChangeRecord
 
@@ -35,7 +37,7 @@ ELECTIONS: Final = {0: Election.PREFERRED, 1: Election.UNCLEAN}
 
 def decide_elect_leaders(
     context: DecisionContext, request: ElectLeadersRequest
-) -> Result[ElectLeadersResponse]:
+) -> Steps[Result[ElectLeadersResponse]]:
     """Elect leaders for the requested partitions. A null list means all that need one.
 
     A request with no positive timeout times out at once, as in Kafka's controller queue. Raises
@@ -64,6 +66,7 @@ def decide_elect_leaders(
             ReplicaElectionResult(topic=name, partition_result=results)
         )
         for index in partitions:
+            yield CHANGE_COST
             result = PartitionResult(partition_id=index, error_message=None)
             try:
                 records.append(_election(image, name, index, election, context.schema))

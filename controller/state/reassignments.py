@@ -8,6 +8,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from kbroker.common.containment import refusal
+from kbroker.common.steps import CHANGE_COST
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsResponse,
@@ -34,6 +35,7 @@ if TYPE_CHECKING:
 
     from kbroker.controller.context import DecisionContext
     from kbroker.controller.image.metadata_image import MetadataImage, PartitionImage, TopicImage
+    from kbroker.storage.record.incremental_compression import Steps
     from kbroker.wire.messages.alter_partition_reassignments import (
         AlterPartitionReassignmentsRequest,
         ReassignablePartition,
@@ -48,7 +50,7 @@ if TYPE_CHECKING:
 
 def decide_alter_partition_reassignments(
     context: DecisionContext, request: AlterPartitionReassignmentsRequest
-) -> Result[AlterPartitionReassignmentsResponse]:
+) -> Steps[Result[AlterPartitionReassignmentsResponse]]:
     """Start or cancel the reassignment of each partition independently.
 
     A request with no positive timeout times out at once, as in Kafka's controller queue. Raises
@@ -67,6 +69,7 @@ def decide_alter_partition_reassignments(
         answers: list[ReassignablePartitionResponse] = []
         response.responses.append(ReassignableTopicResponse(name=topic.name, partitions=answers))
         for target in topic.partitions:
+            yield CHANGE_COST
             answer = ReassignablePartitionResponse(
                 partition_index=target.partition_index, error_message=None
             )

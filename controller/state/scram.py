@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from kbroker.common.containment import refusal
 from kbroker.common.security.credentials import ITERATIONS_MAX, ITERATIONS_MIN, SCRAM_BY_CODE
+from kbroker.common.steps import CHANGE_COST
 from kbroker.controller.features import SCRAM_SINCE
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.alter_user_scram_credentials import (
@@ -22,6 +23,7 @@ from .result import Result
 if TYPE_CHECKING:
     from kbroker.controller.context import DecisionContext
     from kbroker.controller.image.metadata_image import MetadataImage
+    from kbroker.storage.record.incremental_compression import Steps
     from kbroker.wire.message import Message
 
     Change = ScramCredentialDeletion | ScramCredentialUpsertion
@@ -29,12 +31,13 @@ if TYPE_CHECKING:
 
 def decide_alter_user_scram_credentials(
     context: DecisionContext, request: AlterUserScramCredentialsRequest
-) -> Result[AlterUserScramCredentialsResponse]:
+) -> Steps[Result[AlterUserScramCredentialsResponse]]:
     """Return one result for each user. A user may appear only once, even for two mechanisms."""
     records: dict[str, Message] = {}
     errors: dict[str, RequestError] = {}
     changes: list[Change] = [*request.deletions, *request.upsertions]
     for change in changes:
+        yield CHANGE_COST
         if records.pop(change.name, None) is not None:
             errors[change.name] = RequestError(
                 ErrorCode.DUPLICATE_RESOURCE,

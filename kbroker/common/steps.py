@@ -28,6 +28,7 @@ R = TypeVar("R")
 STEP_COST_MAX: Final = 128 * 1024  # the broker's TURN_COST, so a step of this cost ends the turn
 ENTRIES_A_STEP: Final = 1024
 ENTRY_COST: Final = STEP_COST_MAX // ENTRIES_A_STEP  # of building one small struct
+CHANGE_COST: Final = 8 * ENTRY_COST  # of checking or making one change that a request asks for
 
 
 def converted(

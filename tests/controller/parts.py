@@ -30,6 +30,7 @@ from kbroker.controller.state.brokers import (
 from kbroker.controller.state.features import decide_update_features
 from kbroker.controller.state.sessions import BrokerSessions
 from kbroker.storage.log_dir.startup import open_log_dir
+from kbroker.storage.record.incremental_compression import at_once
 from kbroker.wire.messages.broker_heartbeat import BrokerHeartbeatRequest, BrokerHeartbeatResponse
 from kbroker.wire.messages.broker_registration import (
     BrokerRegistrationRequest,
@@ -185,8 +186,11 @@ class Cluster:
     def create(self, *topics: CreatableTopic, validate_only: bool = False) -> CreateTopicsResponse:
         from kbroker.controller.state.create_topics import decide_create_topics
 
-        result = decide_create_topics(
-            self.context(), CreateTopicsRequest(topics=list(topics), validate_only=validate_only)
+        result = at_once(
+            decide_create_topics(
+                self.context(),
+                CreateTopicsRequest(topics=list(topics), validate_only=validate_only),
+            )
         )
         self.commit(result.records)
         return result.response

@@ -124,6 +124,82 @@ async def test_listeners_get_the_existing_metadata_and_then_each_change() -> Non
     assert offsets == sorted(set(offsets))
 
 
+MANY = [f"t{number}" for number in range(640)]  # a decision on them takes five turns
+
+
+async def begin_long_decision(nursery: trio.Nursery, controller: Controller) -> None:
+    nursery.start_soon(create, controller, *MANY)
+    await until_paused(controller)
+
+
+async def until_paused(controller: Controller) -> None:
+    for _ in range(5):
+        await trio.lowlevel.checkpoint()
+        if controller._active._is_decision_paused:
+            return
+    pytest.fail("the decision did not pause")
+
+
+async def test_a_long_decision_is_one_batch_and_the_next_request_sees_all_of_it() -> None:
+    machine = Machine()
+    async with machine.running() as controller, trio.open_nursery() as nursery:
+        start = machine.log.end_offset
+        await begin_long_decision(nursery, controller)
+        response = await controller.handle(CreateTopicsRequest(topics=[topic(MANY[0])]))
+        assert response.topics[0].error_code == ErrorCode.TOPIC_ALREADY_EXISTS
+        (batch,) = machine.log.read(start, machine.log.end_offset)
+        assert len(batch.values) == 2 * len(MANY)
+
+
+async def test_a_heartbeat_does_not_wait_for_a_long_decision() -> None:
+    async with Machine().running() as controller, trio.open_nursery() as nursery:
+        image = controller.image
+        await begin_long_decision(nursery, controller)
+        response = await controller.handle(
+            BrokerHeartbeatRequest(
+                broker_id=1,
+                broker_epoch=image.brokers[1].epoch,
+                current_metadata_offset=image.offset,
+            )
+        )
+        assert not response.is_fenced
+        assert not controller._active.image.topics
+
+
+async def test_a_broker_that_dies_during_a_long_decision_is_fenced_before_the_next() -> None:
+    async with Machine().running() as controller, trio.open_nursery() as nursery:
+        await begin_long_decision(nursery, controller)
+        controller._active.sessions.touch(1, controller.image.brokers[1].epoch, 0, -(10**9))
+        controller._driver.wake()
+        response = await controller.handle(CreateTopicsRequest(topics=[topic("late")]))
+        assert response.topics[0].error_code == ErrorCode.INVALID_REPLICATION_FACTOR
+        assert len(controller.image.leaderless) == len(MANY)
+
+
+async def test_a_cancelled_long_decision_writes_nothing() -> None:
+    async with Machine().running() as controller:
+        async with trio.open_nursery() as nursery:
+            await begin_long_decision(nursery, controller)
+            nursery.cancel_scope.cancel()
+        await create(controller, "next")
+        assert list(controller.image.topics) == ["next"]
+
+
+async def test_a_long_decision_that_outlives_its_epoch_writes_nothing() -> None:
+    async def depose() -> None:
+        await until_paused(controller)
+        controller._active.epoch -= 1
+
+    machine = Machine()
+    async with machine.running() as controller, trio.open_nursery() as nursery:
+        end_offset = machine.log.end_offset
+        nursery.start_soon(depose)
+        with pytest.raises(RequestError) as raised:
+            await create(controller, *MANY)
+        assert raised.value.code is ErrorCode.NOT_CONTROLLER
+        assert machine.log.end_offset == end_offset
+
+
 async def test_the_response_is_sent_after_listeners_have_applied_the_change() -> None:
     machine = Machine()
     order: list[str] = []

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from inspect import isgeneratorfunction
 from typing import TYPE_CHECKING
 
 import pytest
@@ -28,7 +29,10 @@ def test_each_api_in_the_decision_table_has_a_function_with_matching_name_and_ty
     request, response = api.request.__name__, api.response.__name__
     if isinstance(row, Decision):
         assert row.decide.__name__ == f"decide_{api.module}"
-        assert hints(row.decide) == ["DecisionContext", request, f"Result[{response}]"]
+        result = f"Result[{response}]"
+        if isgeneratorfunction(row.decide):
+            result = f"Steps[{result}]"
+        assert hints(row.decide) == ["DecisionContext", request, result]
         assert row.refusal in (None, api.response)
     elif isinstance(row, Reconfiguration):
         assert row.decide.__name__ == f"decide_{api.module}"

@@ -201,9 +201,15 @@ class Access:
         return True
 
     def _decide(self, operation: AclOperation, resource: AclResource, name: str) -> bool:
-        acls = list(self._authorizer.image.kept.acls.covering(resource, name))
-        if not acls:
+        patterns = self._authorizer.image.kept.acls.covering(resource, name)
+        if not patterns:
             return self._authorizer.settings.allows_without_acl
+        acls = (
+            acl
+            for by_principal in patterns
+            for principal in (self._principal, ALL_USERS)
+            for acl in by_principal.get(principal, {}).values()
+        )
         permissions = {acl.permission_type for acl in self._applicable(acls, operation)}
         return permissions == {Permission.ALLOW}
 

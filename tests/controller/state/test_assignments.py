@@ -10,6 +10,7 @@ from kbroker.controller.state.configs import decide_incremental_alter_configs
 from kbroker.controller.state.delete_topics import decide_delete_topics
 from kbroker.controller.state.elect_leaders import decide_elect_leaders
 from kbroker.controller.state.reassignments import decide_alter_partition_reassignments
+from kbroker.storage.record.incremental_compression import at_once
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
@@ -50,7 +51,7 @@ def elect(count: int) -> Result[object]:
     request = ElectLeadersRequest(
         topic_partitions=[TopicPartitions(topic="t", partitions=[0] * count)]
     )
-    return decide_elect_leaders(a_cluster().context(), request)
+    return at_once(decide_elect_leaders(a_cluster().context(), request))
 
 
 def reassign(count: int) -> Result[object]:
@@ -58,7 +59,7 @@ def reassign(count: int) -> Result[object]:
     request = AlterPartitionReassignmentsRequest(
         topics=[ReassignableTopic(name="t", partitions=[target] * count)]
     )
-    return decide_alter_partition_reassignments(a_cluster().context(), request)
+    return at_once(decide_alter_partition_reassignments(a_cluster().context(), request))
 
 
 @pytest.mark.slow
@@ -78,8 +79,10 @@ def test_config_resources_beyond_the_record_limit_are_refused() -> None:
         AlterConfigsResource(resource_type=GROUP, resource_name=f"g{number}", configs=[change])
         for number in range(RECORDS_MAX + 2)
     ]
-    result = decide_incremental_alter_configs(
-        Cluster().context(), IncrementalAlterConfigsRequest(resources=resources)
+    result = at_once(
+        decide_incremental_alter_configs(
+            Cluster().context(), IncrementalAlterConfigsRequest(resources=resources)
+        )
     )
     assert len(result.records) == RECORDS_MAX
     answers = [(each.error_code, each.error_message) for each in result.response.responses]
@@ -100,7 +103,7 @@ def test_deleting_more_topics_than_the_record_limit_is_refused() -> None:
         request = DeleteTopicsRequest(
             timeout_ms=1_000, topics=[DeleteTopicState(name=name) for name in asked]
         )
-        result = decide_delete_topics(cluster.context(), request)
+        result = at_once(decide_delete_topics(cluster.context(), request))
         assert {each.error_code for each in result.response.responses} == {code}
         assert len(result.records) == (RECORDS_MAX if code == ErrorCode.NONE else 0)
 

@@ -10,6 +10,7 @@ from kbroker.controller.state import automatic_elections
 from kbroker.controller.state.automatic_elections import NEXT_TURN_MS, AutomaticElections
 from kbroker.controller.state.delete_topics import decide_delete_topics
 from kbroker.controller.state.directories import decide_assign_replicas_to_dirs
+from kbroker.storage.record.incremental_compression import at_once
 from kbroker.wire.messages.assign_replicas_to_dirs import (
     AssignReplicasToDirsRequest,
     AssignReplicasToDirsRequestDirectoryData,
@@ -98,7 +99,7 @@ def test_leader_rebalancing_skips_partitions_that_were_fixed_or_deleted_meanwhil
     change(cluster, 1, 1, [2, 1])
     assert hold(cluster, elections, elections.due_ms) == 0
     request = DeleteTopicsRequest(topic_names=["t"], timeout_ms=1000)
-    cluster.commit(decide_delete_topics(cluster.context(), request).records)
+    cluster.commit(at_once(decide_delete_topics(cluster.context(), request)).records)
     assert hold(cluster, elections, elections.due_ms) == 0
     assert not cluster.image.imbalanced
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from kbroker.controller.state.configs import decide_incremental_alter_configs
+from kbroker.storage.record.incremental_compression import at_once
 from kbroker.wire.codes import ConfigOperation
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.incremental_alter_configs import (
@@ -41,9 +42,11 @@ def cluster() -> Cluster:
 def alter(
     cluster: Cluster, *resources: AlterConfigsResource, validate_only: bool = False
 ) -> list[tuple[int, str | None]]:
-    result = decide_incremental_alter_configs(
-        cluster.context(),
-        IncrementalAlterConfigsRequest(resources=list(resources), validate_only=validate_only),
+    result = at_once(
+        decide_incremental_alter_configs(
+            cluster.context(),
+            IncrementalAlterConfigsRequest(resources=list(resources), validate_only=validate_only),
+        )
     )
     cluster.commit(result.records)
     asked = [(each.resource_type, each.resource_name) for each in resources]

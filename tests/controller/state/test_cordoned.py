@@ -12,6 +12,7 @@ from kbroker.compat.kit import request_for
 from kbroker.controller.state.create_partitions import decide_create_partitions
 from kbroker.controller.state.create_topics import decide_create_topics
 from kbroker.controller.state.reassignments import decide_alter_partition_reassignments
+from kbroker.storage.record.incremental_compression import at_once
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.create_partitions import (
     CreatePartitionsAssignment,
@@ -31,7 +32,7 @@ Answer = tuple[int, str | None]
 
 def create(context: DecisionContext, replicas: list[int]) -> Answer:
     asked = topic("new", -1, -1, assignments=[(0, replicas)])
-    result = decide_create_topics(context, CreateTopicsRequest(topics=[asked]))
+    result = at_once(decide_create_topics(context, CreateTopicsRequest(topics=[asked])))
     (answer,) = result.response.topics
     return answer.error_code, answer.error_message
 
@@ -40,13 +41,13 @@ def grow(context: DecisionContext, replicas: list[int]) -> Answer:
     assigned = [CreatePartitionsAssignment(broker_ids=replicas)]
     asked = CreatePartitionsTopic(name="t", count=2, assignments=assigned)
     request = CreatePartitionsRequest(topics=[asked], timeout_ms=1_000)
-    (answer,) = decide_create_partitions(context, request).response.results
+    (answer,) = at_once(decide_create_partitions(context, request)).response.results
     return answer.error_code, answer.error_message
 
 
 def reassign(context: DecisionContext, replicas: list[int]) -> Answer:
     request = request_for.reassign("t", {0: replicas})
-    (answer,) = decide_alter_partition_reassignments(context, request).response.responses
+    (answer,) = at_once(decide_alter_partition_reassignments(context, request)).response.responses
     return answer.partitions[0].error_code, answer.partitions[0].error_message
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from kbroker.controller.state.create_partitions import decide_create_partitions
+from kbroker.storage.record.incremental_compression import at_once
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.create_partitions import (
     CreatePartitionsAssignment,
@@ -29,9 +30,13 @@ def more(
 def grow(
     cluster: Cluster, *topics: CreatePartitionsTopic, validate_only: bool = False
 ) -> list[tuple[str, int, str | None]]:
-    result = decide_create_partitions(
-        cluster.context(),
-        CreatePartitionsRequest(timeout_ms=1_000, topics=list(topics), validate_only=validate_only),
+    result = at_once(
+        decide_create_partitions(
+            cluster.context(),
+            CreatePartitionsRequest(
+                timeout_ms=1_000, topics=list(topics), validate_only=validate_only
+            ),
+        )
     )
     cluster.commit(result.records)
     return [(each.name, each.error_code, each.error_message) for each in result.response.results]
@@ -165,6 +170,6 @@ def test_a_request_with_a_non_positive_timeout_times_out_and_adds_no_partitions(
     cluster: Cluster, timeout_ms: int, code: ErrorCode
 ) -> None:
     request = CreatePartitionsRequest(topics=[more("t", 5)], timeout_ms=timeout_ms)
-    result = decide_create_partitions(cluster.context(), request)
+    result = at_once(decide_create_partitions(cluster.context(), request))
     assert (result.records == ()) == (code != ErrorCode.NONE)
     assert [each.error_code for each in result.response.results] == [code]

@@ -6,6 +6,7 @@ import pytest
 
 from kbroker.common.releases.release import DEFAULT
 from kbroker.controller.state.create_topics import decide_create_topics
+from kbroker.storage.record.incremental_compression import at_once
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.create_topics import CreatableTopic, CreateTopicsRequest
 from tests.controller.parts import SETTINGS, Cluster, directory_of, topic
@@ -186,8 +187,10 @@ def test_partitions_and_replication_factor_of_minus_one_use_the_broker_defaults(
     settings = SETTINGS.__class__(
         node_id=1, cluster_id="c", directory_id=directory_of(1), num_partitions=5
     )
-    result = decide_create_topics(
-        cluster.context(settings=settings), CreateTopicsRequest(topics=[topic("t", -1, -1)])
+    result = at_once(
+        decide_create_topics(
+            cluster.context(settings=settings), CreateTopicsRequest(topics=[topic("t", -1, -1)])
+        )
     )
     (made,) = result.response.topics
     assert (made.num_partitions, made.replication_factor) == (5, 1)
@@ -271,8 +274,10 @@ def test_a_manual_assignment_with_unequal_replica_counts_is_refused() -> None:
 def test_a_request_with_a_non_positive_timeout_times_out_and_creates_nothing(
     cluster: Cluster, timeout_ms: int, code: ErrorCode
 ) -> None:
-    result = decide_create_topics(
-        cluster.context(), CreateTopicsRequest(topics=[topic("t")], timeout_ms=timeout_ms)
+    result = at_once(
+        decide_create_topics(
+            cluster.context(), CreateTopicsRequest(topics=[topic("t")], timeout_ms=timeout_ms)
+        )
     )
     assert (result.records == ()) == (code != ErrorCode.NONE)
     assert [each.error_code for each in result.response.topics] == [code]

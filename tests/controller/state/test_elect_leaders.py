@@ -6,6 +6,7 @@ import pytest
 
 from kbroker.controller.image.parts import NO_LEADER
 from kbroker.controller.state.elect_leaders import decide_elect_leaders
+from kbroker.storage.record.incremental_compression import at_once
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.elect_leaders import ElectLeadersRequest, TopicPartitions
 from tests.controller.parts import Cluster, change, topic
@@ -30,7 +31,7 @@ def elect(
         if topics is None
         else [TopicPartitions(topic=name, partitions=indexes) for name, indexes in topics],
     )
-    result = decide_elect_leaders(cluster.context(), request)
+    result = at_once(decide_elect_leaders(cluster.context(), request))
     cluster.commit(result.records)
     assert result.response.error_code == ErrorCode.NONE
     named = [each.topic for each in result.response.replica_election_results]
@@ -88,7 +89,7 @@ def test_an_unknown_election_type_is_an_invalid_request(
 ) -> None:
     request = ElectLeadersRequest(election_type=election_type, topic_partitions=topics)
     with pytest.raises(RequestError, match=f"^Unknown election type {election_type}$") as caught:
-        decide_elect_leaders(cluster.context(), request)
+        at_once(decide_elect_leaders(cluster.context(), request))
     assert caught.value.code == ErrorCode.INVALID_REQUEST
 
 
@@ -133,7 +134,7 @@ def test_a_request_with_a_non_positive_timeout_times_out_and_elects_no_leader(
     request = ElectLeadersRequest(
         topic_partitions=[TopicPartitions(topic="t", partitions=[0, 9])], timeout_ms=timeout_ms
     )
-    result = decide_elect_leaders(cluster.context(), request)
+    result = at_once(decide_elect_leaders(cluster.context(), request))
     assert result.records == ()
     assert result.response.error_code == ErrorCode.REQUEST_TIMED_OUT
     answers = result.response.replica_election_results[0].partition_result
@@ -147,7 +148,7 @@ def test_a_request_with_a_timeout_of_1_ms_is_processed(cluster: Cluster) -> None
     request = ElectLeadersRequest(
         topic_partitions=[TopicPartitions(topic="t", partitions=[9])], timeout_ms=1
     )
-    result = decide_elect_leaders(cluster.context(), request)
+    result = at_once(decide_elect_leaders(cluster.context(), request))
     assert result.response.error_code == ErrorCode.NONE
     (answer,) = result.response.replica_election_results[0].partition_result
     assert answer.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION

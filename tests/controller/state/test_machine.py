@@ -27,6 +27,7 @@ from kbroker.controller.state.configs import decide_incremental_alter_configs
 from kbroker.controller.state.create_partitions import decide_create_partitions
 from kbroker.controller.state.create_topics import decide_create_topics
 from kbroker.controller.state.delete_topics import decide_delete_topics
+from kbroker.storage.record.incremental_compression import at_once
 from kbroker.wire.errors import RequestError
 from kbroker.wire.messages.broker_heartbeat import BrokerHeartbeatRequest
 from kbroker.wire.messages.create_partitions import CreatePartitionsRequest, CreatePartitionsTopic
@@ -81,10 +82,12 @@ class Controller(RuleBasedStateMachine):
         self.asked += 1
         key = "min.insync.replicas" if value == "2" else "unclean.leader.election.enable"
         asked = topic(name, partitions, replicas, configs={} if value is None else {key: value})
-        result = decide_create_topics(
-            # Use a separate generator, or two topics would get the same id.
-            self.cluster.context(rng=random.Random(f"{seed} {self.asked}")),
-            CreateTopicsRequest(topics=[asked, topic("x", 1, 9)]),
+        result = at_once(
+            decide_create_topics(
+                # Use a separate generator, or two topics would get the same id.
+                self.cluster.context(rng=random.Random(f"{seed} {self.asked}")),
+                CreateTopicsRequest(topics=[asked, topic("x", 1, 9)]),
+            )
         )
         assert len(result.response.topics) == 2
         self.take(result.records, before)
@@ -92,21 +95,25 @@ class Controller(RuleBasedStateMachine):
     @rule(name=NAMES)
     def delete(self, name: str) -> None:
         before = self.cluster.image.copy()
-        result = decide_delete_topics(
-            self.cluster.context(rng=random.Random(1)),
-            DeleteTopicsRequest(topic_names=[name], timeout_ms=1_000),
+        result = at_once(
+            decide_delete_topics(
+                self.cluster.context(rng=random.Random(1)),
+                DeleteTopicsRequest(topic_names=[name], timeout_ms=1_000),
+            )
         )
         self.take(result.records, before)
 
     @rule(name=NAMES, count=st.integers(-1, 7), seed=st.integers(0, 99))
     def grow(self, name: str, count: int, seed: int) -> None:
         before = self.cluster.image.copy()
-        result = decide_create_partitions(
-            self.cluster.context(rng=random.Random(seed)),
-            CreatePartitionsRequest(
-                timeout_ms=1_000,
-                topics=[CreatePartitionsTopic(name=name, count=count, assignments=None)],
-            ),
+        result = at_once(
+            decide_create_partitions(
+                self.cluster.context(rng=random.Random(seed)),
+                CreatePartitionsRequest(
+                    timeout_ms=1_000,
+                    topics=[CreatePartitionsTopic(name=name, count=count, assignments=None)],
+                ),
+            )
         )
         self.take(result.records, before)
 
@@ -118,19 +125,21 @@ class Controller(RuleBasedStateMachine):
     )
     def alter(self, name: str, operation: int, value: str | None, key: str) -> None:
         before = self.cluster.image.copy()
-        result = decide_incremental_alter_configs(
-            self.cluster.context(),
-            IncrementalAlterConfigsRequest(
-                resources=[
-                    AlterConfigsResource(
-                        resource_type=2,
-                        resource_name=name,
-                        configs=[
-                            AlterableConfig(name=key, config_operation=operation, value=value)
-                        ],
-                    )
-                ]
-            ),
+        result = at_once(
+            decide_incremental_alter_configs(
+                self.cluster.context(),
+                IncrementalAlterConfigsRequest(
+                    resources=[
+                        AlterConfigsResource(
+                            resource_type=2,
+                            resource_name=name,
+                            configs=[
+                                AlterableConfig(name=key, config_operation=operation, value=value)
+                            ],
+                        )
+                    ]
+                ),
+            )
         )
         self.take(result.records, before)
 

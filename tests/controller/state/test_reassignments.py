@@ -11,6 +11,7 @@ from kbroker.controller.state.reassignments import (
     decide_alter_partition_reassignments,
     decide_list_partition_reassignments,
 )
+from kbroker.storage.record.incremental_compression import at_once
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
@@ -57,7 +58,7 @@ def alter(
             for name, targets in topics
         ],
     )
-    result = decide_alter_partition_reassignments(cluster.context(), request)
+    result = at_once(decide_alter_partition_reassignments(cluster.context(), request))
     cluster.commit(result.records)
     response = result.response
     assert response.error_code == ErrorCode.NONE
@@ -153,7 +154,7 @@ def test_a_partition_listed_twice_gets_a_result_for_each_entry(cluster: Cluster)
 
 def test_an_empty_request_gets_a_default_response(cluster: Cluster) -> None:
     request = AlterPartitionReassignmentsRequest(allow_replication_factor_change=False)
-    response = decide_alter_partition_reassignments(cluster.context(), request).response
+    response = at_once(decide_alter_partition_reassignments(cluster.context(), request)).response
     assert (response.error_message, response.responses) == ("", [])
     assert response.allow_replication_factor_change
 
@@ -258,7 +259,7 @@ def test_a_request_with_a_non_positive_timeout_times_out_and_reassigns_nothing(
     cluster: Cluster, timeout_ms: int
 ) -> None:
     request = request_for.reassign("t", {0: [2]}, timeout_ms=timeout_ms)
-    result = decide_alter_partition_reassignments(cluster.context(), request)
+    result = at_once(decide_alter_partition_reassignments(cluster.context(), request))
     assert result.records == ()
     assert result.response.error_code == ErrorCode.REQUEST_TIMED_OUT
     answer = result.response.responses[0].partitions[0]
@@ -267,6 +268,6 @@ def test_a_request_with_a_non_positive_timeout_times_out_and_reassigns_nothing(
 
 def test_a_request_with_a_timeout_of_1_ms_is_processed(cluster: Cluster) -> None:
     request = request_for.reassign("t", {0: [2]}, timeout_ms=1)
-    result = decide_alter_partition_reassignments(cluster.context(), request)
+    result = at_once(decide_alter_partition_reassignments(cluster.context(), request))
     assert result.response.error_code == ErrorCode.NONE
     assert len(result.records) == 1

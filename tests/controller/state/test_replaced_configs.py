@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from kbroker.controller.state.configs import decide_alter_configs
+from kbroker.storage.record.incremental_compression import at_once
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.alter_configs import (
     AlterableConfig,
@@ -36,9 +37,11 @@ def cluster() -> Cluster:
 def alter(
     cluster: Cluster, *resources: AlterConfigsResource, validate_only: bool = False
 ) -> list[tuple[int, str | None]]:
-    result = decide_alter_configs(
-        cluster.context(),
-        AlterConfigsRequest(resources=list(resources), validate_only=validate_only),
+    result = at_once(
+        decide_alter_configs(
+            cluster.context(),
+            AlterConfigsRequest(resources=list(resources), validate_only=validate_only),
+        )
     )
     cluster.commit(result.records)
     asked = [(each.resource_type, each.resource_name) for each in resources]
@@ -63,7 +66,7 @@ def test_an_unchanged_value_is_written_again_only_for_a_broker(cluster: Cluster)
         asked = resource(kind, name, (key, value))
         assert alter(cluster, asked) == [(0, None)]
         request = AlterConfigsRequest(resources=[asked])
-        again = decide_alter_configs(cluster.context(), request)
+        again = at_once(decide_alter_configs(cluster.context(), request))
         assert len(again.records) == written
 
 
@@ -91,7 +94,9 @@ def test_a_duplicate_resource_is_refused_and_the_others_are_altered(cluster: Clu
 def test_changing_min_insync_replicas_clears_the_elr(cluster: Cluster) -> None:
     asked = resource(TOPIC, "t", ("min.insync.replicas", "1"))
     for request in (asked, resource(TOPIC, "t")):
-        result = decide_alter_configs(cluster.context(), AlterConfigsRequest(resources=[request]))
+        result = at_once(
+            decide_alter_configs(cluster.context(), AlterConfigsRequest(resources=[request]))
+        )
         assert [type(record) for record in result.records] == [ConfigRecord, ClearElrRecord]
         cluster.commit(result.records)
 
