@@ -24,13 +24,14 @@ def free_in_steps(structs: list[Any], struct_cost: int) -> Generator[int, None, 
             if not structs:
                 return
             struct = structs.pop()
-            for name in _struct_arrays(struct.__class__):
+            for name in struct_arrays(struct.__class__):
                 structs += getattr(struct, name) or ()
         yield _STRUCTS_A_STEP * struct_cost
 
 
 @cache
-def _struct_arrays(kind: Any) -> list[str]:
+def struct_arrays(kind: Any) -> list[str]:
+    """Return the names of the fields that are arrays of structs."""
     return [
         each.name for each in fields_of(kind) if each.is_array and not isinstance(each.element, str)
     ]

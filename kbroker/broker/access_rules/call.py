@@ -10,13 +10,13 @@ from typing import TYPE_CHECKING, Any, Final, TypeAlias, TypeVar
 
 from kbroker.broker.requests.api import IN_HANDLER, OPEN, Api, Handler
 from kbroker.broker.requests.authorized_operations import NOT_ASKED
-from kbroker.broker.requests.results import amended, amended_in_turns, completed
+from kbroker.broker.requests.results import after_steps, amended, amended_in_turns
 from kbroker.common.security.acl import CLUSTER_NAME, AclOperation, AclResource
-from kbroker.common.steps import ENTRY_COST, converted
+from kbroker.common.steps import ENTRIES_A_STEP, ENTRY_COST, converted
 from kbroker.wire.errors import ErrorCode
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Coroutine, Iterable, Mapping
+    from collections.abc import Callable, Collection, Iterable, Mapping
 
     from kbroker.broker.requests.results import Result
     from kbroker.broker.requests.services import RequestContext
@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from kbroker.wire.message import Message
 
     T = TypeVar("T")
+    R = TypeVar("R")
 
 AccessRule: TypeAlias = "Callable[[Any, Call], Result]"
 
@@ -70,12 +71,13 @@ def guarded(api: Api, authorizer: Authorizer) -> Api:
 class Call:
     """A request on its way to its handler, with the rights of its client."""
 
-    __slots__ = ("access", "api", "ctx")
+    __slots__ = ("_unknown_ids", "access", "api", "ctx")
 
     def __init__(self, api: Api, ctx: RequestContext, access: Access) -> None:
         self.api = api
         self.ctx = ctx
         self.access = access
+        self._unknown_ids: list[bytes] = []  # that `allows_topic_id` has let pass
 
     def proceed(self, request: Message) -> Result:
         """Pass a request to the handler."""
@@ -103,20 +105,58 @@ class Call:
         *,
         message: str | None = None,
         order: Order = Order.REFUSED_LAST,
-        verdicts: list[bool] | None = None,
     ) -> Result:
         """Pass the allowed parts of a request to the handler, and add refusals for the others.
 
         `fields` names the list of parts in the request and the list of results in the response.
-        `verdicts` are the results of `is_allowed`, if they are known.
         """
+        return self.after_checks(
+            getattr(request, fields[0]),
+            is_allowed,
+            lambda verdicts: self._proceed_with(
+                verdicts, request, fields, resource, message, order
+            ),
+        )
+
+    def after_checks(
+        self, parts: Collection[T], check: Callable[[T], R], proceed: Callable[[list[R]], Result]
+    ) -> Result:
+        """Return `proceed` of the results of `check`, which are not None. Many parts take turns."""
+        if len(parts) <= ENTRIES_A_STEP:
+            return proceed([check(part) for part in parts])
+
+        def proceed_if_current(verdicts: list[R]) -> Result:
+            # A topic that was created in a pause has passed without a check.
+            if not self.ctx.services.image.topics_by_id.keys().isdisjoint(self._unknown_ids):
+                verdicts = [check(part) for part in parts]
+            return proceed(verdicts)
+
+        return after_steps(converted(parts, check), proceed_if_current, self.ctx.turns)
+
+    def after_split(
+        self,
+        parts: Collection[T],
+        is_allowed: Callable[[T], bool],
+        proceed: Callable[[list[T], list[T]], Result],
+    ) -> Result:
+        """Return `proceed(allowed, denied)`. Many parts take turns."""
+        return self.after_checks(
+            parts, is_allowed, lambda verdicts: proceed(*_split_by(verdicts, parts))
+        )
+
+    def _proceed_with(
+        self,
+        verdicts: list[bool],
+        request: Message,
+        fields: tuple[str, str],
+        resource: AclResource,
+        message: str | None,
+        order: Order,
+    ) -> Result:
         parts, results = fields
-        if verdicts is None:
-            verdicts = [is_allowed(part) for part in getattr(request, parts)]
         if all(verdicts):
             return self.proceed(request)
-        left = iter(verdicts)
-        allowed, denied = split(getattr(request, parts), lambda _: next(left))
+        allowed, denied = _split_by(verdicts, getattr(request, parts))
         refusal = self.refusal(changed(request, **{parts: denied}), resource, message)
 
         def add_refused(response: Message) -> None:
@@ -137,21 +177,12 @@ class Call:
         name_of: Callable[[Any], str],
         order: Order,
     ) -> Result:
-        """Do as `proceed_with_allowed` does, for the parts with Describe. Checks take turns."""
+        """Do as `proceed_with_allowed` does, for the parts with Describe."""
 
         def is_allowed(part: Any) -> bool:
             return self.access.allows(DESCRIBE, resource, name_of(part))
 
-        def proceed(verdicts: list[bool]) -> Result:
-            return self.proceed_with_allowed(
-                request, fields, resource, is_allowed, order=order, verdicts=verdicts
-            )
-
-        async def proceed_later(checking: Coroutine[Any, Any, list[bool]]) -> Any:
-            return await completed(proceed(await checking))
-
-        checked = self.ctx.turns.run(converted(getattr(request, fields[0]), is_allowed))
-        return proceed(checked) if isinstance(checked, list) else proceed_later(checked)
+        return self.proceed_with_allowed(request, fields, resource, is_allowed, order=order)
 
     def allows_topic(self, operation: AclOperation, topic: Any, ids_version: int) -> bool:
         """Check a part's topic: by its `topic_id` from `ids_version` on, and else by its `name`."""
@@ -166,7 +197,10 @@ class Call:
         look the id up before it first waits, or the topic could appear in between.
         """
         topic = self.ctx.services.image.topics_by_id.get(topic_id)
-        return topic is None or self.access.allows(operation, TOPIC, topic.name)
+        if topic is None:
+            self._unknown_ids.append(topic_id)
+            return True
+        return self.access.allows(operation, TOPIC, topic.name)
 
     def authorized_operations(
         self, supported: int, resource: AclResource, name: str = CLUSTER_NAME
@@ -190,6 +224,11 @@ def split(parts: Iterable[T], is_allowed: Callable[[T], bool]) -> tuple[list[T],
     for part in parts:
         (allowed if is_allowed(part) else denied).append(part)
     return allowed, denied
+
+
+def _split_by(verdicts: list[bool], parts: Iterable[T]) -> tuple[list[T], list[T]]:
+    left = iter(verdicts)
+    return split(parts, lambda _: next(left))
 
 
 def changed(struct: T, **fields: object) -> T:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from kbroker.broker.handlers import offset_commit, txn_offset_commit
@@ -15,6 +16,7 @@ from kbroker.common.security.acl import AclOperation
 from kbroker.common.steps import ENTRY_COST, keep
 from kbroker.wire.messages.offset_delete import (
     OffsetDeleteRequest,
+    OffsetDeleteRequestTopic,
     OffsetDeleteResponse,
     OffsetDeleteResponsePartition,
     OffsetDeleteResponseTopic,
@@ -31,7 +33,6 @@ from .call import (
     Call,
     Order,
     changed,
-    split,
 )
 
 if TYPE_CHECKING:
@@ -78,10 +79,19 @@ def delete(request: OffsetDeleteRequest, call: Call) -> Result:
     """Require Delete on the group and Read on each topic."""
     if not call.access.allows(AclOperation.DELETE, GROUP, request.group_id):
         return call.refuse(request, GROUP)
-    allowed, denied = split(
-        request.topics, lambda topic: call.access.allows(READ, TOPIC, topic.name)
+    return call.after_split(
+        request.topics,
+        lambda topic: call.access.allows(READ, TOPIC, topic.name),
+        partial(_delete_allowed, request, call),
     )
 
+
+def _delete_allowed(
+    request: OffsetDeleteRequest,
+    call: Call,
+    allowed: list[OffsetDeleteRequestTopic],
+    denied: list[OffsetDeleteRequestTopic],
+) -> Result:
     def add_refused(response: OffsetDeleteResponse) -> None:
         if response.error_code:
             return

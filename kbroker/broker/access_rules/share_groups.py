@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from kbroker.broker.handlers.alter_share_group_offsets import topic_result
@@ -15,13 +16,16 @@ from kbroker.wire.messages import delete_share_group_offsets as deletion
 from kbroker.wire.messages import describe_share_group_offsets as description
 from kbroker.wire.messages.share_group_describe import DescribedGroup
 
-from .call import DENIED, DESCRIBE, GROUP, READ, TOPIC, Call, Order, changed, split
+from .call import DENIED, DESCRIBE, GROUP, READ, TOPIC, Call, Order, changed
 from .groups import describe_each
 
 if TYPE_CHECKING:
     from kbroker.broker.requests.results import Result
     from kbroker.storage.record.incremental_compression import Steps
-    from kbroker.wire.messages.alter_share_group_offsets import AlterShareGroupOffsetsRequest
+    from kbroker.wire.messages.alter_share_group_offsets import (
+        AlterShareGroupOffsetsRequest,
+        AlterShareGroupOffsetsRequestTopic,
+    )
     from kbroker.wire.messages.share_acknowledge import ShareAcknowledgeRequest
     from kbroker.wire.messages.share_fetch import ShareFetchRequest
     from kbroker.wire.messages.share_group_describe import (
@@ -122,9 +126,19 @@ def alter_offsets(request: AlterShareGroupOffsetsRequest, call: Call) -> Result:
     """Require Read on the group and on each topic."""
     if not call.access.allows(READ, GROUP, request.group_id):
         return call.refuse(request, GROUP)
-    allowed, denied = split(
-        request.topics, lambda each: call.access.allows(READ, TOPIC, each.topic_name)
+    return call.after_split(
+        request.topics,
+        lambda each: call.access.allows(READ, TOPIC, each.topic_name),
+        partial(_alter_allowed, request, call),
     )
+
+
+def _alter_allowed(
+    request: AlterShareGroupOffsetsRequest,
+    call: Call,
+    allowed: list[AlterShareGroupOffsetsRequestTopic],
+    denied: list[AlterShareGroupOffsetsRequestTopic],
+) -> Result:
     refused = []
     for each in denied:
         known = call.ctx.services.image.topics.get(each.topic_name)
@@ -138,9 +152,19 @@ def delete_offsets(request: deletion.DeleteShareGroupOffsetsRequest, call: Call)
     """Require Delete on the group and Read on each topic."""
     if not call.access.allows(AclOperation.DELETE, GROUP, request.group_id):
         return call.refuse(request, GROUP)
-    allowed, denied = split(
-        request.topics, lambda each: call.access.allows(READ, TOPIC, each.topic_name)
+    return call.after_split(
+        request.topics,
+        lambda each: call.access.allows(READ, TOPIC, each.topic_name),
+        partial(_delete_allowed, request, call),
     )
+
+
+def _delete_allowed(
+    request: deletion.DeleteShareGroupOffsetsRequest,
+    call: Call,
+    allowed: list[deletion.DeleteShareGroupOffsetsRequestTopic],
+    denied: list[deletion.DeleteShareGroupOffsetsRequestTopic],
+) -> Result:
     refused = [
         deletion.DeleteShareGroupOffsetsResponseTopic(
             topic_name=each.topic_name, error_code=TOPIC_DENIED, error_message=TOPIC_DENIED.message

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 from kbroker.broker.requests.results import amended
 from kbroker.common.security.acl import AclOperation
+from kbroker.common.steps import ENTRY_COST
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.delete_topics import DeletableTopicResult, DeleteTopicsRequest
@@ -26,6 +27,7 @@ from .call import (
 
 if TYPE_CHECKING:
     from kbroker.broker.requests.results import Result
+    from kbroker.storage.record.incremental_compression import Steps
     from kbroker.wire.messages.create_partitions import (
         CreatePartitionsRequest,
         CreatePartitionsTopic,
@@ -43,8 +45,9 @@ def create_topics(request: CreateTopicsRequest, call: Call) -> Result:
     """Require Create, and DescribeConfigs to see the configuration of the new topic."""
     times = Counter(topic.name for topic in request.topics)
 
-    def hide_configs(response: CreateTopicsResponse) -> None:
+    def hide_configs(response: CreateTopicsResponse) -> Steps[None]:
         for topic in response.topics:
+            yield ENTRY_COST
             if not (
                 topic.error_code
                 or call.access.has(AclOperation.DESCRIBE_CONFIGS, TOPIC, topic.name)
@@ -60,7 +63,7 @@ def create_topics(request: CreateTopicsRequest, call: Call) -> Result:
         lambda topic: times[topic.name] > 1 or may_create(topic.name, call),
         message="Authorization failed.",
     )
-    return amended(result, hide_configs)
+    return call.amended(result, hide_configs)
 
 
 def create_partitions(request: CreatePartitionsRequest, call: Call) -> Result:
@@ -79,11 +82,18 @@ def delete_topics(request: DeleteTopicsRequest, call: Call) -> Result:
         return call.proceed(request)
     times = Counter((topic.name, topic.topic_id) for topic in request.topics)
     times.update((name, ZERO_UUID) for name in request.topic_names)
-    refused = {
-        key: result
-        for key, count in times.items()
-        if count == 1 and (result := _refuse_deletion(*key, call)) is not None
-    }
+    return call.after_checks(
+        [key for key, count in times.items() if count == 1],
+        lambda key: (key, _refuse_deletion(*key, call)),
+        lambda checked: _delete_others(request, {key: why for key, why in checked if why}, call),
+    )
+
+
+def _delete_others(
+    request: DeleteTopicsRequest,
+    refused: dict[tuple[str | None, bytes], DeletableTopicResult],
+    call: Call,
+) -> Result:
     allowed = changed(
         request,
         topics=[topic for topic in request.topics if (topic.name, topic.topic_id) not in refused],

@@ -15,6 +15,7 @@ from kbroker.broker.errors import refusal
 from kbroker.broker.handlers.incremental_alter_configs import await_effect, check_broker
 from kbroker.broker.requests.forward import forward_or_refuse
 from kbroker.broker.requests.parts import completed
+from kbroker.common.steps import CHANGE_COST
 from kbroker.controller.state.configs import check_mentions, check_values, count_mentions
 from kbroker.wire.messages.alter_configs import (
     AlterConfigsRequest,
@@ -37,7 +38,10 @@ async def handle(request: AlterConfigsRequest, ctx: NodeContext) -> AlterConfigs
     as Kafka intends.
     """
     mentions = count_mentions(request.resources)
-    answers = [_settle(each, mentions, ctx.services) for each in request.resources]
+    answers = []
+    for each in request.resources:
+        await ctx.turns.spend(CHANGE_COST)
+        answers.append(_settle(each, mentions, ctx.services))
     rest = [each for each, answer in zip(request.resources, answers, strict=True) if answer is None]
     decided: list[AlterConfigsResourceResponse] = []
     if rest:

@@ -29,11 +29,14 @@ if TYPE_CHECKING:
 # A copy's directory is named topic-partition.<32 digits>-future, which must fit in a file name.
 NAME_BYTES_MAX: Final = 255
 FUTURE_SUFFIX_BYTES: Final = len(".") + 32 + len("-future")
+MOVES_A_TURN: Final = 16  # each creates a log
 
 log = logging.getLogger("kbroker.moves")
 
 
-def handle(request: AlterReplicaLogDirsRequest, ctx: RequestContext) -> AlterReplicaLogDirsResponse:
+async def handle(
+    request: AlterReplicaLogDirsRequest, ctx: RequestContext
+) -> AlterReplicaLogDirsResponse:
     # If a partition is listed twice, Kafka uses the last entry.
     wanted = {
         (topic.name, index): directory.path
@@ -43,6 +46,7 @@ def handle(request: AlterReplicaLogDirsRequest, ctx: RequestContext) -> AlterRep
     }
     results: dict[str, AlterReplicaLogDirTopicResult] = {}
     for (topic_name, index), path in wanted.items():
+        await ctx.turns.count(MOVES_A_TURN)
         error = ErrorCode.NONE
         try:
             _alter(topic_name, index, path, ctx.services)

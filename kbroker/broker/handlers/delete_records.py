@@ -14,6 +14,9 @@ import trio
 
 from kbroker.broker.errors import refusal
 from kbroker.broker.partitions.deletion import delete_records
+from kbroker.broker.partitions.turns import Turns
+from kbroker.broker.requests.results import after_steps
+from kbroker.common.steps import CHANGE_COST
 from kbroker.controller.topic_names import INTERNAL_TOPICS
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.delete_records import (
@@ -23,11 +26,11 @@ from kbroker.wire.messages.delete_records import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Coroutine
-
     from kbroker.broker.partitions.commit_queue import CommitFuture
     from kbroker.broker.partitions.partition import Partition
+    from kbroker.broker.requests.results import Result
     from kbroker.broker.requests.services import RequestContext
+    from kbroker.storage.record.incremental_compression import Steps
     from kbroker.wire.messages.delete_records import DeleteRecordsRequest
 
     Waiting = list[tuple[CommitFuture, DeleteRecordsPartitionResult]]
@@ -35,27 +38,14 @@ if TYPE_CHECKING:
 UNKNOWN_LOW_WATERMARK: Final = -1
 
 
-def handle(
-    request: DeleteRecordsRequest, ctx: RequestContext
-) -> DeleteRecordsResponse | Coroutine[object, object, DeleteRecordsResponse]:
+def handle(request: DeleteRecordsRequest, ctx: RequestContext) -> Result:
     """Return one result per partition. If a partition is listed twice, the last entry wins."""
-    wanted: dict[str, dict[int, int]] = {}
-    for topic in request.topics:
-        for each in topic.partitions:
-            wanted.setdefault(topic.name, {})[each.partition_index] = each.offset
     waiting: Waiting = []
-    response = DeleteRecordsResponse(
-        topics=[
-            DeleteRecordsTopicResult(
-                name=name,
-                partitions=[
-                    _answer(name, index, offset, waiting, ctx) for index, offset in offsets.items()
-                ],
-            )
-            for name, offsets in wanted.items()
-        ]
+    return after_steps(
+        _delete(request, waiting, ctx),
+        lambda response: _wait(response, waiting, request.timeout_ms) if waiting else response,
+        Turns(),
     )
-    return _wait(response, waiting, request.timeout_ms) if waiting else response
 
 
 def refuse(
@@ -77,6 +67,23 @@ def refuse(
             for topic in request.topics
         ]
     )
+
+
+def _delete(
+    request: DeleteRecordsRequest, waiting: Waiting, ctx: RequestContext
+) -> Steps[DeleteRecordsResponse]:
+    wanted: dict[str, dict[int, int]] = {}
+    for topic in request.topics:
+        for each in topic.partitions:
+            wanted.setdefault(topic.name, {})[each.partition_index] = each.offset
+    response = DeleteRecordsResponse()
+    for name, offsets in wanted.items():
+        result = DeleteRecordsTopicResult(name=name)
+        response.topics.append(result)
+        for index, offset in offsets.items():
+            result.partitions.append(_answer(name, index, offset, waiting, ctx))
+            yield CHANGE_COST
+    return response
 
 
 def _answer(

@@ -18,6 +18,7 @@ from kbroker.broker.requests import loggers
 from kbroker.broker.requests.forward import forward_or_refuse
 from kbroker.broker.requests.parts import completed
 from kbroker.broker.requests.services import Services
+from kbroker.common.steps import CHANGE_COST
 from kbroker.config import ConfigError, ConfigSchema
 from kbroker.config.definition.values import java_integer
 from kbroker.controller.state.configs import (
@@ -51,10 +52,10 @@ async def handle(
 ) -> IncrementalAlterConfigsResponse:
     """Return one result per resource, in request order."""
     mentions = count_mentions(request.resources)
-    answers = [
-        _settle(each, mentions, ctx.services, validate_only=request.validate_only)
-        for each in request.resources
-    ]
+    answers = []
+    for each in request.resources:
+        await ctx.turns.spend(CHANGE_COST)
+        answers.append(_settle(each, mentions, ctx.services, validate_only=request.validate_only))
     rest = [each for each, answer in zip(request.resources, answers, strict=True) if answer is None]
     decided: list[AlterConfigsResourceResponse] = []
     if rest:

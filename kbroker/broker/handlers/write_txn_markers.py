@@ -6,9 +6,12 @@ v2 transaction version (KIP-890)
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from itertools import islice
+from typing import TYPE_CHECKING, Final
 
 from kbroker.broker.coordinators.runtime.marker import Marker
+from kbroker.broker.partitions.turns import TURN_COST, Turns
+from kbroker.broker.requests.results import after_steps
 from kbroker.wire.messages.write_txn_markers import (
     WritableTxnMarkerPartitionResult,
     WritableTxnMarkerResult,
@@ -18,23 +21,20 @@ from kbroker.wire.messages.write_txn_markers import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Coroutine
-
     from kbroker.broker.coordinators.transaction.marker_writer import Written
+    from kbroker.broker.requests.results import Result
     from kbroker.broker.requests.services import RequestContext
+    from kbroker.storage.record.incremental_compression import Steps
     from kbroker.wire.errors import ErrorCode
     from kbroker.wire.messages.write_txn_markers import WritableTxnMarker
 
     Writes = list[tuple[WritableTxnMarker, Written]]
 
+MARKERS_A_TURN: Final = 64
 
-def handle(
-    request: WriteTxnMarkersRequest, ctx: RequestContext
-) -> WriteTxnMarkersResponse | Coroutine[Any, Any, WriteTxnMarkersResponse]:
-    writes = [(marker, _write(marker, ctx)) for marker in request.markers]
-    if any(written.waiting for _, written in writes):
-        return _later(writes)
-    return _response(writes)
+
+def handle(request: WriteTxnMarkersRequest, ctx: RequestContext) -> Result:
+    return after_steps(_write(request, ctx), _respond, Turns())
 
 
 def refuse(
@@ -60,17 +60,27 @@ def refuse(
     )
 
 
-def _write(marker: WritableTxnMarker, ctx: RequestContext) -> Written:
-    return ctx.services.marker_writer.write(
-        Marker(
-            marker.producer_id,
-            marker.producer_epoch,
-            marker.transaction_result,
-            marker.coordinator_epoch,
-            marker.transaction_version,
-        ),
-        [(topic.name, index) for topic in marker.topics for index in topic.partition_indexes],
-    )
+def _write(request: WriteTxnMarkersRequest, ctx: RequestContext) -> Steps[Writes]:
+    writes: Writes = []
+    for asked in request.markers:
+        marker = Marker(
+            asked.producer_id,
+            asked.producer_epoch,
+            asked.transaction_result,
+            asked.coordinator_epoch,
+            asked.transaction_version,
+        )
+        left = ((topic.name, index) for topic in asked.topics for index in topic.partition_indexes)
+        while partitions := list(islice(left, MARKERS_A_TURN)):
+            writes.append((asked, ctx.services.marker_writer.write(marker, partitions)))
+            yield len(partitions) * TURN_COST // MARKERS_A_TURN
+    return writes
+
+
+def _respond(writes: Writes) -> Result:
+    if any(written.waiting for _, written in writes):
+        return _later(writes)
+    return _response(writes)
 
 
 async def _later(writes: Writes) -> WriteTxnMarkersResponse:

@@ -108,8 +108,10 @@ class Publisher:
         with trio.CancelScope(shield=True):
             if delta.topics_deleted:
                 await self._delete_topics(delta.topics_deleted.values())
-            if delta.configs_changed:
-                self._configs.apply(delta.configs_changed)
+            turns = Turns()
+            for resource in delta.configs_changed:
+                await turns.count(RECONFIGURED_A_TURN)
+                self._configs.apply([resource])
             if self._reconfigured:
                 await self._reconfigure()
             turns = Turns()

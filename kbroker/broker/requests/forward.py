@@ -5,25 +5,30 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from kbroker.broker.errors import refusal
+from kbroker.broker.partitions.turns import ELEMENT_COST
 from kbroker.broker.requests.services import ControllerServices
 from kbroker.controller.channel import Caller
 from kbroker.wire.errors import ErrorCode
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Coroutine
+    from collections.abc import Callable
 
     from kbroker.broker.requests.services import NodeContext
+    from kbroker.storage.record.incremental_compression import Steps
     from kbroker.wire.message import Message, Request
 
     ResponseT = TypeVar("ResponseT", bound=Message)
 
 
-def forward(request: Request[ResponseT], ctx: NodeContext) -> Coroutine[Any, Any, ResponseT]:
+async def forward(request: Request[ResponseT], ctx: NodeContext) -> ResponseT:
     """Forward a request to the controller, as the handler of any API that it decides alone.
 
     `controller/decisions.py` names the function that decides.
     """
-    return ctx.services.controller.forward(request, _caller(ctx, ctx.api_version))
+    response = await ctx.services.controller.forward(request, _caller(ctx, ctx.api_version))
+    # A small request can have a large response, which is then encoded in turns too.
+    await ctx.turns.finish(_measure(response))
+    return response
 
 
 async def forward_or_refuse(
@@ -52,6 +57,19 @@ async def forward_or_refuse(
         ):
             raise
         return refuse(request, request.MAX_VERSION, refused.code, refused.message)
+
+
+def _measure(response: Message) -> Steps[None]:
+    """Yield the cost of encoding the response's results, and the lists in those."""
+    for results in _struct_lists(response):
+        for result in results:
+            yield (1 + sum(map(len, _struct_lists(result)))) * ELEMENT_COST
+
+
+def _struct_lists(struct: Any) -> list[list[Any]]:
+    from kbroker.wire.freeing import struct_arrays  # a start does without it
+
+    return [getattr(struct, name) or [] for name in struct_arrays(struct.__class__)]
 
 
 def _caller(ctx: NodeContext, version: int | None) -> Caller:

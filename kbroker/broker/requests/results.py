@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import types
 from functools import partial
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final, TypeVar, cast
 
 import trio
 
@@ -97,6 +97,18 @@ async def _amend_later(
 ) -> Any:
     response = await result
     return None if response is None else await turns.finish(_amending(response, amend))
+
+
+def after_steps(steps: Steps[T], proceed: Callable[[T], Result], turns: Turns) -> Result:
+    """Run the steps in turns, and return the result that `proceed` makes of theirs."""
+    done = turns.run(steps)
+    if isinstance(done, types.CoroutineType):
+        return _proceed_later(done, proceed)
+    return proceed(cast("T", done))
+
+
+async def _proceed_later(work: Awaitable[T], proceed: Callable[[T], Result]) -> Any:
+    return await completed(proceed(await work))
 
 
 async def timed(work: Awaitable[T], note: Callable[[float], None]) -> T:

@@ -43,12 +43,13 @@ async def answer_enveloped(
     try:
         response = await completed(route.handle(request, ctx))
         _check_answered_as_leader(key, response)
-        encoded = route.encode(ctx, response)
+        encoded = await route.encode_later(ctx, completed(response))
     except Exception as error:
         if isinstance(error, RequestError) and error.code is ErrorCode.NOT_CONTROLLER:
             raise
         encoded = route.encode(ctx, error_response(route.api, request, ctx, error))
-    assert isinstance(encoded, bytes), "no decision responds with records"
+    if not isinstance(encoded, bytes):
+        encoded = b"".join(encoded.chunks)  # no decision responds with records
     return encoded[SIZE_BYTES:]
 
 

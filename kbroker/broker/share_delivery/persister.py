@@ -11,6 +11,8 @@ from kbroker.broker.coordinators.runtime.peers import until_replaced
 from kbroker.broker.coordinators.share.apis import DELETE, INITIALIZE, parts_of
 from kbroker.broker.coordinators.share.records import ShareKey
 from kbroker.broker.errors import refusal
+from kbroker.broker.partitions.turns import Turns
+from kbroker.common.steps import ENTRY_COST
 from kbroker.controller.topic_names import SHARE_GROUP_STATE
 from kbroker.wire.errors import ErrorCode
 
@@ -59,7 +61,9 @@ class Persister:
             if parts and SHARE_GROUP_STATE not in self._context.image.topics:
                 await self._local.find(str(ShareKey(group_id, *next(iter(parts)))), deadline_s)
             by_broker: dict[int, Parts] = {}
+            turns = Turns()
             for place, part in parts.items():
+                await turns.spend(ENTRY_COST)
                 broker_id = self._local.broker_for(ShareKey(group_id, *place))
                 by_broker.setdefault(broker_id, {})[place] = part
             if len(by_broker) == 1:

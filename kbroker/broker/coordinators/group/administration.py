@@ -9,9 +9,8 @@ from kbroker.broker.coordinators.runtime.coordinator import Coordinator
 from kbroker.broker.errors import refusal
 from kbroker.broker.partitions.turns import Turns
 from kbroker.common.java_order import hash_map_order, string_hash, topic_partition_hash
-from kbroker.common.steps import ENTRIES_A_STEP, ENTRY_COST, STEP_COST_MAX, converted
+from kbroker.common.steps import CHANGE_COST, ENTRIES_A_STEP, ENTRY_COST, STEP_COST_MAX, converted
 from kbroker.controller.topic_names import CONSUMER_OFFSETS
-from kbroker.storage.record.incremental_compression import at_once
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.describe_groups import DescribedGroup
 from kbroker.wire.messages.list_groups import ListedGroup, ListGroupsResponse
@@ -22,7 +21,7 @@ from .errors import (
 from .shard import GroupShard
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Coroutine
+    from collections.abc import Callable
 
     from kbroker.broker.coordinators.runtime.partition import CoordinatedPartition
     from kbroker.broker.partitions.commit_queue import CommitFuture
@@ -150,13 +149,15 @@ class GroupAdministration(Coordinator[GroupShard]):
             if group_type.name == group.TYPE_NAME and group.group_id in wanted
         ]
 
-    def delete_groups(
-        self, group_ids: list[str]
-    ) -> Coroutine[Any, Any, list[DeletableGroupResult]]:
+    async def delete_groups(self, group_ids: list[str]) -> list[DeletableGroupResult]:
         """Delete each group once. Results are in Kafka's order: by partition, then HashSet."""
         decided: list[_Deletions] = []
-        by_partition, failed = at_once(self._by_partition(list(dict.fromkeys(group_ids))))
+        turns = Turns()
+        by_partition, failed = await turns.finish(
+            self._by_partition(list(dict.fromkeys(group_ids)))
+        )
         for index, unordered in by_partition:
+            await turns.spend(len(unordered) * CHANGE_COST)  # one partition's are one batch
             ids = hash_map_order(unordered, string_hash)
             try:
                 decided.append(self._delete_in(index, ids))
@@ -165,7 +166,7 @@ class GroupAdministration(Coordinator[GroupShard]):
                 decided.append(_Deletions(deletion_errors(ids, code)))
         for group_id, code in failed.items():
             decided.append(_Deletions(deletion_errors([group_id], code)))
-        return self._answer_deletions(decided)
+        return await self._answer_deletions(decided)
 
     def _delete_in(self, index: int, ids: list[str]) -> _Deletions:
         partition = self._runtime.partition(index)

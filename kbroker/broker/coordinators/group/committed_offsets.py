@@ -243,9 +243,7 @@ class CommittedOffsets:
 
     def removal(self, group_id: str, topic: str, partition: int) -> OffsetRemoved | None:
         """Return the tombstone for one partition's offset, or None if there is no offset."""
-        if self.get(group_id, topic, partition) is None and (
-            group_id not in self._open or (topic, partition) not in self._unstable(group_id)
-        ):
+        if not any(partition in topics.get(topic, ()) for topics in self._all_of(group_id)):
             return None
         return OffsetRemoved(group_id, topic, partition)
 

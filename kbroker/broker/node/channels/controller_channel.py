@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 import trio
 
+from kbroker.broker.partitions.turns import ELEMENT_COST, Turns
 from kbroker.client.connection import NODE_CLIENT_ID, Connection, node_versions
 from kbroker.client.errors import ClientError, Disconnected
 from kbroker.common.releases.release import DEFAULT
@@ -24,6 +25,7 @@ from kbroker.controller.topic_names import CLUSTER_METADATA
 from kbroker.wire import codec, frame
 from kbroker.wire.api_keys import API_TABLE
 from kbroker.wire.errors import ErrorCode, RequestError
+from kbroker.wire.limits import NO_LIMITS
 from kbroker.wire.messages.allocate_producer_ids import AllocateProducerIdsRequest
 from kbroker.wire.messages.alter_partition import AlterPartitionRequest
 from kbroker.wire.messages.assign_replicas_to_dirs import AssignReplicasToDirsRequest
@@ -252,9 +254,10 @@ async def _ask(
         return response  # type: ignore[no-any-return]
     latest = connection.version(request.API_KEY)
     version = latest if caller.version is None else min(caller.version, latest)
+    chunks: list[Any] = await Turns().finish(codec.encode_in_steps(request, version, ELEMENT_COST))
     enveloped = EnvelopeRequest(
         request_data=frame.request_header(request.API_KEY, version, 0, caller.client_id)
-        + codec.encode(request, version),
+        + b"".join(chunks),
         request_principal=encode_principal(caller.principal),
         client_host_address=ipaddress.ip_address(caller.host).packed,
     )
@@ -264,7 +267,9 @@ async def _ask(
         raise RequestError(ErrorCode(answer.error_code))
     view = memoryview(answer.response_data)
     _, position = frame.parse_response_header(request.API_KEY, version, view)
-    return codec.decode(response_class, version, view, position)  # type: ignore[no-any-return]
+    steps = codec.decode_in_steps(response_class, version, view, position, NO_LIMITS, ELEMENT_COST)
+    decoded: ResponseT = await Turns().finish(steps)
+    return decoded
 
 
 def _first_results(response: Message) -> list[object]:

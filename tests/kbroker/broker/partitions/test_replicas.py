@@ -38,6 +38,7 @@ from kbroker.storage.log.truncation import truncate_to
 from kbroker.storage.log_config import LogConfig
 from kbroker.storage.record.any_format import batches, records
 from kbroker.storage.record.builder import NewRecord, build_batch
+from kbroker.storage.record.incremental_compression import at_once
 from kbroker.wire.api_keys import ApiKey
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.elect_leaders import ElectLeadersRequest
@@ -341,7 +342,7 @@ class Replicas(RuleBasedStateMachine):
     @rule()
     def elect_preferred_leader(self) -> None:
         request = ElectLeadersRequest(election_type=0, topic_partitions=None, timeout_ms=1000)
-        self.cluster.commit(decide_elect_leaders(self.cluster.context(), request).records)
+        self.cluster.commit(at_once(decide_elect_leaders(self.cluster.context(), request)).records)
         self.note_decision()
 
     # Kills and restarts

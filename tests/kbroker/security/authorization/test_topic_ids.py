@@ -1,8 +1,10 @@
 """An id that no topic has is unknown to every user, whatever their rights are."""
 
 import pytest
+import trio
 
 from kbroker.common.security.acl import AclResource
+from kbroker.common.steps import ENTRIES_A_STEP
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.producers import TransactionalState
 from kbroker.wire.api_keys import API_TABLE
@@ -10,6 +12,7 @@ from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 from kbroker.wire.messages.offset_fetch import OffsetFetchRequestTopics
 from tests.kit.messages import error_codes
+from tests.sim.simulator.broker import Machine
 
 from .authorizing_broker import DENIED, acl, add, batch, running
 
@@ -38,3 +41,21 @@ async def test_an_id_without_a_topic_is_unknown_and_the_empty_name_is_denied(
             for version, code in ((first, ErrorCode.UNKNOWN_TOPIC_ID), (first - 1, DENIED)):
                 response = await alice.call(request, API_TABLE[request.API_KEY].response, version)
                 assert set(error_codes(response)) - {0} == {code}, (request, version)
+
+
+async def test_an_id_that_becomes_known_between_the_turns_of_its_check_is_denied(autojump_clock):
+    async with running(machine := Machine()) as (admin, alice):
+        await add(admin, acl("ALL", "g", AclResource.GROUP))
+        by_id = machine.running._parts.services.image.topics_by_id
+        topic_id, topic = by_id.popitem()
+        request = request_for.commit("g", "", {0: 1}, topic_id=topic_id)
+        request.topics *= 4 * ENTRIES_A_STEP
+        queue = machine.running._parts.dispatcher._large_responses[request.API_KEY]
+        await alice.send(request, 10)
+        for _ in range(100):
+            if queue._turns_taken < 2:
+                await trio.lowlevel.checkpoint()
+        assert queue._turns_taken == 2
+        by_id[topic_id] = topic
+        response = await alice.receive(request.API_KEY, API_TABLE[request.API_KEY].response, 10)
+        assert set(error_codes(response)) == {DENIED}
