@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Final, NoReturn
 
+from kbroker.broker.requests.refused_batches import RefusedBatch
 from kbroker.broker.requests.results import amended, then
 from kbroker.broker.requests.services import CloseConnection
 from kbroker.broker.requests.transactional import TOPIC_IDS_VERSION, has_transactional_batch
-from kbroker.common.security.acl import AclOperation
+from kbroker.common.security.acl import AclOperation, AclResource
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.produce import ProduceRequest, TopicProduceData, TopicProduceResponse
 
@@ -48,6 +49,8 @@ def _produce_in_part(request: ProduceRequest, call: Call) -> Result:
     if has_transactional_batch(request) and (
         name is None or not call.access.allows(WRITE, TRANSACTIONAL_ID, name)
     ):
+        for topic in request.topic_data:
+            _report_denial(topic, TRANSACTIONAL_ID, call)
         return call.refuse(request, TRANSACTIONAL_ID) or _close()
     allowed: list[TopicProduceData] = []
     refused: list[TopicProduceResponse] = []
@@ -61,6 +64,7 @@ def _produce_in_part(request: ProduceRequest, call: Call) -> Result:
             continue
         else:
             code = DENIED[TOPIC]
+            _report_denial(topic, TOPIC, call)
         alone = ProduceRequest(acks=1, topic_data=[topic])
         refusal: Any = call.api.refuse(alone, call.ctx.api_version, code, None)
         refused += refusal.responses
@@ -70,6 +74,20 @@ def _produce_in_part(request: ProduceRequest, call: Call) -> Result:
     if request.acks == 0:
         return then(result, lambda _: _close())
     return amended(result, lambda response: response.responses.extend(refused))
+
+
+def _report_denial(topic: TopicProduceData, resource: AclResource, call: Call) -> None:
+    """Report a topic's first batch as refused. The others have the same reason."""
+    ctx, connection = call.ctx, call.ctx.connection
+    known = ctx.services.image.topics_by_id.get(topic.topic_id)
+    name = known.name if known else topic.name or topic.topic_id.hex()
+    what = "topic" if resource is TOPIC else "transactional id"
+    reason = f"{connection.principal} lacks the permission Write on the {what}"
+    for entry in topic.partition_data[:1]:
+        refused = RefusedBatch(
+            ctx.client_id or "", connection.peer_host, name, entry.index, DENIED[resource], reason
+        )
+        ctx.services.refused_batches.report(refused, ctx.services.clock.wall_ms())
 
 
 def _close() -> NoReturn:

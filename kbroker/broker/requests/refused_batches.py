@@ -8,7 +8,7 @@ from __future__ import annotations
 import logging
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from kbroker.common.text import cut
+from kbroker.common.text import cut, printable
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Hashable
@@ -20,6 +20,7 @@ log = logging.getLogger("kbroker.produce")
 PERIOD_MS: Final = 60_000
 LOGGED_MAX: Final = 100  # in a period
 CLIENT_ID_CHARACTERS_MAX: Final = 200
+TOPIC_CHARACTERS_MAX: Final = 249
 
 
 class RefusedBatch(NamedTuple):
@@ -33,8 +34,9 @@ class RefusedBatch(NamedTuple):
     reason: str
 
     def __str__(self) -> str:
-        return (
-            f"{self.topic}-{self.partition} refused a batch from client "
+        # ACLs refuse a topic before its name is validated.
+        return printable(
+            f"{cut(self.topic, TOPIC_CHARACTERS_MAX)}-{self.partition} refused a batch from client "
             f"{cut(self.client_id, CLIENT_ID_CHARACTERS_MAX)!r} at {self.client_host} "
             f"with {self.code.name}: {self.reason}"
         )
