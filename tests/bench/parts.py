@@ -284,7 +284,7 @@ PARTS = {
         f"One partition has {_FULL.read_records:,} keyed JSON values of 150 B, in lz4 batches of "
         "1,000. The commands take turns, and print to a file. A figure is the median of three "
         "turns, and counts the CPU of the reader with its start, not that of the broker. "
-        "The console is already running, has no registry, and begins at the newest record.",
+        "The console is already running, and begins at the newest record.",
         (
             _row("reading.kcat", "kcat prints the values", "CPU-s"),
             _row("reading.consume", "`kbroker consume` prints them", "CPU-s"),
@@ -293,6 +293,7 @@ PARTS = {
             _row("reading.consume.json", "`kbroker consume --json` prints them", "CPU-s"),
             _row("reading.search", "the console finds the oldest by its id", "CPU-s"),
             _row("reading.search.ratio", "the console's search, over kcat", "x", limit=2),
+            _row("reading.search.registry.ratio", "the same with a registry", "x", limit=2),
         ),
     ),
     "image": Part(

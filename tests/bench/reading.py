@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 
 from confluent_kafka import Producer
 
+from kbroker import testing
 from tests.bench import admin
 from tests.bench.findings import Findings
 from tests.bench.process_stats import cpu_s
@@ -47,13 +48,16 @@ def _round(broker: BrokerProcess, count: int) -> dict[str, float]:
     found["consume.ratio"] = found["consume"] / found["kcat"]
     found["search"] = _search_cpu_s(broker)
     found["search.ratio"] = found["search"] / found["kcat"]
+    with testing.broker(registry=True) as other:
+        with_registry = _search_cpu_s(broker, "--registry-url", other.registry_url)
+    found["search.registry.ratio"] = with_registry / found["kcat"]
     return found
 
 
-def _search_cpu_s(broker: BrokerProcess) -> float:
+def _search_cpu_s(broker: BrokerProcess, *options: str) -> float:
     """Return the CPU seconds that a new console needs to search back to the oldest record."""
     command = [sys.executable, "-m", "kbroker", "console", "--bootstrap", broker.bootstrap]
-    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as console:
+    with subprocess.Popen([*command, *options], stdout=subprocess.PIPE, text=True) as console:
         try:
             url, _, token = console.stdout.readline().split()[-1].partition("#token=")
             before, offsets, rest = cpu_s(console.pid), [], None

@@ -24,7 +24,7 @@ from kbroker.wire.messages.list_offsets import (
     ListOffsetsTopic,
 )
 
-from .schema_ids import schema_header_name
+from .schema_ids import HEADER_SUFFIX, is_any_framed, schema_header_name
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator, Mapping
@@ -188,6 +188,16 @@ class FetchedBatch(NamedTuple):
         """
         with told_of(self.where):
             return payload(self.content, self.header) if self.header.magic == MAGIC else None
+
+    def may_have_schema(self, content: bytes) -> bool:
+        """Return False only if no record in `content`, the result of `payload`, has a schema id.
+
+        This is much faster than `split`. Raises ClientError if the batch is corrupt.
+        """
+        with told_of(self.where):
+            _, _, keys, values, headers = columns_in(content, self.header)
+        has_header = any(headers) and HEADER_SUFFIX.encode() in content
+        return has_header or is_any_framed(values) or is_any_framed(keys)
 
     def split(self, content: bytes | None) -> list[ConsumedRecord]:
         """Return the records from `position` on, given the result of `payload` as `content`.

@@ -8,11 +8,12 @@ from typing import Final
 # Both include the first byte, which tells them apart.
 ID_BYTES: Final = 5
 GUID_BYTES: Final = 17
+HEADER_SUFFIX: Final = "_schema_id"
 
 
 def schema_header_name(part: str) -> str:
     """Name the header in which a serializer can put the schema id of the "key" or "value"."""
-    return f"__{part}_schema_id"
+    return f"__{part}{HEADER_SUFFIX}"
 
 
 def is_framed(content: bytes, header: bytes | None) -> bool:
@@ -21,6 +22,13 @@ def is_framed(content: bytes, header: bytes | None) -> bool:
         return True
     # Ids start at 1, so a small 64-bit integer, which is a common key, does not count.
     return len(content) >= ID_BYTES and content[0] == 0 and any(content[1:ID_BYTES])
+
+
+def is_any_framed(contents: list[bytes | None]) -> bool:
+    """Return True if any of these keys or values begins with a schema id."""
+    # `min` runs no Python for each item, and text never begins with a zero byte.
+    has_zero = min(filter(None, contents), default=b"").startswith(b"\0")
+    return has_zero and any(is_framed(each, None) for each in contents if each)
 
 
 def may_be_number(content: bytes) -> bool:

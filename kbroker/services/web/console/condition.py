@@ -25,9 +25,12 @@ def _refuse_constant(name: str) -> NoReturn:
 
 
 # Numbers stay text, and so keep their digits. Decoded decimals and 64-bit numbers are text anyway.
-parse_json: Final = json.JSONDecoder(
-    parse_int=str, parse_float=str, parse_constant=_refuse_constant
-).decode
+_DECODER: Final = json.JSONDecoder(parse_int=str, parse_float=str, parse_constant=_refuse_constant)
+
+
+def parse_json(text: str) -> object:
+    """Parse JSON, also after the byte order mark that .NET writes and the page hides."""
+    return _DECODER.decode(text.removeprefix("\ufeff"))
 
 
 class Condition:

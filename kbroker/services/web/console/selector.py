@@ -95,7 +95,9 @@ class Selector:
         if payload is None or self._may_match(payload):
             return batch.split(payload)
         # The bytes of a record with a schema do not tell what its JSON contains.
-        return [] if self.decode is None else list(filter(_has_schema, batch.split(payload)))
+        if self.decode is None or not batch.may_have_schema(payload):
+            return []
+        return list(filter(_has_schema, batch.split(payload)))
 
     def _may_match(self, payload: bytes) -> bool:
         if self.search is not None and not self.search.may_be_in(payload):

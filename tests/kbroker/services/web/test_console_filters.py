@@ -151,7 +151,14 @@ def test_the_shortcut_knows_every_character_that_has_a_case():
 async def test_a_batch_that_cannot_match_is_not_split(monkeypatch, text):
     batch = batch_of((b"2", rb'{"id":1,"name":"Zo\u00eb\n"}', [("h", b"v")]))
     monkeypatch.delattr(FetchedBatch, "split")
-    assert await Selector(None, Search(text)).candidates(batch) == []
+    for decoder in (None, decode):
+        assert await Selector(decoder, Search(text)).candidates(batch) == []
+
+
+@pytest.mark.parametrize("record", [(ID + b"aet", None), (None, ID + b"aet")])
+async def test_a_record_with_a_schema_is_searched_among_others_without_one(record):
+    batch = batch_of((b"", b""), (bytes(8), bytes(8)), record, (b"k", b"v"), (None, None))
+    assert [each.offset for each in await Selector(decode, Search("tea")).candidates(batch)] == [2]
 
 
 @pytest.mark.parametrize(("search", "value"), [("a b", b"ab"), ("ab", b"a b"), ("42", b"B")])
@@ -188,6 +195,10 @@ async def test_a_field_is_compared_as_a_number_or_as_text(field, operator, match
 def test_a_record_without_the_field_fails_every_comparison(operator):
     for text in (None, "id", '{"i": 1, "idx": 1}', "[" * 100_000):
         assert not Condition("id", operator, "1").holds(text)
+
+
+def test_a_field_is_found_after_a_byte_order_mark():
+    assert Condition("id", "equals", "1").holds('\ufeff{"id": 1}')
 
 
 async def test_a_tombstones_value_equals_null():
