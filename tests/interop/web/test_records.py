@@ -174,3 +174,18 @@ def test_a_search_shows_its_progress_is_cancelled_and_then_runs_to_its_end(page,
     click(page, "Continue the search")
     expect(column(page, "Offset")).to_have_text([str(n) for n in range(398, -1, -2)])
     expect(page.get_by_role("progressbar")).to_be_hidden()
+
+
+def test_a_read_only_console_offers_no_change(page, visit):
+    page.route("**/api/about", lambda r: r.fulfill(json=r.fetch().json() | {"is_read_only": True}))
+    page.reload()
+    shows(page, "Quorum")
+    expect(page.get_by_text("Read-only data")).to_be_visible()
+    for route, text, buttons in (
+        ("configs?topic=mixed", "cleanup.policy", ["Apply"]),
+        ("record?topic=mixed&partition=0&offset=0", "Avro", ["Apply", "Copy value", "Copy record"]),
+        ("schemas", "avro-value", ["Apply"]),
+    ):
+        visit(route)
+        shows(page, text)
+        expect(page.locator("main").get_by_role("button")).to_have_text(buttons)

@@ -139,7 +139,9 @@ class Hosted:
             checked = hub if hub.modes.check else None
             decode = None if hub.registry is None else hub.registry.decode
             encode = None if hub.registry is None else hub.registry.encode
-            console = Console(hub.client, control, decode, checked, self._registry, encode)
+            console = Console(
+                hub.client, control, decode, checked, self._registry, encode, hub.is_read_only
+            )
             return console_app(console, token, server.hosts)
 
         token = token_from(CONSOLE_TOKEN_VARIABLE)

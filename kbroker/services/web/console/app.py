@@ -109,6 +109,7 @@ class Console:
     checked: Hub | None = None  # whose findings it shows, even without `control`
     registry: schemas.Request | None = None
     encode: Encode | None = None
+    is_read_only: bool = False  # the brokers refuse changes, so the pages offer none
 
     async def call(self, name: str, arguments: Fields) -> Fields:
         """Carry out a call. Raises ControlError or ClientError."""
@@ -117,6 +118,7 @@ class Console:
                 "has_control": self.control is not None,
                 "has_check": self.checked is not None,
                 "has_registry": self.registry is not None,
+                "is_read_only": self.is_read_only,
                 "choices": _choices(),
                 "rules": {} if self.checked is None else rules.descriptions(),
             }

@@ -7,7 +7,7 @@ import { askFirst, dialog, done, filters, input, numberInput, position, search }
 import { lagPlot, noteLag } from "./plot.js";
 import { href, numeric } from "./route.js";
 import { topicHeading } from "./topics.js";
-import { badge, button, commas, empty, facts, heading, link, live, numberColumn, pager, problem, section, state, table } from "./widgets.js";
+import { badge, commas, empty, facts, heading, link, live, numberColumn, pager, problem, section, state, table, writeButton, writeHint } from "./widgets.js";
 
 const ID_END_MIN = 6; // characters of a member id that tell members with one client id apart
 const MEMBERS = [
@@ -85,8 +85,8 @@ export function groupsPage({ signal, query }) {
 export function groupPage({ signal, query: { group = "", page } }) {
   let topics = [];
   const offer = h("div", { class: "slot", hidden: true },
-    button("Delete group", () => remove(group), { class: "danger" }),
-    button("Reset offsets", () => reset(group, topics[0])));
+    writeButton("Delete group", () => remove(group), { class: "danger" }),
+    writeButton("Reset offsets", () => reset(group, topics[0])));
   async function load() {
     const found = await call("groups.describe", { group, page: numeric(page) });
     topics = found.topics;
@@ -125,8 +125,8 @@ function describe(group) {
       Assignor: group.assignor || UNKNOWN,
     }),
     group.samples.length > 0 && section("Lag", lagPlot(group.samples)),
-    section("Members", table(MEMBERS, members, empty("No members", "Its offsets can be reset now."))),
-    section(["Offsets ", members.length > 0 && h("small", {}, "can be reset once the group has no members")],
+    section("Members", table(MEMBERS, members, empty("No members", writeHint("Its offsets can be reset now.")))),
+    section(["Offsets ", members.length > 0 && h("small", {}, writeHint("can be reset once the group has no members"))],
       table(offsets, group.rows, empty("No offsets", "The group has not committed any.")), pager(group)),
   ];
 }

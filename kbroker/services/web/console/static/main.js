@@ -73,6 +73,8 @@ async function showPage() {
   const field = main.contains(document.activeElement) && document.activeElement.name;
   for (const each of document.querySelectorAll("dialog")) each.close();
   showMenu(entry);
+  document.body.classList.toggle("read-only", about.is_read_only);
+  document.getElementById("kept").hidden = !about.is_read_only;
   show(main, (entry?.pages[path] ?? missingPage)({ query, signal, about }));
   ((field && main.querySelector(`[name=${field}]`)) || main).focus();
   document.activeElement.select?.();

@@ -8,7 +8,7 @@ import { checkbox, dialog, filters, input, numberInput, position, search, select
 import { produceAgain } from "./produce.js";
 import { href, numeric } from "./route.js";
 import { topicHeading } from "./topics.js";
-import { badge, button, commas, empty, facts, link, problem, progressBar, repeat, section, state, table, tableRow, warnings } from "./widgets.js";
+import { badge, button, commas, empty, facts, link, problem, progressBar, repeat, section, state, table, tableRow, warnings, writeButton } from "./widgets.js";
 
 const ROWS_MAX = 500; // in the table at a time
 const TAIL_MS = 500;
@@ -65,7 +65,7 @@ class RecordList {
     this.body = this.table.querySelector("tbody");
     this.none = this.isSearch || query.at
       ? empty("No record matches", "Change the filter or the start.")
-      : empty("There are no records yet", "Produce one, or tick Uncommitted to include open transactions.");
+      : empty("There are no records yet", "Tick Uncommitted to include open and aborted transactions.");
     this.table.hidden = this.none.hidden = true;
     const save = button("Export", () => exportRecords({ ...this.wanted, ...this.seek }));
     const results = h("p", { class: "pager results" }, this.status, this.bar.element, this.cancel, save);
@@ -182,7 +182,7 @@ function formats({ key, value }) {
 /** Return the buttons of an opened record. They fetch all of it, since the page may show only a part. */
 function actions(where) {
   const outcome = h("span", { class: "good", role: "status" });
-  const action = (title, use, success) => button(title, async () => {
+  const action = (title, use, success, make = button) => make(title, async () => {
     show(outcome);
     try {
       const { line } = await call("records.line", where);
@@ -193,7 +193,7 @@ function actions(where) {
     }
   });
   return h("header", {},
-    action("Produce again", (record) => produceAgain(record, (text) => show(outcome, text))),
+    action("Produce again", (record) => produceAgain(record, (text) => show(outcome, text)), null, writeButton),
     action("Copy value", ({ value }) => copy(value?.base64 ?? value ?? "null"), "Copied the value."),
     action("Copy record", (_, line) => copy(line), "Copied, for kbroker produce --json."),
     outcome);

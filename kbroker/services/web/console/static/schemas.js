@@ -5,7 +5,7 @@ import { h, show } from "./dom.js";
 import { count, json } from "./format.js";
 import { dialog, done, filters, input, lines, search, select } from "./forms.js";
 import { here, href, numeric } from "./route.js";
-import { badge, button, empty, facts, heading, link, live, numberColumn, pager, problem, table } from "./widgets.js";
+import { badge, button, empty, facts, heading, link, live, numberColumn, pager, problem, table, writeButton, writeHint } from "./widgets.js";
 
 const TYPES = ["AVRO", "PROTOBUF", "JSON"];
 const LEVELS = ["BACKWARD", "FORWARD", "FULL"].flatMap((each) => [each, `${each}_TRANSITIVE`]).concat("NONE");
@@ -63,8 +63,8 @@ export function schemasPage({ signal, query }) {
   ];
   const none = query.search
     ? empty("No subject matches", "Change or clear the filter.")
-    : empty("There are no schemas yet", "Register one here, or produce with a serializer that does.");
-  const add = button("Register schema", () => register(), { class: "primary", hidden: true });
+    : empty("There are no schemas yet", writeHint("Register one here, or produce with a serializer that does."));
+  const add = writeButton("Register schema", () => register(), { class: "primary", hidden: true });
   async function load() {
     const found = await call("schemas", { search: query.search, page: numeric(query.page) });
     add.hidden = isClosed(found.mode);
@@ -79,8 +79,8 @@ export function schemasPage({ signal, query }) {
 
 export function schemaPage({ signal, query: { subject = "", version, against } }) {
   let shown = {};
-  const configure = button("Set compatibility", () => setLevel(subject, shown.level ?? shown.default_level), { hidden: true });
-  const add = button("New version", () => register(subject, shown), { class: "primary", hidden: true });
+  const configure = writeButton("Set compatibility", () => setLevel(subject, shown.level ?? shown.default_level), { hidden: true });
+  const add = writeButton("New version", () => register(subject, shown), { class: "primary", hidden: true });
   async function load() {
     shown = await call("schemas.describe", { subject, version: numeric(version), against: numeric(against) });
     add.hidden = isClosed(shown.mode);

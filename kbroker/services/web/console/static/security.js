@@ -4,7 +4,7 @@ import { call } from "./api.js";
 import { h } from "./dom.js";
 import { askFirst, dialog, done, filters, input, search, select } from "./forms.js";
 import { numeric } from "./route.js";
-import { button, empty, heading, live, numberColumn, pager, state, table, tabs } from "./widgets.js";
+import { button, empty, heading, live, numberColumn, pager, state, table, tabs, writeButton, writeHint } from "./widgets.js";
 
 const TABS = { acls: "ACLs", users: "Users" };
 const MECHANISMS = ["SCRAM-SHA-256", "SCRAM-SHA-512"];
@@ -29,10 +29,10 @@ export function aclsPage(page) {
     ["Name", (each) => each.resource_name, "mono wrap"],
     ["Pattern", (each) => each.pattern_type],
     ["Host", (each) => each.host, "mono"],
-    ["Actions", (each) => button("Remove", () => removeAcl(each), { "aria-label": `Remove ${aclText(each)}` }), "number"],
+    ["Actions", (each) => button("Remove", () => removeAcl(each), { "aria-label": `Remove ${aclText(each)}` }), "number writes"],
   ];
-  const add = button("Add ACL", () => addAcl(page.about.choices), { class: "primary" });
-  return listPage(page, "acls", add, columns, empty("There are no ACLs", "Add one here, or with kbroker acls."));
+  const add = writeButton("Add ACL", () => addAcl(page.about.choices), { class: "primary" });
+  return listPage(page, "acls", add, columns, empty("There are no ACLs", writeHint("Add one here, or with kbroker acls.")));
 }
 
 const aclText = (acl) =>
@@ -69,10 +69,10 @@ export function usersPage(page) {
     ["Actions", (each) => [
       button("Set password", () => setUser(each), { "aria-label": `Set the ${each.mechanism} password of ${each.user}` }),
       button("Delete", () => deleteUser(each), { "aria-label": `Delete ${each.mechanism} of ${each.user}`, class: "danger" }),
-    ], "number"],
+    ], "number writes"],
   ];
   const none = empty("There are no SCRAM users", "Users of PLAIN, OAuth and client certificates are not stored in Kafka.");
-  return listPage(page, "users", button("Add user", () => setUser({}), { class: "primary" }), columns, none);
+  return listPage(page, "users", writeButton("Add user", () => setUser({}), { class: "primary" }), columns, none);
 }
 
 function setUser({ user, mechanism }) {

@@ -6,7 +6,7 @@ import { size } from "./format.js";
 import { askFirst, checkbox, dialog, done, filters, input, lines, numberInput, search } from "./forms.js";
 import { produce } from "./produce.js";
 import { href, numeric } from "./route.js";
-import { badge, button, commas, empty, heading, link, live, numberColumn, pager, problem, table, tabs } from "./widgets.js";
+import { badge, button, commas, empty, heading, link, live, numberColumn, pager, problem, table, tabs, writeButton, writeHint } from "./widgets.js";
 
 const TABS = { records: "Records", partitions: "Partitions", readers: "Groups", configs: "Configs" };
 const GROUPS_SHOWN = 3;
@@ -37,10 +37,10 @@ export function topicsPage({ signal, query }) {
   ];
   const none = query.search
     ? empty("No topic matches", "Change or clear the filter.")
-    : empty("There are no topics yet", "Create one here, or with ", h("code", {}, "kbroker topics create orders"), ".");
+    : empty("There are no topics yet", writeHint("Create one here, or with ", h("code", {}, "kbroker topics create orders"), "."));
   const wanted = { search: query.search, internal: Boolean(query.internal), page: numeric(query.page) };
   return [
-    heading("Topics", button("Create topic", create, { class: "primary" })),
+    heading("Topics", writeButton("Create topic", create, { class: "primary" })),
     filters(search(query.search, "Part of a name"), checkbox("Internal topics", "internal", query.internal)),
     live(signal, () => call("topics", wanted), (found) => [table(columns, found.rows, none), pager(found)]),
   ];
@@ -49,9 +49,9 @@ export function topicsPage({ signal, query }) {
 export function topicHeading(topic) {
   return [
     heading(topic,
-      button("Empty topic", () => removeRecords(topic), { class: "danger" }),
-      button("Delete topic", () => remove(topic), { class: "danger" }),
-      button("Produce record", () => produce(topic), { class: "primary" })),
+      writeButton("Empty topic", () => removeRecords(topic), { class: "danger" }),
+      writeButton("Delete topic", () => remove(topic), { class: "danger" }),
+      writeButton("Produce record", () => produce(topic), { class: "primary" })),
     tabs("Topic", TABS, { topic }),
   ];
 }
@@ -82,7 +82,7 @@ export function configsPage({ signal, query: { topic, search: wanted = "" } }) {
     ["Name", (each) => each.name, "mono wrap"],
     ["Value", (each) => (each.readable ? [each.readable, h("small", {}, ` (${each.value})`)] : each.value), "mono wrap"],
     ["Source", (each) => badge(source(each.source), each.source === "DEFAULT_CONFIG" ? "" : "good"), "double"],
-    ["Actions", actions, "number"],
+    ["Actions", actions, "number writes"],
   ];
   const none = empty("No config matches", "Change or clear the filter.");
   const render = ({ rows }) => table(columns, rows.filter((each) => each.name.includes(wanted.toLowerCase())), none);

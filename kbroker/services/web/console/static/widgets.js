@@ -13,6 +13,9 @@ const BAD = ["stopped", "fenced", "Dead", "aborted", "deny", "offline"];
 export const link = (path, query, text) => h("a", { href: href(path, query) }, text);
 export const badge = (text, tone = "") => h("span", { class: `badge ${tone}` }, text);
 export const button = (text, onclick, more = {}) => h("button", { type: "button", onclick, ...more }, text);
+/** A button that leads to a change, and a hint at such a button. A read-only console hides the class "writes". */
+export const writeButton = (text, onclick, more = {}) => button(text, onclick, { ...more, class: `writes ${more.class ?? ""}` });
+export const writeHint = (...text) => h("span", { class: "writes" }, text);
 export const empty = (title, ...hint) => h("div", { class: "empty" }, h("strong", {}, title), h("p", {}, hint));
 export const problem = (text, tone = "bad") => h("p", { class: `notice ${tone}`, role: "alert" }, text);
 export const warnings = (result) => (result.warnings ?? []).map((each) => problem(each, "warning"));
