@@ -11,9 +11,11 @@ from typing import TYPE_CHECKING
 import trio
 
 from kbroker.broker.node.errors import BrokerStopped
+from kbroker.client.errors import ClientError
 from kbroker.common.inputs import UserError
 from kbroker.common.text import printable_lines
 from kbroker.config import ConfigError
+from kbroker.harness.control.errors import ControlError
 from kbroker.harness.control.hosting import open_hub
 from kbroker.harness.control.kept.archive import extract_archive
 from kbroker.harness.control.kept.opening import opened
@@ -58,7 +60,7 @@ def run(arguments: argparse.Namespace) -> int:
         title = f"{manifest.test or 'A test'} failed at {manifest.time:%Y-%m-%d %H:%M:%S} UTC."
         print(printable_lines(f"{title}\n{manifest.report}".rstrip()), file=sys.stderr, flush=True)
         trio.run(_serve, _services(arguments, manifest), manifest, directory.path)
-    except (BrokerStopped, ConfigError) as error:
+    except (BrokerStopped, ClientError, ConfigError, ControlError) as error:
         raise UserError(f"{arguments.file}: {error}") from error
     finally:
         directory.remove()

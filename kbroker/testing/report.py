@@ -31,9 +31,10 @@ class Reporter:
     def lines(self, failed_test: str | None = None) -> list[str]:
         """Return the report. With a `keep_dir` and a test's name, even "", also keep the data."""
         lines: list[str] = []
+        has_failed = failed_test is not None
         try:
-            lines += self.remote.call("report", {}, REPORT_PATIENCE_S)
-            if failed_test is not None and self.keep_dir is not None:
+            lines += self.remote.call("report", {"has_failed": has_failed}, REPORT_PATIENCE_S)
+            if has_failed and self.keep_dir is not None:
                 self.has_kept = True
                 about = {"test": failed_test, "report": "\n".join(lines)}
                 lines.append(self.remote.call("keep", {"directory": self.keep_dir, **about}))

@@ -176,7 +176,8 @@ func (b *Broker) Close() (err error) {
 	return err
 }
 
-// Report describes the last errors, the topics, the groups and the log. It is "" if there are none.
+// Report describes the last errors, the topics, the groups and the log.
+// It is "" if there is nothing but topics.
 func (b *Broker) Report(ctx context.Context) (string, error) {
 	return b.report(ctx, fields{"broker": b.started.Broker})
 }

@@ -111,6 +111,11 @@ class GroupDescription:
     patterns: list[str] = field(default_factory=list)  # of KIP-848, which the broker resolves
     is_reconciled: bool = True  # False while a member lacks the group's latest assignment
 
+    @property
+    def all_topics(self) -> list[str]:
+        """The topics that it subscribes to, is assigned or has committed for."""
+        return sorted({*self.topics, *(each.topic for each in self.partitions)})
+
 
 async def list_groups(cluster: Cluster) -> list[GroupListing]:
     """List the groups of all brokers, sorted by name."""
@@ -187,10 +192,9 @@ async def describe_group(cluster: Cluster, listing: GroupListing) -> GroupDescri
 async def lags_without_commit(cluster: Cluster, group: GroupDescription) -> list[PartitionLag]:
     """List the partitions of a group's topics that have no commit, with all their records as lag.
 
-    Its topics are those that it subscribes to, is assigned or has committed for. A share group has
-    no commits, so its list is empty.
+    A share group has no commits, so its list is empty.
     """
-    topics = sorted({*group.topics, *(each.topic for each in group.partitions)})
+    topics = group.all_topics
     if group.type == SHARE_TYPE or not topics:
         return []
     await cluster.refresh(topics)

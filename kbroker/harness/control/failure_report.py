@@ -7,6 +7,12 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
+from kbroker.client.admin.groups import (
+    DESCRIBED_TYPES,
+    describe_group,
+    lags_without_commit,
+    list_groups,
+)
 from kbroker.client.errors import ClientError
 from kbroker.client.records.reading import BEGINNING, END, Isolation, Reader, offsets_for
 from kbroker.common.text import count_text, printable
@@ -15,6 +21,7 @@ from .errors import ControlError
 from .operations import perform
 
 if TYPE_CHECKING:
+    from kbroker.client.admin.groups import GroupDescription
     from kbroker.client.cluster import Cluster, Topic, TopicPartition
 
     from .hub import Hub
@@ -26,8 +33,11 @@ COUNTED_MAX: Final = 10_000  # offsets of a topic; a larger one is not read
 PATIENCE_S: Final = 5.0
 
 
-async def report_lines(hub: Hub) -> list[str]:
-    """Describe a broker or cluster within PATIENCE_S. A part that cannot be read says why."""
+async def report_lines(hub: Hub, *, has_failed: bool = True) -> list[str]:
+    """Describe a broker or cluster within PATIENCE_S. A part that cannot be read says why.
+
+    Unless a test has failed, topics alone make no report: programs take an empty one for health.
+    """
     parts = {"last errors": _errors, "topics": _topics, "groups": _groups}
     late = f"The brokers did not respond in {PATIENCE_S:g} s."
     found = {name: [f"The state of the {name} is not known. {late}"] for name in parts}
@@ -42,6 +52,8 @@ async def report_lines(hub: Hub) -> list[str]:
         async with trio.open_nursery() as nursery:
             for name in parts:
                 nursery.start_soon(describe, name)
+    if not (has_failed or found["last errors"] or found["groups"]):
+        return []
     return [printable(line) for lines in found.values() for line in lines]
 
 
@@ -125,13 +137,27 @@ async def _count(
 
 
 async def _groups(hub: Hub) -> list[str]:
+    await hub.check_majority()
     lines = []
-    for group in (await perform(hub, "groups", {}))["groups"][:LINES_MAX]:
-        lags = [each["lag"] or 0 for each in group["partitions"] if each["committed"] is not None]
-        lag = f"lag {sum(lags)}" if lags else "no committed offsets"
-        members = count_text(len(group["members"]), "member")
-        lines.append(f"Group {group['group_id']}: {group['state']}, {members}, {lag}")
-        for member in group["members"][:LINES_MAX]:
-            assigned = ", ".join(f"{topic}-{index}" for topic, index in member["partitions"])
-            lines.append(f"  {member['client_id']}: {assigned or 'no partitions'}")
+    async with hub.client() as cluster:
+        listed = [each for each in await list_groups(cluster) if each.type in DESCRIBED_TYPES]
+        for listing in listed[:LINES_MAX]:
+            group = await describe_group(cluster, listing)
+            members, lag = count_text(len(group.members), "member"), await _lag(cluster, group)
+            lines.append(f"Group {group.group_id}: {group.state}, {members}, {lag}")
+            for member in group.members[:LINES_MAX]:
+                assigned = ", ".join(f"{topic}-{index}" for topic, index in member.partitions)
+                lines.append(f"  {member.client_id}: {assigned or 'no partitions'}")
+    if len(listed) > LINES_MAX:
+        lines.append(f"and {count_text(len(listed) - LINES_MAX, 'more group')}")
     return lines
+
+
+async def _lag(cluster: Cluster, group: GroupDescription) -> str:
+    lags = [each.lag for each in group.partitions if each.committed is not None]
+    text = f"lag {sum(filter(None, lags))}" if lags else "no committed offsets"
+    if unknown := lags.count(None):
+        text += f" (unknown for {count_text(unknown, 'partition')})"
+    if unread := sum(each.lag or 0 for each in await lags_without_commit(cluster, group)):
+        text += f", and {count_text(unread, 'unread record')} without a commit"
+    return text

@@ -50,8 +50,8 @@ export interface Broker extends Operations, AsyncDisposable {
   /** Return what any client needs to reach a secure broker. `ca` is a certificate as PEM. */
   credentials(user?: User): { ca: string; mechanism: string; username: string; password: string };
   /**
-   * Describe the last errors, the topics, the groups and the log. It is empty if there are none.
-   * With the name of a failed test and KBROKER_TEST_KEEP_DIR, also keep the data.
+   * Describe the last errors, the topics, the groups and the log. It is empty if there is nothing but topics.
+   * With the name of a failed test, always list the topics, and keep the data in KBROKER_TEST_KEEP_DIR if that is set.
    */
   report(failedTest?: string): Promise<string>;
   /** End the broker and delete its data. Rejects if it has failed, or its check has. Later calls do nothing. */

@@ -7,7 +7,7 @@ import subprocess
 import sys
 import time
 import zipfile
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from pathlib import Path
 from urllib.error import HTTPError
 from urllib.request import Request, urlopen
@@ -15,7 +15,7 @@ from urllib.request import Request, urlopen
 import pytest
 import trio
 import trio.testing
-from confluent_kafka import Consumer, Producer
+from confluent_kafka import Consumer, Producer, TopicPartition
 
 from kbroker.client.admin.transactions import list_transactions
 from kbroker.common.inputs import UserError
@@ -33,6 +33,7 @@ KBROKER = [sys.executable, "-m", "kbroker"]
 WEEK_S = 7 * 86_400
 SMALL = {"offsets.topic.num.partitions": 1, "transaction.state.log.num.partitions": 1}
 EMPTY = archive.Manifest("a/../b::c[\n]", 0, "", False, [])
+NODE = archive.KeptNode(1, {}, [0], 0)
 
 
 @pytest.fixture
@@ -41,8 +42,17 @@ def kept(tmp_path, monkeypatch):
     return tmp_path / "kept"
 
 
-def report(kafka, failed_test=None):
+def report(kafka, failed_test=""):
     return dict(sections(failed_test))[f"Kafka at {kafka.bootstrap}"].splitlines()
+
+
+def edited(directory, **changes):
+    """Write the file of one node, with other fields in its manifest."""
+    fields = EMPTY._asdict() | {"format": archive.FORMAT, "nodes": [NODE]} | changes
+    with zipfile.ZipFile(path := directory / "edited.kbroker", "w") as files:
+        files.writestr(archive.MANIFEST, json.dumps(fields))
+        files.writestr("1/0/meta.properties", "")
+    return path
 
 
 @contextmanager
@@ -86,6 +96,26 @@ def test_the_report_counts_records_marks_automatic_topics_and_explains_refusals(
     del producer
     kafka.reset()
     assert "Refused batches:" not in report(kafka)
+
+
+@pytest.mark.kafka(topics=["orders:2"], settings=SMALL)
+def test_the_report_names_the_unread_records_of_partitions_without_a_commit(kafka):
+    kafka.produce("orders", [{"value": "a", "partition": each} for each in (0, 1, 1)])
+    with closing(Consumer(kafka.client_settings() | {"group.id": "g"})) as consumer:
+        consumer.commit(offsets=[TopicPartition("orders", 0, 1)], asynchronous=False)
+    assert report(kafka)[-1].endswith("lag 0, and 2 unread records without a commit")
+
+
+@pytest.mark.kafka(topics=["orders"], secure=True)
+def test_the_report_names_the_user_whose_batch_an_acl_has_refused(kafka):
+    kafka.acls.add("alice", ["describe"], topic="orders")
+    producer = Producer(kafka.client_settings(user="alice"))
+    producer.produce("orders", b"a")
+    assert producer.flush(30) == 0
+    lines = report(kafka)
+    refusal = lines[lines.index("Refused batches:") + 1]
+    assert refusal.startswith("  orders-0 refused")
+    assert refusal.endswith("User:alice lacks the permission Write on the topic")
 
 
 @pytest.mark.slow
@@ -169,6 +199,7 @@ def test_a_secure_cluster_without_a_majority_opens_read_only_with_its_schemas(ke
         assert "cannot be changed" in call("topics.delete", topic="orders")
         assert "cannot be changed" in call("records.produce", topic="orders", record=[None, None])
         assert call("records", topic="orders").count(r"\"abc\"") == 3
+        assert json.loads(call("about"))["is_read_only"]
         assert "orders-value" in call("schemas")
 
 
@@ -233,7 +264,49 @@ def test_open_explains_a_file_that_it_cannot_read(tmp_path, monkeypatch):
         patch.setattr(archive, "FORMAT", 2)
         newer = Path(archive.write_archive(str(tmp_path), EMPTY, {}))
     (tmp_path / "cut").write_bytes(newer.read_bytes()[:50])
-    errors = {newer.name: "newer", "cut": "damaged", "gone": "Only the newest", ".": "Cannot open"}
+    errors = {newer.name: "newer", "cut": "damaged", "gone": "Only the newest", ".": "Name one"}
     for name, text in errors.items():
         with pytest.raises(UserError, match=text):
             archive.extract_archive(str(tmp_path / name), str(tmp_path / "copy"))
+
+
+@pytest.mark.parametrize(
+    ("changes", "text"),
+    [
+        ({"nodes": []}, "no node"),
+        ({"nodes": [NODE, NODE]}, "twice"),
+        ({"nodes": [NODE._replace(id=2)]}, "are missing"),
+        ({"time_ms": 10**30}, "out of range"),
+        ({"time_ms": float("inf")}, "damaged"),
+    ],
+)
+def test_open_refuses_a_manifest_that_is_wrong(tmp_path, changes, text):
+    with pytest.raises(UserError, match=text):
+        archive.extract_archive(str(edited(tmp_path, **changes)), str(tmp_path / "copy"))
+
+
+def test_open_explains_an_encrypted_file_and_a_zipped_artifact(tmp_path):
+    file = edited(tmp_path)
+    content = bytearray(file.read_bytes())
+    content[content.index(b"PK\1\2") + 8] |= 1  # the flags of the first entry
+    file.write_bytes(content)
+    with zipfile.ZipFile(artifact := tmp_path / "artifact.zip", "w") as files:
+        files.write(file, file.name)
+    for path, text in ((file, "encrypted"), (artifact, "Unzip it")):
+        with pytest.raises(UserError, match=text):
+            archive.extract_archive(str(path), str(tmp_path / "copy"))
+
+
+def test_open_takes_no_path_or_address_from_a_file(tmp_path):
+    keys = {"log.dir": "elsewhere", "listeners": "PLAINTEXT://:1", "log.retention.ms": "5"}
+    file = edited(tmp_path, nodes=[NODE._replace(keys=keys)])
+    (node,) = archive.extract_archive(str(file), str(tmp_path / "copy")).nodes
+    assert node.keys == {"log.retention.ms": "5"}
+
+
+@pytest.mark.slow
+@pytest.mark.kafka(nodes=3, settings={"default.replication.factor": 1, "min.insync.replicas": 1})
+def test_the_report_names_partitions_without_a_leader(kafka_cluster):
+    kafka_cluster.create_topics({"orders": 3})
+    kafka_cluster.stop(3)
+    assert "  orders: 1 partition without a running leader" in report(kafka_cluster)

@@ -29,7 +29,10 @@ SUFFIX: Final = ".kbroker"
 KEPT_MAX: Final = 20  # files in a directory
 BYTES_MAX: Final = 1 << 30  # of all nodes together, before compression
 NAME_CHARACTERS_MAX: Final = 60
-_DAMAGE: Final = (BadZipFile, zlib.error, EOFError, LookupError, ValueError, TypeError)
+# zipfile raises RuntimeError for an entry that is encrypted, or has an unknown compression.
+_DAMAGED_ZIP: Final = (BadZipFile, zlib.error, EOFError, RuntimeError)
+_DAMAGE: Final = (*_DAMAGED_ZIP, LookupError, ValueError, TypeError, OverflowError)
+_TIME_MS_MAX: Final = 1 << 44  # the year 2527, which every system can format
 
 
 class KeptNode(NamedTuple):
@@ -73,20 +76,15 @@ def write_archive(directory: str, manifest: Manifest, files: Files) -> str:
 def extract_archive(path: str, directory: str) -> Manifest:
     """Copy the nodes' files into an empty directory. Raises UserError."""
     try:
+        if os.path.isdir(path):
+            raise UserError(f"{path} is a directory. Name one of its {SUFFIX} files.")
         with ZipFile(path) as archive:
             # A replica that was behind has grown to its leader's size since the limit was applied.
             if sum(each.file_size for each in archive.infolist()) > 2 * BYTES_MAX:
                 raise ValueError("it is too large")
-            fields = json.loads(archive.read(MANIFEST))
-            if fields["format"] != FORMAT:
-                raise UserError(f"{path} was written by a newer kbroker. Open it with that one.")
-            nodes = [
-                KeptNode(int(node), kept_keys(dict(keys)), list(map(int, log_dirs)), int(metadata))
-                for node, keys, log_dirs, metadata in fields["nodes"]
-            ]
+            manifest = _read_manifest(archive)
             archive.extractall(native_path(directory))  # which writes nothing outside it
-            test, time_ms, report = str(fields["test"]), int(fields["time_ms"]), fields["report"]
-            return Manifest(test, time_ms, str(report), bool(fields["has_registry"]), nodes)
+            return manifest
     except FileNotFoundError:
         raise UserError(f"There is no {path}. Only the newest {KEPT_MAX} files are kept.") from None
     except OSError as error:
@@ -95,6 +93,31 @@ def extract_archive(path: str, directory: str) -> Manifest:
         raise UserError(
             f"{path} is damaged, or is not the {SUFFIX} file of a failed test: {error}."
         ) from error
+
+
+def _read_manifest(archive: ZipFile) -> Manifest:
+    """Read the manifest and check that its nodes have files. Raises UserError and _DAMAGE."""
+    names, path = set(archive.namelist()), archive.filename
+    if MANIFEST not in names:
+        if any(each.endswith(SUFFIX) for each in names):  # as a CI artifact is downloaded
+            raise UserError(f"{path} contains {SUFFIX} files. Unzip it, and open one of them.")
+        raise ValueError(f"it has no {MANIFEST}")
+    fields = json.loads(archive.read(MANIFEST))
+    if fields["format"] != FORMAT:
+        raise UserError(f"{path} was written by a newer kbroker. Open it with that one.")
+    nodes = [
+        KeptNode(int(node), kept_keys(dict(keys)), list(map(int, log_dirs)), int(metadata))
+        for node, keys, log_dirs, metadata in fields["nodes"]
+    ]
+    if not 0 < len(nodes) == len({each.id for each in nodes}):
+        raise ValueError("it lists no node, or one twice")
+    # The nodes would format new directories, and the console would show an empty cluster.
+    if not any(f"{each.id}/{each.metadata_dir}/meta.properties" in names for each in nodes):
+        raise ValueError("the files of its nodes are missing")
+    if not 0 <= (time_ms := int(fields["time_ms"])) <= _TIME_MS_MAX:
+        raise ValueError("its time is out of range")
+    test, report = str(fields["test"]), str(fields["report"])
+    return Manifest(test, time_ms, report, bool(fields["has_registry"]), nodes)
 
 
 def _signature(name: str) -> bytes:

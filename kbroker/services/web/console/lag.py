@@ -15,10 +15,11 @@ from kbroker.client.admin.groups import (
     GroupListing,
     PartitionLag,
     describe_group,
+    lags_without_commit,
     list_groups,
 )
 from kbroker.client.cluster import Cluster
-from kbroker.client.records.reading import BEGINNING, END, leaders_offsets
+from kbroker.client.records.reading import BEGINNING, leaders_offsets
 
 from .context import Context
 
@@ -36,26 +37,13 @@ class OutOfRange(PartitionLag):
 async def describe_with_lag(cluster: Cluster, listing: GroupListing) -> GroupDescription:
     """Describe a group. Without a commit, the lag is all records that the partition has."""
     group = await describe_group(cluster, listing)
-    topics = _topics_of(group)
-    if group.type == SHARE_TYPE or not topics:  # a share group's lag comes from the broker
+    if group.type == SHARE_TYPE:  # its lag comes from the broker
         return group
-    await cluster.refresh(topics)
     rows = {(p.topic, p.partition): p for p in group.partitions if p.committed is not None}
-    unread = [
-        (name, each.index)
-        for name in topics
-        if name in cluster.topics
-        for each in cluster.topics[name].partitions
-        if (name, each.index) not in rows
-    ]
-    starts = await leaders_offsets(cluster, dict.fromkeys([*rows, *unread], BEGINNING))
-    ends = await leaders_offsets(cluster, dict.fromkeys(unread, END))
+    starts = await leaders_offsets(cluster, dict.fromkeys(rows, BEGINNING))
     for where, row in rows.items():
         rows[where] = _checked(row, starts[where].offset if where in starts else None)
-    for where in unread:
-        end = ends[where].offset if where in ends else None
-        lag = end - starts[where].offset if end is not None and where in starts else None
-        rows[where] = PartitionLag(*where, None, end, lag)
+    rows |= {(p.topic, p.partition): p for p in await lags_without_commit(cluster, group)}
     group.partitions = [rows[where] for where in sorted(rows)]
     return group
 
@@ -67,7 +55,7 @@ async def readers(context: Context) -> dict[str, list[GroupListing]]:
         context.warnings.append(f"Only the first {GROUPS_MAX} groups are matched with topics.")
     found: dict[str, list[GroupListing]] = {}
     for each in groups[:GROUPS_MAX]:
-        for topic in _topics_of(await describe_group(context.cluster, each)):
+        for topic in (await describe_group(context.cluster, each)).all_topics:
             found.setdefault(topic, []).append(each)
     return found
 
@@ -80,7 +68,3 @@ def _checked(row: PartitionLag, start: int | None) -> PartitionLag:
     if not (past_end or before_start):
         return row
     return OutOfRange(**asdict(row), past_end=past_end, before_start=before_start)
-
-
-def _topics_of(group: GroupDescription) -> list[str]:
-    return sorted({*group.topics, *(each.topic for each in group.partitions)})

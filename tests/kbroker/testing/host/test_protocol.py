@@ -227,12 +227,14 @@ def test_errors_of_operations_keep_their_kind(host, start):
 
 
 def test_the_report_has_the_errors_and_the_log_of_only_its_broker(host, start):
-    quiet, started = start(), start(topics=["t"], settings={"zookeeper.connect": "z:1"})
+    quiet = start(topics=["q"])
+    started = start(topics=["t"], settings={"zookeeper.connect": "z:1"})
     host.call(started["broker"], "faults/add", api="Produce", error="INVALID_RECORD")
     command = [*KBROKER, "produce", "t", "--bootstrap", started["bootstrap"]]
     assert subprocess.run(command, input=b"a\n", capture_output=True).returncode == 1
 
     assert host.ask("report", broker=quiet["broker"]) == {"text": ""}
+    assert "q: 0 records" in host.ask("report", broker=quiet["broker"], failed_test="")["text"]
     text = host.ask("report", broker=started["broker"])["text"]
     assert text.startswith(f"Kafka at {started['bootstrap']}\nLast errors:\n  1 x Produce t")
     assert "zookeeper.connect" in text.partition("\nLog:\n")[2]

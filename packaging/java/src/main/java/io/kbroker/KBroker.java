@@ -103,19 +103,19 @@ public final class KBroker extends Operations implements AutoCloseable {
         produce(topic, Arrays.stream(values).map(NewRecord::of).toList());
     }
 
-    /** Describes the last errors, the topics, the groups and the log. Returns an empty string if there are none. */
+    /** Describes the last errors, the topics, the groups and the log. Returns "" if there is nothing but topics. */
     public String report() {
         return (String) ask("report").get("text");
     }
 
-    /** Adds {@link #report} to a test's failure as a suppressed exception, unless it has been added already. */
+    /** Adds {@link #report} to a test's failure as a suppressed exception, unless it has one or is a skip. */
     public void addReportTo(Throwable failure) {
         addReportTo(failure, "");
     }
 
     /** Adds the report as {@link #addReportTo(Throwable)} does. If the data is kept, its file is named for the test. */
     public void addReportTo(Throwable failure, String test) {
-        if (isClosed.get() || hasReport(failure)) {
+        if (isClosed.get() || isSkip(failure) || hasReport(failure)) {
             return;
         }
         String text;
@@ -200,6 +200,18 @@ public final class KBroker extends Operations implements AutoCloseable {
 
     private Map<?, ?> ask(String method, Map<String, Object> params) {
         return Host.result(host.send(method, params).join());
+    }
+
+    /** Compares names, since Spring runs under several test frameworks, and any of them may be missing. */
+    private static boolean isSkip(Throwable failure) {
+        var skips = List.of("org.opentest4j.TestAbortedException", "org.junit.internal.AssumptionViolatedException",
+                "org.testng.SkipException");
+        for (Class<?> type = failure.getClass(); type != null; type = type.getSuperclass()) {
+            if (skips.contains(type.getName())) {
+                return true;
+            }
+        }
+        return false;
     }
 
     private boolean hasReport(Throwable failure) {

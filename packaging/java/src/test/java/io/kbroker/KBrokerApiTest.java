@@ -20,6 +20,7 @@ import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.serialization.StringSerializer;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
+import org.opentest4j.TestAbortedException;
 
 @Timeout(120)
 class KBrokerApiTest {
@@ -130,7 +131,7 @@ class KBrokerApiTest {
         var waiting = CompletableFuture.runAsync(() -> kafka.waitForOffset("orders", 1).await());
         Thread.currentThread().interrupt();
         assertSays("interrupted", assertThrows(ControlException.class, kafka.waitForTopic("none")::await));
-        assertTrue(kafka.report().endsWith("Topics:\n  orders: 0 records"));
+        assertEquals("", kafka.report());
         assertTrue(Thread.interrupted());
         kafka.produce("orders", "a");
         waiting.join();
@@ -219,5 +220,16 @@ class KBrokerApiTest {
         try (KBroker next = KBroker.builder().start()) {
             assertTrue(Runs.isRunning(next));
         }
+    }
+
+    @Test
+    @KBrokerTest(topics = "orders")
+    void aFailedTestGetsTheTopicsAndAnAbortedOneGetsNoReport(KBroker kafka) {
+        var failed = new AssertionError();
+        var aborted = new TestAbortedException();
+        kafka.addReportTo(failed);
+        kafka.addReportTo(aborted);
+        assertSays("orders: 0 records", failed.getSuppressed()[0]);
+        assertEquals(0, aborted.getSuppressed().length);
     }
 }

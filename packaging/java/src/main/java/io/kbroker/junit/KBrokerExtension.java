@@ -17,7 +17,6 @@ import org.junit.jupiter.api.extension.ParameterContext;
 import org.junit.jupiter.api.extension.ParameterResolutionException;
 import org.junit.jupiter.api.extension.ParameterResolver;
 import org.junit.jupiter.api.extension.ReflectiveInvocationContext;
-import org.opentest4j.TestAbortedException;
 
 /** Implements {@link KBrokerTest}. Each broker lives in the store of its scope, and JUnit closes it with that store. */
 final class KBrokerExtension implements BeforeAllCallback, BeforeEachCallback, AfterTestExecutionCallback,
@@ -86,11 +85,9 @@ final class KBrokerExtension implements BeforeAllCallback, BeforeEachCallback, A
     }
 
     private static void report(ExtensionContext context, Throwable failure) {
-        if (!(failure instanceof TestAbortedException)) {
-            String name = context.getTestMethod().map(Method::getName).orElse(context.getDisplayName());
-            Optional.ofNullable(context.getStore(NAMESPACE).get(IN_USE, Use.class))
-                    .ifPresent(use -> use.kafka().addReportTo(failure, name));
-        }
+        String name = context.getTestMethod().map(Method::getName).orElse(context.getDisplayName());
+        Optional.ofNullable(context.getStore(NAMESPACE).get(IN_USE, Use.class))
+                .ifPresent(use -> use.kafka().addReportTo(failure, name));
     }
 
     private static void inject(ExtensionContext context) {
