@@ -7,6 +7,7 @@ that a record written now will be read.
 from __future__ import annotations
 
 from dataclasses import dataclass, field
+from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from kbroker.common.clock import monotonic_s
@@ -46,7 +47,7 @@ class _Reader:
 
 
 class Readers:
-    """Tracks which client connections have fetched which partitions since the broker started."""
+    """Tracks which partitions each client connection has fetched, until it closes."""
 
     def __init__(self, network: ControlledNetwork) -> None:
         self._network = network
@@ -54,8 +55,10 @@ class Readers:
 
     def heard(self, request: FetchRequest, ctx: RequestContext, topic_name: TopicName) -> None:
         key = id(ctx.connection)
-        reader = self._readers.pop(key) if key in self._readers else _Reader(ctx.connection)
-        self._readers[key] = reader
+        known = self._readers.pop(key, None)
+        reader = self._readers[key] = known or _Reader(ctx.connection)
+        if known is None:
+            ctx.connection.when_lost("readers", partial(self._forget, key))
         if len(self._readers) > CONNECTIONS_MAX:
             del self._readers[next(iter(self._readers))]
         reader.session_id = request.session_id if request.session_epoch > 0 else 0
@@ -68,6 +71,9 @@ class Readers:
                     where, offset = (name, each.partition), each.fetch_offset
                     first = fetches[where][2] if where in fetches else offset
                     fetches[where] = (client_id, time_s, first, offset)
+
+    def _forget(self, key: int) -> None:
+        self._readers.pop(key, None)
 
     def find(self, services: Services, topics: Collection[str]) -> Iterator[Reading]:
         """Yield the fetches of these topics by clients that are still connected."""
