@@ -208,7 +208,8 @@ def _control() -> dict[str, str]:
         ),
         "the result of `records`": _size(records.READ_BYTES_MAX),
         "`requests`": (
-            f"the last {journal.ENTRIES_MAX:,} requests of each API on each node; "
+            f"the last {journal.ENTRIES_MAX:,} requests of each API on each node, and "
+            f"{_size(journal.BYTES_MAX)} of all APIs; "
             f"{journal.ITEMS_MAX:,} list items per request, {journal.TEXT_MAX:,} characters per "
             "string"
         ),

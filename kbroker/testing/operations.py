@@ -242,9 +242,13 @@ class Operations:
         failed: bool | None = None,
         last: int | None = None,
     ) -> list[Request]:
-        """List the recent requests of clients that match, oldest first."""
-        found = self._remote.call("requests", given(locals()))["requests"]
-        return [Request(**each) for each in found]
+        """List the recent requests of clients that match, oldest first.
+
+        Warns with ControlWarning if the journal has dropped requests that may have matched.
+        """
+        result = self._remote.call("requests", given(locals()))
+        _warn(result)
+        return [Request(**each) for each in result["requests"]]
 
     @suggesting
     def findings(self, *, running: bool = False, clear: bool = False) -> list[Finding]:

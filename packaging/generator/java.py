@@ -182,7 +182,8 @@ def _returned(operation: Operation, caller: str) -> tuple[str, str]:
 
 
 def _is_wrapper(result: Struct) -> bool:
-    return len(result.fields) == 1 and result.fields[0].is_required
+    others = [each.name for each in result.fields[1:]]  # warnings are logged
+    return bool(result.fields) and result.fields[0].is_required and others in ([], ["warnings"])
 
 
 def _struct_files(model: Model) -> dict[str, str]:

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any, NotRequired, Protocol, TypeAlias, TypedDi
 if TYPE_CHECKING:
     from kbroker.harness.check.events import Packed
 
+    from .journal import Dropped
     from .messages import Fields
 
     class AgentStatus(TypedDict):
@@ -98,10 +99,12 @@ class Calls(Protocol):
     async def write_files(self, *, files: Files) -> None:
         """Replace the files of a stopped broker, and empty its log of recent requests."""
 
-    async def requests(self, *, wanted: tuple[Any, ...], failed: bool | None) -> list[Fields]:
+    async def requests(
+        self, *, wanted: tuple[Any, ...], failed: bool | None, last: int | None
+    ) -> tuple[list[Fields], Dropped]:
         """Return the recent client requests that match `wanted`, a `Filter` as a plain tuple."""
 
-    async def hand_over_requests(self) -> list[Fields]:
+    async def hand_over_requests(self) -> tuple[list[Fields], Dropped]:
         """Return all entries of the node's log of recent client requests, and empty it."""
 
     async def observed(self, *, until_s: float) -> Observed:

@@ -253,8 +253,7 @@ async def _freeze(hub: Hub, node_id: int) -> None:
     if node is None:
         return  # the node has not joined the hub yet
     with trio.move_on_after(HAND_OVER_S), suppress(LinkClosed):
-        for entry in await node.ask(Calls.hand_over_requests):
-            hub.journal.add(entry)
+        hub.journal.take_over(*await node.ask(Calls.hand_over_requests))
         if hub.checking is not None:
             await hub.checking.catch_up()
     node.is_frozen = True

@@ -193,9 +193,10 @@ class Request(TypedDict):
 
 
 class Requests(TypedDict):
-    """Recent requests, oldest first."""
+    """Recent requests, oldest first. A warning says if the journal has dropped older ones."""
 
     requests: list[Request]
+    warnings: NotRequired[list[str]]
 
 
 class AssignedPartition(NamedTuple):

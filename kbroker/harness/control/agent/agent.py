@@ -53,6 +53,7 @@ if TYPE_CHECKING:
     from kbroker.common.clock import Clock
     from kbroker.common.network.transport import Network, Stream
     from kbroker.harness.control.calls import AgentStatus, Assigned, Files, Observed
+    from kbroker.harness.control.journal import Dropped
     from kbroker.harness.control.link import Call
     from kbroker.harness.control.messages import Fields
     from kbroker.wire.errors import ErrorCode
@@ -401,13 +402,13 @@ class Agent(Calls):
                 f"Cannot write the data of node {self._node_id}: {error}."
             ) from error
 
-    async def requests(self, *, wanted: tuple[Any, ...], failed: bool | None) -> list[Fields]:
-        return self._tap.journal.find(Filter(*wanted), failed)
+    async def requests(
+        self, *, wanted: tuple[Any, ...], failed: bool | None, last: int | None
+    ) -> tuple[list[Fields], Dropped]:
+        return self._tap.journal.find(Filter(*wanted), failed, last), self._tap.journal.dropped
 
-    async def hand_over_requests(self) -> list[Fields]:
-        entries = self._tap.journal.find(Filter(), None)
-        self._tap.journal.clear()
-        return entries
+    async def hand_over_requests(self) -> tuple[list[Fields], Dropped]:
+        return self._tap.journal.hand_over()
 
     @property
     def _observing(self) -> Observer:

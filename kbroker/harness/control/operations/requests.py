@@ -6,6 +6,7 @@ from typing import Annotated
 
 from kbroker.harness.control.calls import Calls
 from kbroker.harness.control.hub import Hub
+from kbroker.harness.control.journal import BYTES_MAX, ENTRIES_MAX
 from kbroker.harness.control.link import LinkClosed
 from kbroker.harness.control.messages import Fields
 from kbroker.harness.control.signatures import About
@@ -38,12 +39,28 @@ async def find(
     """List the recent requests of clients as `requests`, oldest first."""
     wanted = Filter(api, node, topic, partition, group, client_id, transactional_id)
     check_filter(hub, wanted)
-    entries = hub.journal.find(wanted, failed)
+    entries, dropped = hub.journal.find(wanted, failed, last), list(hub.journal.dropped.items())
     for each in hub.select(node):
         with suppress(LinkClosed):  # the hub has what it handed over
-            entries += await each.ask(Calls.requests, wanted=tuple(wanted), failed=failed)
-    entries.sort(key=itemgetter("time"))
-    return {"requests": [_shown(entry) for entry in entries[-(last or 0) :]]}
+            found, gone = await each.ask(
+                Calls.requests, wanted=tuple(wanted), failed=failed, last=last
+            )
+            entries += found
+            dropped += gone.items()
+    entries = sorted(entries, key=itemgetter("time"))[-(last or 0) :]
+    result: Fields = {"requests": list(map(_shown, entries))}
+    since_s = entries[0]["time"] if len(entries) == last else 0
+    incomplete = {
+        name
+        for (node_id, name), time_s in dropped
+        if time_s > since_s and wanted.accepts(name, node_id, client_id)
+    }
+    if incomplete:
+        result["warnings"] = [
+            f"The journal has dropped older requests of {', '.join(sorted(incomplete))}. A node "
+            f"keeps {ENTRIES_MAX:,} of each API, and {BYTES_MAX >> 20} MiB in total."
+        ]
+    return result
 
 
 def _shown(entry: Fields) -> Fields:

@@ -2,8 +2,10 @@
 
 import pytest
 
+from kbroker.broker.requests.services import RequestContext
 from kbroker.compat.kit import request_for
-from kbroker.harness.control.journal import ENTRIES_MAX, ITEMS_MAX, Journal, body_of
+from kbroker.harness.control.errors import ControlWarning
+from kbroker.harness.control.journal import ENTRIES_MAX, ITEMS_MAX, Journal, body_of, new_entry
 from kbroker.harness.control.targets import Filter
 from kbroker.testing.report import sections
 from kbroker.wire.messages.alter_configs import (
@@ -13,9 +15,10 @@ from kbroker.wire.messages.alter_configs import (
 )
 from kbroker.wire.messages.delete_groups import DeleteGroupsRequest
 from kbroker.wire.messages.sasl_authenticate import SaslAuthenticateRequest
+from tests.kbroker.broker.broker_parts import connection, new_services
 from tests.kbroker.testing.inner import Session
 
-from .clients import send
+from .clients import ask, send
 
 FAILING = """
 import pytest
@@ -55,15 +58,33 @@ def test_the_request_journal_hides_secrets():
     assert [each["value"] for each in configs] == ["[hidden]"] * 3 + ["1"]
 
 
-def test_the_journal_is_bounded_and_frequent_requests_do_not_push_out_rare_ones():
+async def test_the_journal_is_bounded_and_frequent_requests_do_not_push_out_rare_ones():
     *kept, rest = body_of(DeleteGroupsRequest(groups_names=["g" * 999] * 150), 1)["groups_names"]
     assert (len(kept), len(kept[0]), rest) == (ITEMS_MAX, 259, {"more": 50})
     journal = Journal()
-    entry = {"node": 1, "client_id": "", "errors": [], "outcome": "done", "targets": [(None,) * 3]}
-    for api in ["InitProducerId"] + ["Fetch"] * (ENTRIES_MAX + 1):
-        journal.add(entry | {"api": api})
+    for each in [entry_of("InitProducerId")] + [entry_of("Fetch")] * (ENTRIES_MAX + 1):
+        journal.add(each)
     assert len(journal.find(Filter("Fetch"), None)) == ENTRIES_MAX
     assert len(journal.find(Filter("InitProducerId"), None)) == 1
+    successor = Journal()
+    successor.take_over(*journal.hand_over())
+    assert (list(successor.dropped), journal.dropped) == ([(1, "Fetch")], {})
+
+
+def entry_of(api):
+    ctx = RequestContext(new_services(), connection(), DeleteGroupsRequest.API_KEY, 1, 1, "c")
+    return new_entry(api, DeleteGroupsRequest(groups_names=["g"]), ctx, {}.get)
+
+
+def test_a_journal_of_large_requests_drops_the_oldest_and_warns(kafka):
+    ask(kafka, DeleteGroupsRequest(groups_names=["rare"]))
+    large = request_for.delete_offsets("g", {f"{n:032000}": [0] for n in range(ITEMS_MAX)})
+    for _ in range(22):
+        ask(kafka, large)
+    with pytest.warns(ControlWarning, match="dropped older requests of OffsetDelete.* 64 MiB"):
+        assert kafka.requests(client_id="another") == []
+    assert len(kafka.requests(api="OffsetDelete", last=1)) == 1
+    assert len(kafka.requests(api="DeleteGroups")) == 1
 
 
 @pytest.mark.slow
