@@ -44,7 +44,7 @@ LEGACY_OFFSET_COMMIT: Final = 0  # of the oldest logs; its key has the same fiel
 OFFSET_COMMIT: Final = 1
 GROUP_METADATA: Final = 2
 
-_OFFSET_COMMIT_TYPE: Final = _INT16.pack(OFFSET_COMMIT)
+OFFSET_COMMIT_TYPE: Final = _INT16.pack(OFFSET_COMMIT)
 _KNOWN_TYPES: Final = frozenset(map(_INT16.pack, (OFFSET_COMMIT, GROUP_METADATA, *TYPE_OF_RECORD)))
 _LEGACY_TYPE: Final = _INT16.pack(LEGACY_OFFSET_COMMIT)
 
@@ -114,7 +114,7 @@ def is_known(key: bytes) -> bool:
 
 def modern_key(key: bytes) -> bytes:
     """Convert a legacy offset commit key to the current type. Other keys are unchanged."""
-    return _OFFSET_COMMIT_TYPE + key[2:] if key[:2] == _LEGACY_TYPE else key
+    return OFFSET_COMMIT_TYPE + key[2:] if key[:2] == _LEGACY_TYPE else key
 
 
 @cache

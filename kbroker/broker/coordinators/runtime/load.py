@@ -13,14 +13,16 @@ import trio
 
 from kbroker.storage.errors import CorruptBatch, InvalidRecord
 from kbroker.storage.record import any_format
+from kbroker.storage.record.batch import MAGIC, NO_PRODUCER_ID, columns_in, payload
 from kbroker.storage.record.single_record_batches import lone_records
 
 if TYPE_CHECKING:
     import logging
+    from collections.abc import Iterator
 
     from kbroker.broker.partitions.turns import Turns
     from kbroker.storage.disk.interface import FileRange
-    from kbroker.storage.record.batch import BatchHeader
+    from kbroker.storage.record.batch import BatchHeader, KeyValue
 
     from .partition import LeaderReplica
     from .replay import Replay
@@ -83,15 +85,17 @@ class Load:
                 self._replay.take(step.found)
                 self._records += len(step.found)
                 position, self._offset = step.position, step.next_offset
-            else:
-                rest = memoryview(chunk)[position:]
-                other = next(any_format.batches(rest, partial_tail=True), None)
-                if other is None:
-                    break
-                header, batch = other
+                await turns.spend_time()
+                continue
+            start = position
+            for header, batch in any_format.batches(memoryview(chunk)[start:], partial_tail=True):
                 await self._take_batch(header, batch, turns)
                 position, self._offset = position + len(batch), header.next_offset
-            await turns.spend_time()
+                await turns.spend_time()
+                if header.producer_id == NO_PRODUCER_ID:
+                    break  # single-record batches are likely to follow
+            if position == start:
+                break
         if not position:
             raise CorruptBatch(f"the log ends within the batch at offset {self._offset}")
         self._bytes += position
@@ -104,14 +108,26 @@ class Load:
                     any_format.key_values, batch, header, abandon_on_cancel=True
                 )
             else:
-                records = any_format.key_values(batch, header)
+                records = _key_values(batch, header)
             for _ in self._replay.take_batch(header, records):
                 self._records += 1
-                await turns.spend_time()
+                if not self._records % STEP_RECORDS:
+                    await turns.spend_time()
         except InvalidRecord as error:
             self._log.error(
                 "%s: skipping the batch at offset %d: %s", self._name, header.base_offset, error
             )
+
+
+def _key_values(batch: memoryview, header: BatchHeader) -> Iterator[KeyValue]:
+    """Return a batch's records. Those of a small batch are split at once, which is faster."""
+    if header.magic != MAGIC or header.is_compressed or len(batch) >= LARGE_BATCH_BYTES:
+        return any_format.key_values(batch, header)
+    try:
+        offsets, _, keys, values, _ = columns_in(payload(batch, header), header)
+    except InvalidRecord:
+        return any_format.key_values(batch, header)  # raises after the records that are intact
+    return zip(offsets, keys, values, strict=True)
 
 
 async def _read(found: FileRange) -> bytes:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from itertools import product
 from typing import TYPE_CHECKING
 
 import pytest
@@ -225,9 +226,35 @@ def seen(shard: GroupShard) -> object:
     )
 
 
+def contended(steps: Sequence[tuple[int, object]]) -> list[Batch]:
+    """Build a log from (producer id, step). A step is a marker, a tombstone or a partition."""
+    log = []
+    for offset, (producer_id, step) in enumerate(steps):
+        if isinstance(step, ControlType):
+            log.append(Batch([], producer_id, step))
+        elif isinstance(step, int):
+            value = CommittedOffset(offset, 1, "", WALL_MS)
+            log.append(Batch([encode(OffsetStored("a", "t", step, value))], producer_id))
+        else:
+            assert isinstance(step, OffsetRemoved | GroupRemoved)
+            log.append(Batch([encode(step)], producer_id))
+    return log
+
+
+# Few keys, so that transactions often meet each other, plain commits and tombstones.
+STEPS = [
+    *product((7, 8), (0, 0, 1, ControlType.COMMIT, ControlType.ABORT)),
+    *product((-1,), (0, 1, OffsetRemoved("a", "t", 0), GroupRemoved("a"))),
+]
+
+
 @pytest.mark.slow
 @settings(max_examples=400)
-@given(st.lists(logs(readable), max_size=30), st.frozensets(st.integers(0, 29), max_size=3))
+@given(
+    st.lists(logs(readable), max_size=30)
+    | st.lists(st.sampled_from(STEPS), min_size=4, max_size=30).map(contended),
+    st.frozensets(st.integers(0, 29), max_size=3),
+)
 def test_loading_only_the_last_values_gives_the_same_state_as_a_full_replay(
     batches: list[Batch], flush_after: frozenset[int]
 ) -> None:
@@ -291,6 +318,16 @@ def test_version_0_and_version_1_offset_keys_overwrite_each_other(is_old: bool) 
 def test_only_the_last_value_of_a_key_is_decoded() -> None:
     replaced = Batch([(commit(5).records[0][0], b"\x00\x63?")], -1)
     found, skipped = sliced([replaced, commit(6)], frozenset())
+    value = found.offsets.get("a", "t", 0)
+    assert value is not None
+    assert (value.offset, skipped) == (6, 0)
+
+
+@pytest.mark.parametrize("marker", [ControlType.COMMIT, ControlType.ABORT])
+def test_a_superseded_transactional_commit_is_not_decoded(marker: ControlType) -> None:
+    replaced = [Batch([(commit(5).records[0][0], b"\x00\x63?")], 7), Batch([], 7, marker)]
+    last = [Batch(commit(6).records, 7), Batch([], 7, ControlType.COMMIT)]
+    found, skipped = sliced([commit(4), *replaced, *last], frozenset())
     value = found.offsets.get("a", "t", 0)
     assert value is not None
     assert (value.offset, skipped) == (6, 0)
