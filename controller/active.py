@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Final, TypeVar
 
 import trio
 
+from kbroker.common.stall_guard import StallGuard
 from kbroker.common.steps import STEP_COST_MAX, converted
 from kbroker.wire.errors import ErrorCode, RequestError
 
@@ -95,8 +96,9 @@ class ActiveController:
             # Another controller may have registered the first brokers since this node restarted.
             start_offset = min(start_offset, driver.initial_end_offset)
         self._elections = AutomaticElections(settings, self._last_append_ms, start_offset)
-        # The longest interval between turns. A turn that is late by more than this shows that the
-        # process was not running.
+        self._guard = StallGuard(driver.now_ms)
+        self._postponed_ms = 0  # the stalls that sessions have been extended by
+        # The longest interval between turns, since a new session does not cause one.
         self._turn_ms_max = max(settings.broker_session_timeout_ms // 4, 1)
         self._turn_due_ms = NEVER
         self._lacks_room = False
@@ -283,14 +285,7 @@ class ActiveController:
 
         Returns the time of the next turn.
         """
-        late_ms = now_ms - self._turn_due_ms
-        if late_ms > self._turn_ms_max:
-            # The process was stopped, starved or blocked on its disk, and missed heartbeats.
-            # Without the renewal, a combined broker and controller would fence itself.
-            logger.warning(
-                "the controller did not run for %d ms, so all broker sessions are renewed", late_ms
-            )
-            self.sessions.renew(now_ms)
+        self._extend_sessions_by_stalls(now_ms)
         if self._lacks_room and now_ms < self._turn_due_ms:
             return self._turn_due_ms
         try:
@@ -301,11 +296,30 @@ class ActiveController:
                 logger.error("the controller cannot write now: %s", error)
             self._lacks_room = True
             due_ms = now_ms + WRITE_RETRY_MS
-        self._turn_due_ms = min(now_ms + self._turn_ms_max, due_ms)
+        can_fence = not (self._lacks_room or self._has_put_off_writes)
+        expiry_ms = self.sessions.next_expiry_ms(self.image) if can_fence else None
+        wake_ms = self._guard.plan_wake_ms(
+            NEVER if expiry_ms is None else expiry_ms - self._postponed_ms
+        )
+        self._turn_due_ms = min(now_ms + self._turn_ms_max, due_ms, int(wake_ms))
+        self._guard.expect_wake(self._turn_due_ms)
         return self._turn_due_ms
 
+    def _extend_sessions_by_stalls(self, now_ms: int) -> None:
+        """Make up for unread heartbeats, or a combined broker and controller would fence itself."""
+        self._guard.now_ms()
+        stalled_ms = self._guard.stalled_ms - self._postponed_ms
+        if stalled_ms:
+            self._postponed_ms += stalled_ms
+            self.sessions.extend(stalled_ms, now_ms)
+        if stalled_ms > self._turn_ms_max:
+            logger.warning(
+                "the controller did not run for about %d ms, so all broker sessions are extended",
+                stalled_ms,
+            )
+
     def _write_what_is_due(self, now_ms: int) -> int:
-        """Write the records that are due and return the next deadline.
+        """Write the records that are due and return the next deadline, apart from sessions'.
 
         Raises RequestError if the disk is full.
         """
@@ -322,9 +336,7 @@ class ActiveController:
             reason = "its process is gone" if gone else "its session has timed out"
             logger.warning("fenced broker %d: %s", result.response, reason)
         self.write(self._elections.decide(self._context(now_ms)))
-        expiry_ms = self.sessions.next_expiry_ms(self.image)
         return min(
-            NEVER if expiry_ms is None else expiry_ms,
             self._elections.due_ms,
             self._remove_expired_tokens(now_ms),
             self._next_no_op_ms(now_ms),

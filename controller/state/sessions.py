@@ -93,10 +93,10 @@ class BrokerSessions:
         # Reinsert at the end, so that the longest-silent broker comes first.
         self._sessions[broker_id] = session
 
-    def renew(self, now_ms: int) -> None:
-        """Give every broker a full session, after a time when no heartbeat could be received."""
+    def extend(self, by_ms: int, now_ms: int) -> None:
+        """Extend every session, up to a full one, by a time when no heartbeat could be received."""
         for session in self._sessions.values():
-            session.last_contact_ms = now_ms
+            session.last_contact_ms = min(session.last_contact_ms + by_ms, now_ms)
 
     def note_stopping(self, broker_id: int, now_ms: int) -> None:
         """Remember when the broker first asked to shut down."""

@@ -435,6 +435,16 @@ async def test_a_paused_controller_does_not_fence_brokers_as_soon_as_it_resumes(
         await await_fenced(controller)
 
 
+async def test_a_controller_that_is_always_busy_still_fences_a_silent_broker(
+    autojump_clock: trio.testing.MockClock,
+) -> None:
+    async with Machine().running() as controller:
+        for _ in range(60):
+            autojump_clock.jump(10)
+            await trio.sleep(0.001)
+        assert controller.image.brokers[1].fenced
+
+
 async def test_a_controller_with_a_full_disk_fences_an_expired_broker_once_space_is_free(
     autojump_clock: trio.testing.MockClock, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -470,9 +480,9 @@ async def await_fenced(controller: Controller) -> None:
 
 
 async def pass_time(clock: trio.testing.MockClock, seconds: int) -> None:
-    """Advance the clock by one second at a time, and let the timers that expire run."""
-    for _ in range(seconds):
-        clock.jump(1)
+    """Advance the clock in steps too short for a stall, and let the timers that expire run."""
+    for _ in range(16 * seconds):
+        clock.jump(1 / 16)
         await trio.testing.wait_all_tasks_blocked()
         with trio.move_on_after(0):
             await trio.to_thread.run_sync(int)

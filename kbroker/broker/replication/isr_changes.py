@@ -17,6 +17,7 @@ from kbroker.broker.log_once import LogOnce
 from kbroker.broker.partitions.isr_upkeep import check_followers, isr_decided, isr_refused
 from kbroker.broker.partitions.turns import Turns
 from kbroker.common.jobs import keep_running
+from kbroker.common.stall_guard import StallGuard
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages.alter_partition import (
     AlterPartitionRequest,
@@ -74,12 +75,13 @@ class IsrChanges:
         self._is_wanted = trio.Event()
         self._refused: dict[Partition, None] = {}
         self._have_brokers_changed = trio.Event()
+        self._guard = StallGuard()
         self._log_once = LogOnce(trio.current_time)
 
     # The IsrKeeper interface
 
     def now_ms(self) -> int:
-        return int(trio.current_time() * 1000)
+        return self._guard.now_ms()
 
     def lag_ms_max(self) -> int:
         return self._config.replica_lag_time_max_ms
@@ -109,8 +111,7 @@ class IsrChanges:
     async def _check(self) -> None:
         """Check for lagging followers twice per replica.lag.time.max.ms."""
         while True:
-            with trio.move_on_after(self._config.replica_lag_time_max_ms / 2000):
-                await self._have_brokers_changed.wait()
+            await self._guard.sleep(math.ceil(self.lag_ms_max() / 2), self._have_brokers_changed)
             self._have_brokers_changed = trio.Event()
             await self._check_all()
 

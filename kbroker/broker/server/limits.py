@@ -14,12 +14,14 @@ brokers use among themselves. Source: ConnectionQuotas, Selector.
 from __future__ import annotations
 
 import logging
+import math
 from typing import TYPE_CHECKING
 
 import trio
 
 from kbroker.broker.log_once import LogOnce
 from kbroker.broker.requests.rates import SampledRate
+from kbroker.common.stall_guard import StallGuard
 from kbroker.common.text import count_text
 from kbroker.config.broker import BrokerConfig
 
@@ -148,12 +150,13 @@ class ConnectionLimits:
 
     async def close_idle(self, connections: Iterable[Connection]) -> None:
         """Close idle connections until cancelled."""
+        stalled_s = 0.0  # during the last sleep
         while True:
             idle_s = self._config.connections_max_idle_ms / 1000
             if idle_s < 0:
                 await trio.sleep(IDLE_POLL_S_MAX)
                 continue
-            limit = trio.current_time() - idle_s
+            limit = trio.current_time() - stalled_s - idle_s
             oldest = trio.current_time()
             closed = 0
             for connection in list(connections):
@@ -166,7 +169,9 @@ class ConnectionLimits:
             if closed:
                 log.info("closing %s", count_text(closed, "idle connection"))
             wait_s = oldest + idle_s - trio.current_time()
-            await trio.sleep(min(max(wait_s, IDLE_POLL_S_MIN), IDLE_POLL_S_MAX))
+            guard = StallGuard()
+            await guard.sleep(math.ceil(1000 * min(max(wait_s, IDLE_POLL_S_MIN), IDLE_POLL_S_MAX)))
+            stalled_s = guard.stalled_ms / 1000
 
     def _delay_s(self, limits: _ListenerLimits, now_s: float) -> float:
         """Record a new connection, and return the delay that keeps it within the rate limits."""

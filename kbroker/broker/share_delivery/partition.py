@@ -17,6 +17,7 @@ from kbroker.broker.coordinators.share.apis import READ, WRITE
 from kbroker.broker.coordinators.share.batches import ARCHIVING, from_wire, to_wire
 from kbroker.broker.coordinators.share.shard import UNSET
 from kbroker.broker.errors import refusal
+from kbroker.common.stall_guard import StallGuard
 from kbroker.config.definition.validators import duration_ms
 from kbroker.storage.log.timestamp_search import first_offset_since
 from kbroker.storage.record.batch import INT32_MAX
@@ -111,6 +112,7 @@ class SharePartition:
         self._running_save: Save | None = None
         self._dead_letters: list[DeadLetters] = []
         self._lock_due_ms = math.inf  # no lock expires earlier
+        self._guard = StallGuard()
         self._is_retiring = False
         self._scope = trio.CancelScope()
         self._server = trio.lowlevel.ParkingLot()
@@ -159,7 +161,7 @@ class SharePartition:
         self, offset: int, demand: Demand, bytes_max: int, *, min_one: bool
     ) -> tuple[FileRange, list[AcquiredRecords]] | None:
         """Lock records from `next_offset()` on. Raises StorageError if the log is unreadable."""
-        settings, now_ms = self.settings, _now_ms()
+        settings, now_ms = self.settings, self._guard.now_ms()
         found = self.replica.read(offset, bytes_max, settings.reads_committed, min_one=min_one)
         if found.records is None:
             return None
@@ -174,7 +176,7 @@ class SharePartition:
     def acknowledge(self, member_id: str, batches: Sequence[Acknowledgement]) -> Save | None:
         """Apply acknowledgements. Return the write to wait for, if any. Raises RequestError."""
         self.check_open()
-        settings, now_ms = self.settings, _now_ms()
+        settings, now_ms = self.settings, self._guard.now_ms()
         queued = len(self.window.unsaved)
         acknowledge(self.window, member_id, batches, settings, now_ms)
         self._expect_expiry(now_ms + settings.lock_duration_ms)
@@ -236,10 +238,10 @@ class SharePartition:
     async def _serve(self) -> None:
         while True:
             self.check_open()
-            if self._lock_due_ms <= _now_ms():
+            if self._lock_due_ms <= self._guard.now_ms():
                 self._expire_locks()
             self._poll_waiting()
-            with trio.move_on_at(self._lock_due_ms / 1000):
+            with trio.move_on_at(self._guard.plan_wake_ms(self._lock_due_ms) / 1000):
                 await self._server.park()
 
     async def _store(self) -> None:
@@ -353,10 +355,11 @@ class SharePartition:
     def _expect_expiry(self, due_ms: int) -> None:
         if due_ms < self._lock_due_ms:
             self._lock_due_ms = due_ms
+            self._guard.expect_wake()
             self._server.unpark()
 
     def _expire_locks(self) -> None:
-        now_ms = _now_ms()
+        now_ms = self._guard.now_ms()
         self.window.release_where(lambda span: span.lock_due_ms <= now_ms, self.settings)
         self._lock_due_ms = min(
             (span.lock_due_ms for span in self.window.locked()), default=math.inf
@@ -367,7 +370,3 @@ class SharePartition:
         if letters:
             self._dead_letters += letters
             self._archiver.unpark()
-
-
-def _now_ms() -> int:
-    return round(trio.current_time() * 1000)

@@ -17,6 +17,7 @@ from kbroker.broker.errors import code_of
 from kbroker.broker.log_once import LogOnce
 from kbroker.common.containment import contain, contained
 from kbroker.common.jobs import RESTART_S
+from kbroker.common.stall_guard import StallGuard
 from kbroker.storage.errors import DiskError, StorageError
 from kbroker.wire.errors import EncodeError, ErrorCode, RequestError
 
@@ -82,6 +83,7 @@ class CoordinatorRuntime(Generic[ShardT]):
         self._elected = trio.Event()  # replaced at every election
         self._deadlines_changed = trio.Event()
         self._sleeps_until_ms = NEVER
+        self._guard = StallGuard()
         self._nursery: trio.Nursery | None = None
         self._unfinished = 0  # results whose rest is still being applied
         self.advanced_ms = 0  # how far a test has advanced the wall clock
@@ -89,8 +91,7 @@ class CoordinatorRuntime(Generic[ShardT]):
         self._log_once = LogOnce(trio.current_time)
 
     def now(self) -> Now:
-        # Rounded: a deadline in whole milliseconds must be over when Trio says so.
-        return Now(round(trio.current_time() * 1000), self._clock.wall_ms() + self.advanced_ms)
+        return Now(self._guard.now_ms(), self._clock.wall_ms() + self.advanced_ms)
 
     def partition(self, index: int) -> CoordinatedPartition[ShardT] | ErrorCode:
         """Return a loaded partition, or an error code if it is not available."""
@@ -372,6 +373,7 @@ class CoordinatorRuntime(Generic[ShardT]):
         """Wake the timer task if a deadline now precedes its wake-up time. Takes O(1) time."""
         if self._deadlines.next_ms() < self._sleeps_until_ms:
             self._deadlines_changed.set()
+            self._guard.expect_wake()
 
     def scheduled(self) -> list[object]:
         """Return the events of all deadlines that are set."""
@@ -396,9 +398,8 @@ class CoordinatorRuntime(Generic[ShardT]):
             self._deadlines_changed = trio.Event()
             self._deadlines.skip_outdated()
             self._sleeps_until_ms = self._deadlines.next_ms()
-            with trio.move_on_at(
-                math.inf if self._sleeps_until_ms == NEVER else self._sleeps_until_ms / 1000
-            ):
+            due_ms = math.inf if self._sleeps_until_ms == NEVER else self._sleeps_until_ms
+            with trio.move_on_at(self._guard.plan_wake_ms(due_ms) / 1000):
                 await self._deadlines_changed.wait()
             self._fire()
 

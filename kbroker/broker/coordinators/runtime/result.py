@@ -22,7 +22,7 @@ REST_AT_ONCE_MAX: Final = 200  # which takes a millisecond or two
 class Now:
     """The time of a decision."""
 
-    timer_ms: int  # of the monotonic clock that deadlines run on
+    timer_ms: int  # of the monotonic clock that deadlines run on, which leaves out stalls
     wall_ms: int  # since the Unix epoch, for records and retention
 
 

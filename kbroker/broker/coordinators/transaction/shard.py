@@ -245,11 +245,13 @@ class TransactionShard:
         self, result: TransactionResult, first_offset: int, committed_end: int
     ) -> None:
         for offset, record in enumerate(result.records, first_offset):
+            transactional_id = record.transactional_id
+            before = self.transactions.get(transactional_id)
             if offset >= committed_end:
-                transactional_id = record.transactional_id
-                before = self.transactions.get(transactional_id)
                 self._replaced.keep(transactional_id, before, offset, committed_end)
             self.replay(record)
+            if before is not None and before.state is State.ONGOING:
+                continue  # its deadline stays, since the wall clock also counts the broker's stalls
             if isinstance(record, TransactionStored) and record.value.state is State.ONGOING:
                 self._watch(record.transactional_id, record.value, result.now)
 
