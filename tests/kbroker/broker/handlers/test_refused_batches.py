@@ -7,9 +7,11 @@ from contextlib import suppress
 import pytest
 
 from kbroker.broker.handlers import produce
+from kbroker.broker.requests.refused_batches import RefusedBatch
 from kbroker.broker.requests.services import CloseConnection
 from kbroker.compat.kit import request_for
 from kbroker.storage.log_config import LogConfig
+from kbroker.wire.errors import ErrorCode
 from tests.kbroker.broker.broker_parts import NOW_MS
 from tests.kbroker.broker.cluster_image import NODE_ID, topic_id
 
@@ -86,3 +88,10 @@ def test_many_clients_cannot_flood_the_log_or_forge_lines(path, caplog):
     assert len(refusals) == 100
     assert all(len(each) < 600 and each.isprintable() for each in refusals)
     assert "are not logged" in last
+
+
+def test_an_invalid_topic_name_that_an_acl_refuses_cannot_forge_lines():
+    code = ErrorCode.TOPIC_AUTHORIZATION_FAILED
+    text = str(RefusedBatch("billing", "127.0.0.1", "a\n" * 9000, 0, code, "User:\n"))
+    assert len(text) < 600
+    assert text.isprintable()

@@ -163,7 +163,7 @@ def test_a_search_finds_all_matches_between_skipped_batches(
     call, kafka, monkeypatch, start, window_s
 ):
     monkeypatch.setattr(scan, "WINDOW_S", window_s)
-    topic, hits = f"sparse-{start}-{window_s}", [0, 9, 21, 22, 39]
+    topic, hits = f"sparse-{start}-{window_s}", [0, 9, 21, 22, 35, 39]
     call("topics.create", topic=topic)
     for first in range(0, 40, 5):
         kafka.produce(topic, [f"hit{n}" if n in hits else "x" for n in range(first, first + 5)])
