@@ -1,7 +1,9 @@
-"""The CPU cost of a small request with 10,000 ACLs, relative to a broker without an authorizer."""
+"""The CPU cost of a small request with 10,000 ACLs, and the stall of a large DeleteAcls."""
 
 from __future__ import annotations
 
+from contextlib import contextmanager
+from statistics import median
 from typing import TYPE_CHECKING
 
 from kbroker.client.admin.acls import creation_request
@@ -16,30 +18,69 @@ from kbroker.common.security.acl import (
 from kbroker.compat.raw import RawClient
 from kbroker.config.definition.fixed import ALLOW_WITHOUT_ACL
 from kbroker.config.parsers.authorizer import STANDARD_AUTHORIZER
+from kbroker.wire import codec
 from kbroker.wire.messages.create_acls import CreateAclsResponse
+from kbroker.wire.messages.delete_acls import (
+    DeleteAclsFilter,
+    DeleteAclsRequest,
+    DeleteAclsResponse,
+)
 from tests.bench.exchanges import cpu_ratios
+from tests.bench.findings import Findings
+from tests.bench.process_stats import cpu_clock
+from tests.bench.stalls import longest_ping
 
 if TYPE_CHECKING:
+    from collections.abc import Iterator
+
     from kbroker.compat.brokers import BrokerProcess
-    from tests.bench.findings import Findings
     from tests.bench.sizes import Sizes
 
 ACLS = 10_000
+WARM_UPS, MEASURED = 1, 3
 # The client is no super user. The cluster has no ACL, so that it may create ACLs and topics.
 AUTHORIZING = {"authorizer.class.name": STANDARD_AUTHORIZER, ALLOW_WITHOUT_ACL: "true"}
 
 
 def request_cost(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -> Findings:
+    """Compare the broker with one that has an authorizer and ACLs."""
+    with _with_authorizer(broker) as guarded:
+        _create_acls(guarded, ACLS)
+        return cpu_ratios(broker, guarded, sizes, "acls")
+
+
+def deletion(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -> Findings:
+    """Ping a broker while another client deletes ACLs, each by an exact filter."""
+    with _with_authorizer(broker) as guarded:
+        runs = [_delete_acls(guarded, sizes.deleted_acls) for _ in range(WARM_UPS + MEASURED)]
+    stall_ms, whole_ms = map(median, zip(*runs[WARM_UPS:], strict=True))
+    return Findings({"deletion.acls": stall_ms, "deletion.acls.cpu": whole_ms})
+
+
+@contextmanager
+def _with_authorizer(broker: BrokerProcess) -> Iterator[BrokerProcess]:
     guarded = type(broker)(broker.folder / "acls", {**broker.settings, **AUTHORIZING})
     guarded.start()
     try:
-        _create_acls(guarded)
-        return cpu_ratios(broker, guarded, sizes, "acls")
+        yield guarded
     finally:
         guarded.kill()
 
 
-def _create_acls(broker: BrokerProcess) -> None:
+def _delete_acls(broker: BrokerProcess, count: int) -> tuple[float, float]:
+    request = DeleteAclsRequest(
+        filters=[DeleteAclsFilter(*each) for each in _create_acls(broker, count)]
+    )
+    stall_ms, whole_ms, frame = longest_ping(
+        broker, lambda client: client.send(request, 3), cpu_clock(broker.pid)
+    )
+    results = codec.decode(DeleteAclsResponse, 3, frame, 5).filter_results
+    if (deleted := sum(len(each.matching_acls) for each in results)) != count:
+        raise ValueError(f"{deleted} of {count} ACLs were deleted")
+    return stall_ms, whole_ms
+
+
+def _create_acls(broker: BrokerProcess, count: int) -> list[Acl]:
     own = Acl(
         AclResource.TOPIC,
         "bench-",
@@ -55,9 +96,10 @@ def _create_acls(broker: BrokerProcess) -> None:
             principal=f"User:{n % 100}",
             pattern_type=PatternType.LITERAL if n % 2 else PatternType.PREFIXED,
         )
-        for n in range(ACLS - 1)
+        for n in range(count - 1)
     ]
     with RawClient(broker.host, broker.port) as client:
         response = client.ask(creation_request([own, *others]), 3, CreateAclsResponse)
     if any(result.error_code for result in response.results):
         raise ValueError(f"the ACLs were refused: {response.results[0]}")
+    return [own, *others]

@@ -204,6 +204,14 @@ PARTS = {
             _row("expansion.uncompiled.headers.cpu", "headers, no compiled scanner: CPU", "ms", 0),
         ),
     ),
+    "deletion": Part(
+        f"One request deletes {_FULL.deleted_acls:,} ACLs, each by an exact filter. The stall is "
+        "measured as in the part `expansion`.",
+        (
+            _row("deletion.acls", "DeleteAcls: stall", "ms", 0, limit=250),
+            _row("deletion.acls.cpu", "DeleteAcls: CPU", "ms", 0),
+        ),
+    ),
     "rolls": Part(
         f"One Produce makes {_FULL.rolled_partitions} partitions roll by `segment.ms`, while "
         "another client sends ApiVersions every millisecond.",

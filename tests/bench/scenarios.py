@@ -169,6 +169,7 @@ SCENARIOS = (
     Scenario(frozenset({"stalls"}), stalls.stalls),
     Scenario(frozenset({"expansion"}), expansion.expansion),
     Scenario(frozenset({"rolls"}), rolls.rolls, rounds=2),
+    Scenario(frozenset({"deletion"}), acls.deletion, starts_broker=True),
     Scenario(frozenset({"acls"}), acls.request_cost),
     Scenario(frozenset({"tls"}), tls.records),
     Scenario(frozenset({"handshakes"}), tls.handshakes),

@@ -36,6 +36,7 @@ class Sizes:
     codec_large_records: int = 100
     codec_warm_ups: int = 3  # passes of the first library
     searches: int = 300  # by time
+    deleted_acls: int = 3_000
     described_groups: int = 2_000
     expanded_records: int = 110
     expanded_headers: int = 10_000_000
@@ -73,6 +74,7 @@ QUICK = Sizes(
     codec_large_records=5,
     codec_warm_ups=0,
     searches=10,
+    deleted_acls=100,
     described_groups=100,
     expanded_records=2,
     expanded_headers=100_000,
