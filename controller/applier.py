@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Final, TypeAlias
 
 import trio
 
+from kbroker.common.steps import ENTRIES_A_STEP
 from kbroker.wire.errors import ErrorCode, RequestError
 
 from .image.delta import ImageDelta
@@ -18,11 +19,11 @@ from .image.metadata_image import MetadataImage
 from .records import decode_record
 
 if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable, Sequence
+    from collections.abc import Awaitable, Callable, Iterable, Sequence
 
     from kbroker.wire.message import Message
 
-    from .raft.log import NewBatch, ReplicatedLog
+    from .raft.log import LogBatch, NewBatch, ReplicatedLog
 
 Listener: TypeAlias = "Callable[[ImageDelta, int, int], Awaitable[None] | None]"
 
@@ -142,7 +143,7 @@ class Applier:
         if self._successor is not None:
             delta, offset, epoch = await self._succeed(self._successor)
         else:
-            delta, offset, epoch = self._replay()
+            delta, offset, epoch = await self._replay()
         self.image.offset, self.image.epoch = offset - 1, epoch
         self._first_delta = None
         self.last_timestamp_ms = self._wall_ms()
@@ -167,7 +168,7 @@ class Applier:
         self.log_bytes_since_snapshot = 0
         return delta, successor.offset + 1, successor.epoch
 
-    def _replay(self) -> tuple[ImageDelta, int, int]:
+    async def _replay(self) -> tuple[ImageDelta, int, int]:
         """Replay committed batches. Return the delta, and the end offset and epoch reached."""
         delta = ImageDelta() if self._first_delta is None else self._first_delta
         end = self._committed_end
@@ -180,20 +181,41 @@ class Applier:
             self.log_bytes_since_snapshot += sum(map(len, batch.values))
             offset, epoch = batch.end_offset, batch.epoch
         if offset < end and offset == self._applied_end:
-            offset, epoch = self._replay_from_log(offset, self._first_own_offset(end), delta)
+            offset, epoch = await self._replay_from_log(offset, self._first_own_offset(end), delta)
         return delta, offset, epoch
 
     def _first_own_offset(self, end: int) -> int:
         return min(end, self._own[0][0].base_offset) if self._own else end
 
-    def _replay_from_log(self, offset: int, end: int, delta: ImageDelta) -> tuple[int, int]:
+    async def _replay_from_log(self, offset: int, end: int, delta: ImageDelta) -> tuple[int, int]:
         """Read records from the log and replay them. Return their end offset and epoch."""
         epoch = self.image.epoch
-        for batch in self._log.read(offset, end):
+        decoded: Iterable[tuple[LogBatch, Iterable[Message]]]
+        if self._first_delta is None:
+            # The log may change in a pause, so it is read before. The image changes in one turn.
+            decoded = await _decode_in_turns(list(self._log.read(offset, end)))
+        else:  # a start serves no client yet, and may have a long log
+            decoded = ((batch, _records(batch)) for batch in self._log.read(offset, end))
+        for batch, records in decoded:
             if not batch.is_control:
-                records = [decode_record(value) for value in batch.values]
                 self.image.apply(records, batch.base_offset, batch.epoch, delta)
                 self.log_bytes_since_snapshot += sum(map(len, batch.values))
             epoch, offset = batch.epoch, batch.end_offset
         assert offset == end, f"the log ends at {offset}, {end} is committed"
         return offset, epoch
+
+
+def _records(batch: LogBatch) -> Iterable[Message]:
+    return () if batch.is_control else map(decode_record, batch.values)
+
+
+async def _decode_in_turns(batches: list[LogBatch]) -> list[tuple[LogBatch, list[Message]]]:
+    decoded: list[tuple[LogBatch, list[Message]]] = [(batch, []) for batch in batches]
+    count = 0
+    for batch, records in decoded:
+        for record in _records(batch):
+            records.append(record)
+            count += 1
+            if count % ENTRIES_A_STEP == 0:
+                await trio.lowlevel.checkpoint()
+    return decoded

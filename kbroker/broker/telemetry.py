@@ -18,6 +18,7 @@ import trio
 from kbroker.common.java_order import hash_map_order, string_hash
 from kbroker.common.network.connection_info import java_host_address
 from kbroker.common.releases.release import DEFAULT
+from kbroker.common.steps import CHANGE_COST
 from kbroker.config.client_metrics import ClientMetricsConfig, match_patterns
 from kbroker.config.errors import ConfigError
 from kbroker.storage.record.crc import crc32c
@@ -35,6 +36,7 @@ if TYPE_CHECKING:
     from kbroker.common.releases.behaviour import Behaviour
     from kbroker.controller.image.delta import ImageDelta
     from kbroker.controller.image.metadata_image import MetadataImage
+    from kbroker.storage.record.incremental_compression import Steps
 
 log = logging.getLogger("kbroker.telemetry")
 
@@ -127,11 +129,12 @@ class Telemetry:
         """The maximum size of one push."""
         return self._bytes_max()
 
-    def on_metadata(self, delta: ImageDelta) -> None:
+    def on_metadata(self, delta: ImageDelta) -> Steps[None]:
         """Apply subscription changes. Any change recomputes every client's subscription."""
         for resource_type, name in delta.configs_changed:
             if resource_type != ResourceType.CLIENT_METRICS:
                 continue
+            yield CHANGE_COST
             known = self._subscriptions.pop(name, None)
             values = self._image.configs.get((resource_type, name))
             if values:

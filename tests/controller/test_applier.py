@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 import pytest
 import trio
 
+from kbroker.common.steps import ENTRIES_A_STEP
 from kbroker.controller.applier import Applier
 from kbroker.controller.image.delta import ImageDelta
 from kbroker.controller.image.metadata_image import MetadataImage
@@ -21,6 +22,7 @@ from kbroker.wire.records.producer_ids_record import ProducerIdsRecord
 from kbroker.wire.records.register_broker_record import RegisterBrokerRecord
 from kbroker.wire.records.remove_topic_record import RemoveTopicRecord
 from kbroker.wire.records.topic_record import TopicRecord
+from tests.kbroker.broker.turn_probe import at_each_turn
 
 from .parts import Machine
 
@@ -64,6 +66,19 @@ async def test_records_are_applied_only_up_to_the_committed_offset() -> None:
         assert applier.applied_end == 2
         assert applier.image.topics.keys() == {"t0", "t1"}
         nursery.cancel_scope.cancel()
+    machine.directory.close()
+
+
+async def test_a_follower_decodes_a_large_batch_in_turns_and_applies_it_in_one() -> None:
+    machine, count = Machine(), 3 * ENTRIES_A_STEP
+    machine.open()
+    applier = Applier(machine.log, MetadataImage(), ImageDelta(), lambda: 0, lambda: None)
+    for offsets in (range(1), range(1, 1 + count)):
+        values = encode_records(map(topic, offsets), LEVEL)
+        machine.log.append(NewBatch(offsets.start, 1, values), 0)
+        applier.commit(offsets.stop)
+        seen = await at_each_turn(applier._apply_some(), lambda: len(applier.image.topics))
+    assert seen == [1, 1, 1, 1, 1 + count]
     machine.directory.close()
 
 

@@ -15,6 +15,7 @@ from kbroker.broker.handlers import api_versions
 from kbroker.broker.partitions.fetch_sessions import FetchSessionCache
 from kbroker.broker.partitions.table import PartitionTable
 from kbroker.broker.partitions.throttles import leader_throttle
+from kbroker.broker.partitions.turns import Turns
 from kbroker.broker.requests.services import Services
 from kbroker.broker.server.dispatch import Dispatcher
 from kbroker.broker.server.limits import ConnectionLimits
@@ -144,7 +145,7 @@ def assemble(
     telemetry = Telemetry(image, rng, lambda: config.telemetry_max_bytes, config.release.behaviour)
     controller.add_listener(lambda delta, offset, epoch: replicas.publisher.apply(delta, image))
     controller.add_listener(lambda delta, offset, epoch: registration.on_metadata(delta, image))
-    controller.add_listener(lambda delta, offset, epoch: telemetry.on_metadata(delta))
+    controller.add_listener(lambda delta, offset, epoch: Turns().run(telemetry.on_metadata(delta)))
     controller.add_listener(lambda delta, offset, epoch: replicas.isr_changes.on_metadata(delta))
     controller.add_listener(lambda delta, offset, epoch: peers.on_metadata(delta))
     if authentication is not None:

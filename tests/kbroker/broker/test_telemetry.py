@@ -14,6 +14,7 @@ from kbroker.common.releases.release import RELEASES
 from kbroker.controller.image.delta import ImageDelta
 from kbroker.controller.image.metadata_image import MetadataImage
 from kbroker.storage.record.compression import Codec, compress
+from kbroker.storage.record.incremental_compression import at_once
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.message import ZERO_UUID
 from kbroker.wire.messages.get_telemetry_subscriptions import (
@@ -59,7 +60,7 @@ class TelemetryClient:
                 resource_type=CLIENT_METRICS, resource_name=name, name=key, value=value
             )
             self.image.replay(record, self.image.offset + 1, delta)
-        self.telemetry.on_metadata(delta)
+        at_once(self.telemetry.on_metadata(delta))
 
     def get(self, instance_id: bytes = SEVENS) -> tuple[int, int, list[str]]:
         """Return (subscription id, interval, metrics). Raises RequestError if it is refused."""

@@ -1,4 +1,4 @@
-"""Requests that create, alter or delete many things, for tests and benchmarks.
+"""Requests that create, alter or delete many things.
 
 Each scenario yields requests of `size` entries, which must be sent in order to one broker. A step
 without a name only prepares the next ones. The controller refuses more than 10,000 records in one
