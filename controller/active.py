@@ -39,7 +39,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
     from random import Random
 
-    from kbroker.storage.record.incremental_compression import Steps
+    from kbroker.common.steps import Steps
     from kbroker.wire.message import Message, Request
 
     from .channel import Caller

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from kbroker.common.security.acl import Acl
-    from kbroker.storage.record.incremental_compression import Steps
+    from kbroker.common.steps import Steps
     from kbroker.wire.messages.delete_acls import DeleteAclsFilter
 
 _Values: TypeAlias = tuple[int | str | None, ...]  # in the order of the fields of `Acl`

@@ -40,8 +40,8 @@ from .result import Result
 
 if TYPE_CHECKING:
     from kbroker.common.releases.release import Release
+    from kbroker.common.steps import Steps
     from kbroker.controller.context import DecisionContext
-    from kbroker.storage.record.incremental_compression import Steps
     from kbroker.wire.message import Message
 
 TWO_PHASE_COMMIT = "transaction.two.phase.commit.enable"  # came with the operation (KIP-939)

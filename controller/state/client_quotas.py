@@ -31,9 +31,9 @@ from .result import Result
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
+    from kbroker.common.steps import Steps
     from kbroker.controller.context import DecisionContext
     from kbroker.controller.image.plain_records import KeptRecords
-    from kbroker.storage.record.incremental_compression import Steps
     from kbroker.wire.message import Message
 
 Entity: TypeAlias = tuple[tuple[str, str | None], ...]

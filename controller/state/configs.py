@@ -33,10 +33,10 @@ from .result import Result
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping, Sequence
 
+    from kbroker.common.steps import Steps
     from kbroker.controller.channel import Caller
     from kbroker.controller.context import DecisionContext
     from kbroker.controller.image.metadata_image import MetadataImage
-    from kbroker.storage.record.incremental_compression import Steps
     from kbroker.wire.message import Message
     from kbroker.wire.messages.incremental_alter_configs import (
         AlterableConfig,

@@ -27,9 +27,9 @@ from .placement import PlacementError, place_replicas
 from .result import Result
 
 if TYPE_CHECKING:
+    from kbroker.common.steps import Steps
     from kbroker.controller.context import DecisionContext
     from kbroker.controller.image.metadata_image import MetadataImage, TopicImage
-    from kbroker.storage.record.incremental_compression import Steps
     from kbroker.wire.message import Message
     from kbroker.wire.messages.create_partitions import (
         CreatePartitionsRequest,

@@ -39,10 +39,10 @@ from .result import Result
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
+    from kbroker.common.steps import Steps
     from kbroker.controller.context import DecisionContext
     from kbroker.controller.image.metadata_image import MetadataImage
     from kbroker.controller.settings import ControllerSettings
-    from kbroker.storage.record.incremental_compression import Steps
     from kbroker.wire.message import Message
     from kbroker.wire.messages.create_topics import CreatableTopic, CreateTopicsRequest
 

@@ -18,9 +18,9 @@ from .mutation_quotas import MutationQuota
 from .result import Result
 
 if TYPE_CHECKING:
+    from kbroker.common.steps import Steps
     from kbroker.controller.context import DecisionContext
     from kbroker.controller.image.metadata_image import MetadataImage
-    from kbroker.storage.record.incremental_compression import Steps
     from kbroker.wire.messages.delete_topics import DeleteTopicsRequest
 
 

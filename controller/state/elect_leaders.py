@@ -23,9 +23,9 @@ from .result import Result
 from .topic_settings import topic_min_isr
 
 if TYPE_CHECKING:
+    from kbroker.common.steps import Steps
     from kbroker.controller.context import DecisionContext
     from kbroker.controller.image.metadata_image import MetadataImage, TopicImage
-    from kbroker.storage.record.incremental_compression import Steps
     from kbroker.wire.messages.elect_leaders import ElectLeadersRequest
     from kbroker.wire.records.partition_change_record import PartitionChangeRecord
 

@@ -33,9 +33,9 @@ from .topic_settings import allows_unclean_election, topic_min_isr
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
+    from kbroker.common.steps import Steps
     from kbroker.controller.context import DecisionContext
     from kbroker.controller.image.metadata_image import MetadataImage, PartitionImage, TopicImage
-    from kbroker.storage.record.incremental_compression import Steps
     from kbroker.wire.messages.alter_partition_reassignments import (
         AlterPartitionReassignmentsRequest,
         ReassignablePartition,

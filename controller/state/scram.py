@@ -21,9 +21,9 @@ from kbroker.wire.records.remove_user_scram_credential_record import RemoveUserS
 from .result import Result
 
 if TYPE_CHECKING:
+    from kbroker.common.steps import Steps
     from kbroker.controller.context import DecisionContext
     from kbroker.controller.image.metadata_image import MetadataImage
-    from kbroker.storage.record.incremental_compression import Steps
     from kbroker.wire.message import Message
 
     Change = ScramCredentialDeletion | ScramCredentialUpsertion

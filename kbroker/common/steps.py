@@ -13,6 +13,7 @@ leaves its partition out of a list.
 
 from __future__ import annotations
 
+from collections.abc import Generator
 from heapq import merge
 from itertools import islice
 from typing import TYPE_CHECKING, Any, Final, TypeVar
@@ -20,10 +21,10 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator
 
-    from kbroker.storage.record.incremental_compression import Steps
-
 T = TypeVar("T")
 R = TypeVar("R")
+# The same type as in `storage`, which the controller may not import. Each step yields its cost.
+Steps = Generator[int, None, T]
 
 STEP_COST_MAX: Final = 128 * 1024  # the broker's TURN_COST, so a step of this cost ends the turn
 ENTRIES_A_STEP: Final = 1024

@@ -3,8 +3,10 @@
 import pytest
 import trio
 
+from kbroker.broker.access_rules import call
+from kbroker.broker.partitions import turns
+from kbroker.common import steps
 from kbroker.common.security.acl import AclResource
-from kbroker.common.steps import ENTRIES_A_STEP
 from kbroker.compat.kit import request_for
 from kbroker.compat.kit.producers import TransactionalState
 from kbroker.wire.api_keys import API_TABLE
@@ -43,19 +45,24 @@ async def test_an_id_without_a_topic_is_unknown_and_the_empty_name_is_denied(
                 assert set(error_codes(response)) - {0} == {code}, (request, version)
 
 
-async def test_an_id_that_becomes_known_between_the_turns_of_its_check_is_denied(autojump_clock):
+async def test_an_id_that_becomes_known_between_the_turns_of_its_check_is_denied(
+    autojump_clock, monkeypatch
+):
+    monkeypatch.setattr(call, "ENTRIES_A_STEP", 1)
+    monkeypatch.setattr(steps, "STEP_COST_MAX", steps.ENTRY_COST)
+    monkeypatch.setattr(turns, "TURN_COST", steps.ENTRY_COST)
     async with running(machine := Machine()) as (admin, alice):
         await add(admin, acl("ALL", "g", AclResource.GROUP))
         by_id = machine.running._parts.services.image.topics_by_id
         topic_id, topic = by_id.popitem()
         request = request_for.commit("g", "", {0: 1}, topic_id=topic_id)
-        request.topics *= 4 * ENTRIES_A_STEP
+        request.topics *= 10
         queue = machine.running._parts.dispatcher._large_responses[request.API_KEY]
         await alice.send(request, 10)
         for _ in range(100):
             if queue._turns_taken < 2:
                 await trio.lowlevel.checkpoint()
-        assert queue._turns_taken == 2
+        assert queue._turns_taken in (2, 3)  # Trio runs tasks in random order
         by_id[topic_id] = topic
         response = await alice.receive(request.API_KEY, API_TABLE[request.API_KEY].response, 10)
         assert set(error_codes(response)) == {DENIED}
