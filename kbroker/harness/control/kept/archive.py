@@ -97,7 +97,7 @@ def extract_archive(path: str, directory: str) -> Manifest:
 
 def _read_manifest(archive: ZipFile) -> Manifest:
     """Read the manifest and check that its nodes have files. Raises UserError and _DAMAGE."""
-    names, path = set(archive.namelist()), archive.filename
+    names, path = archive.namelist(), archive.filename
     if MANIFEST not in names:
         if any(each.endswith(SUFFIX) for each in names):  # as a CI artifact is downloaded
             raise UserError(f"{path} contains {SUFFIX} files. Unzip it, and open one of them.")
