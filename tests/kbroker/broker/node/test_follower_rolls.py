@@ -10,7 +10,18 @@ from kbroker.wire.messages.produce import ProduceResponse
 from tests.sim.checks.stored import segments_of
 from tests.sim.simulator.cluster import simulate
 
-from .replicated import CONTROLLER, TOPIC, apart, ask, create, elect, fetch, led, reassign, records_in
+from .replicated import (
+    CONTROLLER,
+    TOPIC,
+    apart,
+    ask,
+    create,
+    elect,
+    fetch,
+    led,
+    reassign,
+    records_in,
+)
 
 COMPACTED = {"cleanup.policy": "compact", "segment.ms": "5000", "max.compaction.lag.ms": "5000"}
 
