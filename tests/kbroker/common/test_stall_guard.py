@@ -29,3 +29,27 @@ def test_a_stall_in_the_last_sleep_postpones_the_deadline(late_ms, is_due):
     guard = StallGuard(lambda: real_ms)
     real_ms = guard.plan_wake_ms(SLEEP_MS_MIN) + late_ms
     assert (guard.now_ms() >= SLEEP_MS_MIN) is is_due
+
+
+@pytest.mark.parametrize("is_woken", [False, True])
+def test_other_deadlines_do_not_stop_the_clock_of_a_busy_process(is_woken):
+    passes = 0
+    guard = StallGuard(lambda: passes * 300)
+    while passes <= SESSION_MS // SLEEP_MS_MIN:
+        guard.plan_wake_ms(guard.now_ms() + 1)
+        if is_woken:
+            guard.expect_wake()
+        passes += 1
+    assert guard.now_ms() == SESSION_MS
+
+
+def test_a_stall_of_many_short_requests_that_read_the_clock_is_left_out():
+    real_ms = 0
+    guard = StallGuard(lambda: real_ms)
+    wake_ms = guard.plan_wake_ms(SESSION_MS)
+    times = []
+    while real_ms < 2 * SESSION_MS:
+        real_ms += LATE_MS_MAX // 2
+        times.append(guard.now_ms())
+    assert times == sorted(times)
+    assert times[-1] <= wake_ms + LATE_MS_MAX
