@@ -185,19 +185,26 @@ async def test_a_cancelled_long_decision_writes_nothing() -> None:
         assert list(controller.image.topics) == ["next"]
 
 
-async def test_a_long_decision_that_outlives_its_epoch_writes_nothing() -> None:
+async def test_a_long_decision_and_a_queued_one_write_nothing_after_their_epoch() -> None:
     async def depose() -> None:
         await until_paused(controller)
+        nursery.start_soon(refused, "queued")
+        while not controller._active._deciding.statistics().tasks_waiting:
+            assert controller._active._is_decision_paused
+            await trio.lowlevel.checkpoint()
         controller._active.epoch -= 1
+
+    async def refused(*names: str) -> None:
+        with pytest.raises(RequestError) as raised:
+            await create(controller, *names)
+        assert raised.value.code is ErrorCode.NOT_CONTROLLER
+        assert machine.log.end_offset == end_offset
 
     machine = Machine()
     async with machine.running() as controller, trio.open_nursery() as nursery:
         end_offset = machine.log.end_offset
         nursery.start_soon(depose)
-        with pytest.raises(RequestError) as raised:
-            await create(controller, *MANY)
-        assert raised.value.code is ErrorCode.NOT_CONTROLLER
-        assert machine.log.end_offset == end_offset
+        await refused(*MANY, *map(str.upper, MANY))
 
 
 async def test_the_response_is_sent_after_listeners_have_applied_the_change() -> None:

@@ -272,3 +272,15 @@ def test_epoch_end_offsets_match_a_scan_of_the_log(
             continue
         expected = (known[-1] if known else requested, later[0] if later else end)
         assert cache.end_offset_for(requested, end) == expected
+
+
+@pytest.mark.parametrize(("epoch", "start_offset"), [(8, 35), (7, 36)])
+def test_an_epoch_that_replaces_a_saved_one_is_unsaved(
+    cache: LeaderEpochCache, epoch: int, start_offset: int
+) -> None:
+    cache.truncate_from_start(25)
+    assert cache.is_saved(40)
+    cache.truncate_from_end(35, write=False)
+    cache.assign(epoch, start_offset, write=False)
+    assert cache.is_saved(35)
+    assert not cache.is_saved(40)

@@ -16,9 +16,12 @@ from kbroker.storage.record.batch import HEADER, records
 from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.storage.record.compression import Codec
 from kbroker.wire.errors import ErrorCode
-from kbroker.wire.messages.produce import PartitionProduceData
+from kbroker.wire.messages.produce import PartitionProduceData, ProduceResponse
 from tests.kbroker.broker.broker_parts import NOW_MS
 from tests.kbroker.broker.handlers.data_path import DataPath, partition_state
+from tests.kbroker.broker.share_delivery.share_group import running
+from tests.kbroker.broker.transactional import EXPLICIT, Producer, read_committed
+from tests.sim.simulator.broker import Caller, Machine
 from tests.storage.record.test_hostile_batches import sealed
 
 
@@ -145,3 +148,44 @@ async def test_a_batch_that_was_validated_in_turns_can_roll(path):
         assert await codes(begin(path, zeros(TURN_BYTES, timestamp=timestamp))) == [0]
     assert [each.base_offset for each in partition.log.segments] == [0, 1]
     assert partition in path.flush_requests
+
+
+async def test_waiting_batches_without_acks_keep_their_order_after_a_close(autojump_clock):
+    sizes = [TURN_BYTES * 3 // 5, TURN_BYTES * 3 // 4, 1, TURN_BYTES * 2, 2]
+    async with running() as rig:
+        producer = Caller(await rig._connect())
+        for size in sizes:
+            await producer.send(request_for.produce("t", zeros(size, timestamp=1), acks=0), 12)
+        await producer.stream.aclose()
+        await trio.sleep(1)
+        assert [len(each.value) for each in await rig.records("t")] == sizes
+
+
+@pytest.mark.parametrize("earlier", [0, 1])
+@pytest.mark.parametrize(
+    ("versions", "code"),
+    [((11, EXPLICIT), ErrorCode.INVALID_TXN_STATE), ((12, 5), ErrorCode.INVALID_PRODUCER_EPOCH)],
+)
+async def test_a_batch_whose_transaction_ends_before_its_validation_is_refused(
+    autojump_clock, earlier, versions, code
+):
+    (version, end_version), machine = versions, Machine()
+    async with running({"transaction.state.log.num.partitions": "1"}, machine=machine) as rig:
+        producer, sender = Producer(rig.client, "p"), Caller(await rig._connect())
+        await producer.init()
+        await producer.add("t", 0)
+        if earlier:
+            await producer.send("t", b"a", version=version)
+        validations = machine.running._parts.services.validations
+        validations.total_tokens = 1
+        sent = producer.batch(bytes(TURN_BYTES), sequence=earlier, timestamps=[1], codec=Codec.ZSTD)
+        request = request_for.produce("t", sent, transactional_id="p")
+        async with validations:
+            await sender.send(request, version)
+            await trio.sleep(1)
+            assert validations.statistics().tasks_waiting
+            assert await producer.end(is_commit=False, version=end_version) == ErrorCode.NONE
+            await trio.sleep(1)
+        assert await codes(sender.receive(request.API_KEY, ProduceResponse, version)) == [code]
+        found = await read_committed(rig.client, "t")
+        assert found.last_stable_offset == found.high_watermark == earlier + 1

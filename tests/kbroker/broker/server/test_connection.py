@@ -107,6 +107,23 @@ async def test_each_response_is_written_before_the_next_request_of_the_packet_is
     assert written == [0, 1, 2]
 
 
+async def test_only_requests_of_the_same_turn_share_a_budget(harness: Harness) -> None:
+    spent = []
+
+    def spend(request: Message, ctx: RequestContext, proceed: Callable[..., Any]) -> Any:
+        spent.append(ctx.connection.budget.spent_bytes)
+        ctx.connection.budget.spent_bytes += 1
+        return proceed(request, ctx)
+
+    harness.dispatcher.intercept(ApiKey.PRODUCE, spend)
+    for first in (produce(), produce("slow")):
+        await harness.stream.send_all(framed(first, 9, 1) + framed(produce(), 9, 2))
+        await trio.testing.wait_all_tasks_blocked()
+    harness.gate("slow").set()
+    await trio.testing.wait_all_tasks_blocked()
+    assert spent == [0, 1, 0, 0]
+
+
 async def test_a_produce_held_by_an_interceptor_blocks_the_next_request(harness: Harness) -> None:
     async def delay(request: Message, ctx: RequestContext, proceed: Callable[..., Any]) -> Message:
         await harness.gate("delay").wait()
