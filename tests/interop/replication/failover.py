@@ -93,7 +93,7 @@ class Clients:
         for number in count():
             group = f"group{number}"
             coordinator = cluster_admin.ask(
-                cluster, lambda found, group=group: found.coordinator(group)
+                cluster, lambda found, group=group: found.retry(lambda: found.coordinator(group))
             )
             if coordinator not in self.committers:
                 self.committers[coordinator] = Committer(addresses, group)
