@@ -37,8 +37,8 @@ from kbroker.storage.record.batch import (
     TRANSACTIONAL_MASK,
     BatchHeader,
     TimestampType,
+    join_up_to_oversized,
     oversized,
-    payload_up_to_oversized,
     set_max_timestamp,
     verify_crc,
 )
@@ -66,6 +66,8 @@ if TYPE_CHECKING:
 
 # The decompressed bytes that one connection may have validated in one turn of the event loop.
 TURN_BYTES = (1 if WHY_NOT_COMPILED else 4) << 20
+# Handling a piece of a stream takes as long as validating this many bytes, even if it is empty.
+SMALL_PIECE_BYTES = 2048
 
 LOG_APPEND_TIME = "LogAppendTime"
 PRODUCER = "producer"
@@ -336,9 +338,17 @@ def _check_producer(header: BatchHeader) -> None:
 
 def _payload(view: memoryview, header: BatchHeader, config: LogConfig, max_bytes: int) -> bytes:
     """Return the payload of a batch, if it and its records are within their limits."""
-    codec_of(header.attributes & CODEC_MASK)  # an unknown codec has an error of its own
+    if codec := codec_of(header.attributes & CODEC_MASK):
+        return _joined(pieces(codec, view[HEADER:], max_bytes), header, config, max_bytes)
+    return view[HEADER:].tobytes()
+
+
+def _joined(
+    found: Iterator[bytes], header: BatchHeader, config: LogConfig, max_bytes: int
+) -> bytes:
+    """Join a compressed batch's pieces. Raises InvalidRecord, also for an oversized record."""
     record_bytes_max = config.max_decompressed_message_bytes
-    content, count = payload_up_to_oversized(view, header, record_bytes_max, max_bytes)
+    content, count = join_up_to_oversized(found, header.record_count, record_bytes_max, max_bytes)
     if count < header.record_count:
         raise oversized(count, record_bytes_max)
     return content
@@ -358,14 +368,30 @@ def _charged_payload(
     if budget.expects_large_batch:
         raise OverBudget
     max_bytes = min((TURN_BYTES - spent) // weight, config.max_decompressed_batch_bytes)
-    budget.spent_bytes = TURN_BYTES  # a decompression that fails may have used all of it
+    codec = codec_of(header.attributes & CODEC_MASK)
+    found = _charge_small_pieces(pieces(codec, view[HEADER:], max_bytes), budget)
     try:
-        content = _payload(view, header, config, max_bytes)
-    except DecompressedBatchTooLarge:
-        budget.expects_large_batch = not spent
-        raise OverBudget from None
-    budget.spent_bytes = max(spent_at_least, spent + len(content) * weight)
+        content = _joined(found, header, config, max_bytes)
+    except Exception as error:
+        budget.spent_bytes = TURN_BYTES  # a decompression that fails may have used all of it
+        if isinstance(error, DecompressedBatchTooLarge):
+            budget.expects_large_batch = not spent
+            raise OverBudget from None
+        raise
+    budget.spent_bytes = max(spent_at_least, budget.spent_bytes + len(content) * weight)
     return content
+
+
+def _charge_small_pieces(found: Iterator[bytes], budget: TurnBudget) -> Iterator[bytes]:
+    """Yield the pieces, and charge for each small one but the last. Raises OverBudget."""
+    follows_small = False
+    for piece in found:
+        if follows_small:
+            budget.spent_bytes += SMALL_PIECE_BYTES
+            if budget.spent_bytes > TURN_BYTES:
+                raise OverBudget
+        follows_small = len(piece) < SMALL_PIECE_BYTES
+        yield piece
 
 
 def _recompression_weight(config: LogConfig) -> int:

@@ -11,6 +11,7 @@ stream may be cut off. Each codec here accepts what its class does.
 
 from __future__ import annotations
 
+import re
 import struct
 import zlib
 from enum import IntEnum
@@ -19,7 +20,7 @@ from typing import TYPE_CHECKING
 from kbroker.storage.errors import CompressionError, StreamTooLarge, UnsupportedCompression
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
+    from collections.abc import Generator, Iterable, Iterator
 
 Buffer = bytes | bytearray | memoryview
 
@@ -44,6 +45,8 @@ _GZIP_HEADER_CRC, _GZIP_EXTRA, _GZIP_NAME, _GZIP_COMMENT = 2, 4, 8, 16
 _GZIP_TRAILER = struct.Struct("<II")
 # GZIPInputStream ignores this many trailing bytes, which are too few for another member.
 _GZIP_IGNORED_MAX = 18
+# zlib copies the input behind a member's end. So a later member gets this much first, then more.
+_GZIP_INPUT_BYTES = 1024
 
 _ZSTD_MAGIC = 0xFD2F_B528
 _ZSTD_SKIPPABLE = 0x184D_2A50
@@ -53,6 +56,7 @@ _ZSTD_MAGICS = (
     (_ZSTD_SKIPPABLE.to_bytes(4, "little"), _ZSTD_SKIPPABLE, 0xFFFF_FFF0),
 )
 _ZSTD_FILL_BYTES = (1 << 17) + 3  # zstd-jni's read size
+_ZSTD_BLOCKS_A_PIECE = 16  # passing over them takes about as long as any small piece
 
 
 class Codec(IntEnum):
@@ -116,7 +120,8 @@ def pieces(
     """Decompress `data` lazily in pieces, so that a reader can stop early.
 
     Raises CompressionError if the stream is corrupt or truncated, or exceeds `max_bytes`. A snappy
-    block is one piece whatever its size, so `block_bytes_max` can limit it further.
+    block is one piece whatever its size, so `block_bytes_max` can limit it further. Work that
+    gives no content yields empty pieces, so that the reader can pause.
     """
     match codec:
         case Codec.NONE:
@@ -160,17 +165,17 @@ def _decompress_gzip(data: Buffer, max_bytes: int) -> Iterator[bytes]:
     """Decompress members until no valid header follows, as Java's GZIPInputStream does."""
     remaining = max_bytes
     source = memoryview(data)
-    start = _end_of_gzip_header(source)
+    position, input_bytes = _end_of_gzip_header(source), _READ_BYTES
     while True:
         member = zlib.decompressobj(-zlib.MAX_WBITS)
-        pending: Buffer = source[start:]
         crc = size = 0
         while not member.eof:
+            pending = source[position : position + input_bytes]
             try:
                 piece = member.decompress(pending, min(remaining + 1, _READ_BYTES))
             except zlib.error as error:
                 raise CompressionError(f"gzip: {error}") from error
-            if not piece and not member.eof:
+            if not (piece or pending or member.eof):
                 raise CompressionError("gzip: the stream ends early")
             remaining -= len(piece)
             if remaining < 0:
@@ -178,8 +183,11 @@ def _decompress_gzip(data: Buffer, max_bytes: int) -> Iterator[bytes]:
             crc = zlib.crc32(piece, crc)
             size += len(piece)
             yield piece
-            pending = member.unconsumed_tail
-        behind = memoryview(member.unused_data)
+            unread = member.unused_data if member.eof else member.unconsumed_tail
+            position += len(pending) - len(unread)
+            if input_bytes < _READ_BYTES:
+                input_bytes *= 2
+        behind = source[position:]
         if len(behind) < _GZIP_TRAILER.size:
             raise CompressionError("gzip: the stream ends early")
         if _GZIP_TRAILER.unpack_from(behind) != (crc, size & 0xFFFF_FFFF):
@@ -188,7 +196,7 @@ def _decompress_gzip(data: Buffer, max_bytes: int) -> Iterator[bytes]:
         if len(source) <= _GZIP_IGNORED_MAX:
             return
         try:
-            start = _end_of_gzip_header(source)
+            position, input_bytes = _end_of_gzip_header(source), _GZIP_INPUT_BYTES
         except CompressionError:
             return
 
@@ -205,7 +213,8 @@ def _end_of_gzip_header(source: memoryview) -> int:
         position += 2 + int.from_bytes(source[position : position + 2], "little")
     for flag in (_GZIP_NAME, _GZIP_COMMENT):
         if flags & flag:
-            position = bytes(source).find(b"\0", position) + 1 or len(source) + 1
+            terminator = re.search(b"\0", source[position:])  # a view has no `find`
+            position = position + terminator.end() if terminator else len(source) + 1
     if flags & _GZIP_HEADER_CRC:
         stored = int.from_bytes(source[position : position + 2], "little")
         if stored != zlib.crc32(source[:position]) & 0xFFFF:
@@ -256,6 +265,7 @@ def _decompress_snappy(data: Buffer, max_bytes: int, block_bytes_max: int) -> It
             else:  # A bad header ends only the current read. The next continues after it.
                 of_this_read = 0
             position = end
+            yield b""
             continue
         end = start + int.from_bytes(view[position:start], "big")
         if end > size:
@@ -315,7 +325,7 @@ def _decompress_zstd(data: Buffer, max_bytes: int) -> Iterator[bytes]:
 
     remaining = max_bytes
     try:
-        _check_zstd_complete(memoryview(data))
+        yield from _check_zstd_complete(memoryview(data))
         with zstandard.ZstdDecompressor().stream_reader(data, read_across_frames=True) as reader:
             while piece := reader.read(min(remaining + 1, _READ_BYTES)):
                 remaining -= len(piece)
@@ -326,7 +336,7 @@ def _decompress_zstd(data: Buffer, max_bytes: int) -> Iterator[bytes]:
         raise CompressionError(f"zstd: {error}") from error
 
 
-def _check_zstd_complete(view: memoryview) -> None:
+def _check_zstd_complete(view: memoryview) -> Iterator[bytes]:
     """Raise CompressionError for a truncated stream, which the library would accept.
 
     As in zstd-jni, truncation is tolerated if a frame ended within the last buffer read.
@@ -334,7 +344,9 @@ def _check_zstd_complete(view: memoryview) -> None:
     position = 0
     size = len(view)
     while position < size:
-        end = _end_of_zstd_frame(view, position)
+        if position:
+            yield b""
+        end = yield from _end_of_zstd_frame(view, position)
         if end > size:
             last_fill = (size - 1) // _ZSTD_FILL_BYTES * _ZSTD_FILL_BYTES
             if position > last_fill:
@@ -343,7 +355,7 @@ def _check_zstd_complete(view: memoryview) -> None:
         position = end
 
 
-def _end_of_zstd_frame(view: memoryview, position: int) -> int:
+def _end_of_zstd_frame(view: memoryview, position: int) -> Generator[bytes, None, int]:
     """Return the frame's end, which lies past the end of `view` if it is truncated."""
     import zstandard
 
@@ -363,8 +375,11 @@ def _end_of_zstd_frame(view: memoryview, position: int) -> int:
         return cut_off
     parameters = zstandard.get_frame_parameters(head)
     position += header_size
-    is_last = False
+    is_last, blocks = False, 0
     while not is_last:
+        blocks += 1
+        if not blocks % _ZSTD_BLOCKS_A_PIECE:
+            yield b""
         if position + 3 > len(view):
             return cut_off
         # RFC 8878, 3.1.1.2: a bit "last", two bits of type (1: a repeated byte), the size.

@@ -229,6 +229,14 @@ def _lz4_bomb() -> bytes:
 BOMBS = {Codec.ZSTD: _zstd_bomb, Codec.LZ4: _lz4_bomb}
 
 
+def test_later_gzip_members_are_read_wherever_their_input_is_split() -> None:
+    contents = [b"x" * size for size in (*range(1000, 1030), 100_000)]
+    stream = b"".join(gzip.compress(each, 0) for each in contents)
+    assert decompress(Codec.GZIP, stream) == b"".join(contents)
+    with pytest.raises(CompressionError, match="ends early"):
+        decompress(Codec.GZIP, stream[:-9])
+
+
 def test_gzip_of_the_standard_library_is_read() -> None:
     assert decompress(Codec.GZIP, gzip.compress(TEXT)) == TEXT
 

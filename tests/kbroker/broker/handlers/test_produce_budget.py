@@ -14,7 +14,7 @@ from kbroker.storage.log.validator import TURN_BYTES
 from kbroker.storage.log_config import LogConfig
 from kbroker.storage.record.batch import HEADER, records
 from kbroker.storage.record.builder import NewRecord, build_batch
-from kbroker.storage.record.compression import Codec
+from kbroker.storage.record.compression import Codec, compress
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.produce import PartitionProduceData, ProduceResponse
 from tests.kbroker.broker.broker_parts import NOW_MS
@@ -110,6 +110,25 @@ async def test_a_large_batch_takes_many_turns_and_little_memory(path, count):
         tracemalloc.stop()
     assert seen.count(0) > 14
     assert seen[-1] == count
+
+
+@pytest.mark.parametrize(
+    ("codec", "padding"),
+    [
+        (Codec.GZIP, compress(Codec.GZIP, b"") * 8000),
+        (Codec.SNAPPY, compress(Codec.SNAPPY, b"") * 8000),
+        (Codec.SNAPPY, b"\0\0\0\1\0" * 8000),
+        (Codec.ZSTD, compress(Codec.ZSTD, b"") * 8000),
+        (Codec.ZSTD, compress(Codec.ZSTD, b"")[:-3] + bytes(3) * 128_000 + b"\1\0\0"),
+    ],
+    ids=["gzip members", "snappy headers", "snappy chunks", "zstd frames", "zstd blocks"],
+)
+async def test_a_stream_of_many_empty_parts_takes_many_turns(path, codec, padding):
+    partition, batch = path.add("t", 0), zeros(1, 1, codec)
+    result = begin(path, sealed(batch, batch[HEADER:] + padding))
+    seen = await each_turn(result, lambda: partition.log_end_offset)
+    assert seen.count(0) > 14
+    assert seen[-1] == 1
 
 
 @pytest.mark.parametrize("wanted", ["gzip", "snappy", "lz4", "zstd"])
