@@ -75,6 +75,7 @@ nav:
           - Drills: drills.md
           - Drilling a database consumer, an API or Streams: drill-examples.md
           - Drilling a system of several services: systems.md
+          - Failed tests: failed-tests.md
           - Injecting faults: faults.md
           - Checking your clients: checks.md
           - Chaos: chaos.md
