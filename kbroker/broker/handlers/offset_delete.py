@@ -42,9 +42,11 @@ def handle(
                 for p in missing
             ]
             unknown.append(OffsetDeleteResponseTopic(name=asked.name, partitions=errors))
-        present = [p for p in asked.partitions if p.partition_index in partitions]
-        if present:
-            known.append(OffsetDeleteRequestTopic(name=asked.name, partitions=present))
+            present = [p for p in asked.partitions if p.partition_index in partitions]
+            if present:
+                known.append(OffsetDeleteRequestTopic(name=asked.name, partitions=present))
+        elif asked.partitions:
+            known.append(asked)
     request.topics = known
     answer = ctx.services.groups.delete_offsets(request)
     if isinstance(answer, OffsetDeleteResponse):

@@ -19,6 +19,8 @@ from kbroker.broker.coordinators.runtime.result import Result
 from kbroker.broker.coordinators.share.apis import DELETE, INITIALIZE
 from kbroker.broker.errors import refusal
 from kbroker.broker.log_once import LogOnce
+from kbroker.broker.partitions.turns import Turns
+from kbroker.common.steps import ENTRY_COST
 from kbroker.wire.errors import ErrorCode, RequestError
 from kbroker.wire.messages import delete_share_group_state as delete
 from kbroker.wire.messages import initialize_share_group_state as initialize
@@ -95,18 +97,21 @@ class GroupState:
     async def _initialize(
         self, group_id: str, plan: Initialization
     ) -> dict[PartitionId, ErrorCode]:
-        parts = {
-            place: initialize.PartitionData(
+        # Both loops pause, so that they do not lengthen the decisions before and after them.
+        turns = Turns()
+        parts = {}
+        for place, offset in plan.start_offsets.items():
+            await turns.spend(ENTRY_COST)
+            parts[place] = initialize.PartitionData(
                 partition=place[1], state_epoch=plan.state_epoch, start_offset=offset
             )
-            for place, offset in plan.start_offsets.items()
-        }
         results = await self._persister.send(INITIALIZE, group_id, parts)
-        return {
-            place: client_error(each.error_code)
-            for place, each in results.items()
-            if each.error_code
-        }
+        failed = {}
+        for place, each in results.items():
+            await turns.spend(ENTRY_COST)
+            if each.error_code:
+                failed[place] = client_error(each.error_code)
+        return failed
 
     async def _finish(self, group_id: str, done: list[PartitionId]) -> None:
         if done:

@@ -11,7 +11,7 @@ import trio
 
 from kbroker.broker.access_rules import call
 from kbroker.broker.apis import APIS
-from kbroker.broker.handlers import write_txn_markers
+from kbroker.broker.handlers import txn_offset_commit, write_txn_markers
 from kbroker.broker.node import publisher
 from kbroker.broker.partitions import turns
 from kbroker.common import steps
@@ -35,11 +35,11 @@ IN_TURNS = {
     *("CreateAcls", "DeleteAcls", "AlterUserScramCredentials", "AlterClientQuotas"),
     *("CreateTopics", "CreatePartitions", "DeleteTopics", "AlterConfigs", "DeleteGroups"),
     *("IncrementalAlterConfigs", "ElectLeaders", "AlterPartitionReassignments"),
-    *("DeleteRecords", "WriteTxnMarkers", "AlterReplicaLogDirs"),
+    *("DeleteRecords", "WriteTxnMarkers", "AlterReplicaLogDirs", "AlterShareGroupOffsets"),
 }
 ONLY_LINEAR = {
     *("OffsetCommit", "TxnOffsetCommit", "OffsetDelete", "AddPartitionsToTxn", "EndTxn"),
-    *("AlterShareGroupOffsets", "DeleteShareGroupOffsets", "LeaveGroup", "UpdateFeatures"),
+    *("DeleteShareGroupOffsets", "LeaveGroup", "UpdateFeatures"),
 }
 WITHOUT_CASE = {
     "CreateDelegationToken": "creates one token",
@@ -110,6 +110,7 @@ async def test_work_is_linear_in_the_entries_and_split_into_turns(
         (steps, "STEP_COST_MAX", 2 * steps.CHANGE_COST),
         (publisher, "RECONFIGURED_A_TURN", 8),
         (call, "ENTRIES_A_STEP", 1),
+        (txn_offset_commit, "ENTRIES_A_STEP", 1),
         (write_txn_markers, "MARKERS_A_TURN", 8),
     ):
         monkeypatch.setattr(module, name, value)

@@ -157,8 +157,8 @@ class GroupAdministration(Coordinator[GroupShard]):
             self._by_partition(list(dict.fromkeys(group_ids)))
         )
         for index, unordered in by_partition:
-            await turns.spend(len(unordered) * CHANGE_COST)  # one partition's are one batch
             ids = hash_map_order(unordered, string_hash)
+            await turns.spend(len(ids) * CHANGE_COST)  # one partition's are one batch
             try:
                 decided.append(self._delete_in(index, ids))
             except Exception as failure:

@@ -238,14 +238,16 @@ class CommittedOffsets:
     def removals(self, group_id: str) -> list[OffsetRemoved]:
         """Return tombstones for all of a group's offsets, also those in open transactions."""
         keys = {(topic, partition): None for topic, partition, _ in self.of_group(group_id)}
-        keys.update(dict.fromkeys(sorted(self._unstable(group_id))))
+        if self.has_open_transactions(group_id):
+            keys.update(dict.fromkeys(sorted(self._unstable(group_id))))
         return [OffsetRemoved(group_id, topic, partition) for topic, partition in keys]
 
     def removal(self, group_id: str, topic: str, partition: int) -> OffsetRemoved | None:
         """Return the tombstone for one partition's offset, or None if there is no offset."""
-        if not any(partition in topics.get(topic, ()) for topics in self._all_of(group_id)):
-            return None
-        return OffsetRemoved(group_id, topic, partition)
+        for topics in self._all_of(group_id):
+            if partition in topics.get(topic, ()):
+                return OffsetRemoved(group_id, topic, partition)
+        return None
 
     def removals_of_topics(self, deleted: Mapping[str, bytes]) -> Iterator[list[OffsetRemoved]]:
         """Yield tombstones for all groups' offsets of the `deleted` topics (name to id).
@@ -279,13 +281,10 @@ class CommittedOffsets:
 
     def _all_of(self, group_id: str) -> list[_GroupOffsets]:
         """Return the group's committed offsets, followed by those of each open transaction."""
-        return [
-            self._groups.get(group_id, {}),
-            *(
-                self._pending[producer_id].get(group_id, {})
-                for producer_id in sorted(self._open.get(group_id, ()))
-            ),
-        ]
+        offsets = [self._groups.get(group_id, {})]
+        if producer_ids := self._open.get(group_id):
+            offsets += [self._pending[each].get(group_id, {}) for each in sorted(producer_ids)]
+        return offsets
 
     def expired(
         self, group: ClassicGroup | AnyGroup, wall_ms: int

@@ -5,7 +5,7 @@ ClassicGroup).
 from __future__ import annotations
 
 import logging
-from collections import Counter
+from collections import Counter, OrderedDict
 from enum import Enum
 from struct import error as StructError
 from typing import TYPE_CHECKING, Final
@@ -102,7 +102,8 @@ class ClassicGroup:
         self.protocol_type = protocol_type  # None: nobody ever joined, the group only holds offsets
         self.protocol_name = protocol_name
         self.leader_id = leader_id
-        self.members: dict[str, Member] = {}
+        # A plain dict finds its first key, the next leader, by scanning past all removed ones.
+        self.members: dict[str, Member] = OrderedDict()
         self.static_members: dict[str, str] = {}  # group.instance.id -> member id
         # Member ids that were issued, and with which their clients must join again.
         self.pending_joins: dict[str, Deadline[GroupEvent]] = {}
@@ -387,5 +388,7 @@ def _named_once(protocols: Sequence[tuple[str, bytes]]) -> list[str]:
     Kafka counts a repeated name as two members, and so picks another. If there is none, it never
     responds.
     """
+    if len(distinct := dict(protocols)) == len(protocols):
+        return list(distinct)
     times = Counter(name for name, _ in protocols)
     return [name for name, count in times.items() if count == 1]

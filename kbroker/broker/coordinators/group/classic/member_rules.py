@@ -107,11 +107,12 @@ class MemberRules:
         result: GroupResult[LeaveGroupResponse] = Result(now)
         group = self._groups.get(request.group_id)
         responses = []
+        left_by_reason: dict[str, list[str]] = {}
         for identity in identities:
             error = ErrorCode.UNKNOWN_MEMBER_ID
             if group is not None:
                 try:
-                    error = self._leave(group, identity, result)
+                    error = self._leave(group, identity, left_by_reason, result)
                 except Exception as failure:
                     error = refusal(failure, f"LeaveGroup of {identity.member_id}").code
             responses.append(
@@ -121,6 +122,8 @@ class MemberRules:
                     error_code=error,
                 )
             )
+        for given, member_ids in left_by_reason.items():
+            log.info("group %s: %s left (%s)", request.group_id, ", ".join(member_ids), given)
         result.response = LeaveGroupResponse(members=responses)
         gone = [
             response.member_id for response in responses if response.error_code == ErrorCode.NONE
@@ -138,7 +141,11 @@ class MemberRules:
         return result
 
     def _leave(
-        self, group: ClassicGroup, identity: MemberIdentity, result: GroupResult[Any]
+        self,
+        group: ClassicGroup,
+        identity: MemberIdentity,
+        left_by_reason: dict[str, list[str]],
+        result: GroupResult[Any],
     ) -> ErrorCode:
         member_id = identity.member_id
         if member_id == UNKNOWN_MEMBER:
@@ -156,12 +163,7 @@ class MemberRules:
             if error is not ErrorCode.NONE:
                 return error
         member = group.members[member_id]
-        log.info(
-            "group %s: %s left (%s)",
-            group.group_id,
-            member_id,
-            identity.reason or "no reason given",
-        )
+        left_by_reason.setdefault(identity.reason or "no reason given", []).append(member_id)
         self._rebalance_rules.answer_removed(group, member, result)
         self._rebalance_rules.remove(group, member_id)
         return ErrorCode.NONE

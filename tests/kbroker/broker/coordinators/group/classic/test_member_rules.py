@@ -282,6 +282,25 @@ def test_several_members_leave_with_one_rebalance() -> None:
     assert set(rig.shard.groups[GROUP].members) == {ids[0]}
 
 
+def test_members_that_leave_for_one_reason_share_a_log_line(
+    caplog: pytest.LogCaptureFixture,
+) -> None:
+    rig = ShardRig()
+    first, second, third, last = rig.stable(4)
+    with caplog.at_level("INFO", "kbroker.groups"):
+        rig.leave(
+            MemberIdentity(member_id=first, reason="done"),
+            MemberIdentity(member_id=second),
+            MemberIdentity(member_id="unknown", reason="done"),
+            MemberIdentity(member_id=third, reason="done"),
+        )
+    assert [line for line in caplog.messages if " left (" in line] == [
+        f"group {GROUP}: {first}, {third} left (done)",
+        f"group {GROUP}: {second} left (no reason given)",
+    ]
+    assert rig.shard.groups[GROUP].leader_id == last
+
+
 def test_an_admin_removes_a_static_member_by_its_instance_id() -> None:
     rig = ShardRig()
     rig.join(join_request(instance_id="one"))
