@@ -16,7 +16,7 @@ NAMES = """
     storage.offset_checkpoints storage.producer_state storage.recovery storage.segment_loading
     storage.epoch_rebuild storage.retained_producers storage.retention storage.segment
     storage.open_files storage.closed_logs storage.lost_records client.notes telemetry testing
-    seed transactions unexpected web
+    produce seed transactions unexpected web
 """
 
 

@@ -3,6 +3,7 @@
 import pytest
 import trio
 
+from kbroker.common.failures import Failures
 from kbroker.harness.control.agent.agent import Agent
 from kbroker.harness.control.calls import Calls
 from kbroker.harness.control.errors import ControlError
@@ -17,6 +18,7 @@ class Echo:
 
     def __init__(self, seconds=0):
         self.seconds = seconds
+        self._failures = Failures()
 
     async def compact(self, *, topic):
         await trio.sleep(self.seconds)

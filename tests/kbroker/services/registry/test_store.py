@@ -103,7 +103,7 @@ def test_avro_values_are_decoded_with_their_registered_schemas(api, shared):
     api.register("outer", outer, references=reference("Day", "a/b"))
     api.register("nulls", {"type": "array", "items": "null"})
     decode = Decoder(shared.registry_url).decode
-    assert decode(b"\0\0\0\0\2" + b"\2\2\2\xff") == '{"at":{"day":"1970-01-02"},"raw":"ÿ"}'
+    assert decode(b"\0\0\0\0\2" + b"\2\2\2\xff").text == '{"at":{"day":"1970-01-02"},"raw":"ÿ"}'
     assert decode(b"plain text") is decode((7).to_bytes(8)) is None
     for rest in (b"\2\2", b"\1\2\2", b"\x09", b"\3\xfe\xff\xff\xff\x7f"):
         with pytest.raises(ValueError, match=f"Cannot decode with schema {rest[0]}"):
@@ -130,7 +130,7 @@ def test_a_value_is_decoded_with_the_guid_or_the_id_in_its_header(api, shared):
     api.register(":.c:s", record(a="Inner"), references=reference("Inner", "inner"))
     guid = b"\1" + UUID(api("GET /subjects/:.c:s/versions/1")["guid"]).bytes
     decode = Decoder(shared.registry_url).decode
-    assert (decode(b"\4", guid), decode(b"\4", b"\0\0\0\0\1")) == ('{"a":{"n":2}}', "2")
+    assert (decode(b"\4", guid).text, decode(b"\4", b"\0\0\0\0\1").text) == ('{"a":{"n":2}}', "2")
     with pytest.raises(ValueError, match="neither a schema id nor a GUID"):
         decode(b"\4", guid[:-1])
     with pytest.raises(ValueError, match="does not have it"):

@@ -1,3 +1,4 @@
+import marshal
 import time
 from contextlib import nullcontext
 
@@ -6,6 +7,12 @@ import trio
 from kbroker.client.connection import CLIENT_ID
 from kbroker.drills.run.results.kafka_errors import errors_since, missing_topics
 from tests.kbroker.drills.run.sandboxes import empty_sandbox
+
+
+def failed_with(error, topics):
+    """Return the other fields of a journal's entry, as it stores them."""
+    targets = marshal.dumps([(None, each, None, None) for each in topics])
+    return {"errors": [error], "targets": targets, "body": marshal.dumps({}), "size_bytes": 1}
 
 
 async def test_only_the_services_unusual_errors_of_the_round_are_named_and_each_once():
@@ -19,7 +26,7 @@ async def test_only_the_services_unusual_errors_of_the_round_are_named_and_each_
         (1, "app", "OffsetFetch", "NOT_COORDINATOR"),
     ]:
         entry = {"time": time.time() - ago_s, "node": 1, "api": api, "client_id": client_id}
-        hub.journal.add(entry | {"errors": [error], "targets": [(None, None, None, None)]})
+        hub.journal.add(entry | failed_with(error, [None]))
     assert await errors_since(hub, trio.current_time() - 600) == [
         ("OffsetFetch", "NOT_COORDINATOR"),
         ("Fetch", "OFFSET_OUT_OF_RANGE"),
@@ -35,7 +42,6 @@ async def test_a_topic_is_missing_if_it_does_not_exist_and_the_service_has_not_w
     hub.client = lambda: nullcontext(Cluster())
     for ago_s, topics in [(900, ["optional"]), (700, ["old"]), (5, ["dlq", "orders", "optional"])]:
         entry = {"time": time.time() - ago_s, "node": 1, "api": "Metadata", "client_id": "app"}
-        targets = [(None, each, None, None) for each in topics]
-        hub.journal.add(entry | {"errors": [error], "targets": targets})
+        hub.journal.add(entry | failed_with(error, topics))
     now_s = trio.current_time()
     assert await missing_topics(hub, [("Metadata", error)], now_s - 600, now_s - 800) == ["dlq"]
