@@ -10,6 +10,7 @@ so it sees one state of the image. Its records are then appended and replayed in
 from __future__ import annotations
 
 import logging
+from functools import partial
 from typing import TYPE_CHECKING, Final, TypeVar
 
 import trio
@@ -191,7 +192,7 @@ class ActiveController:
         )
         values: list[bytes] = []
         if decision.is_atomic:
-            values = await self._in_turns(converted(result.records, self._encode))
+            values = await self._in_turns(converted(result.records, self._encoder()))
         if decision.note is not None:
             decision.note(context, request, result)
         if result.kraft_version is not None:
@@ -244,7 +245,7 @@ class ActiveController:
 
         A crash may leave only the first batches.
         """
-        values = tuple(map(self._encode, records))
+        values = tuple(map(self._encoder(), records))
         start, size = 0, 0
         for index, value in enumerate(values):
             size += len(value)
@@ -264,11 +265,11 @@ class ActiveController:
             )
         self._append(records, values)
 
-    def _encode(self, record: Message) -> bytes:
-        """Encode a record up front, so that one that cannot be written is never replayed."""
+    def _encoder(self) -> Callable[[Message], bytes]:
+        """Return the encoder. It runs up front, so that an unwritable record is never replayed."""
         # The cluster's first batch is written at the metadata.version that it sets.
         fresh = self._settings.levels.fresh[METADATA_VERSION]
-        return encode_record(record, self.image.metadata_version or fresh)
+        return partial(encode_record, metadata_version=self.image.metadata_version or fresh)
 
     def _append(self, records: Sequence[Message], values: Sequence[bytes]) -> None:
         if not records:

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import struct
 from typing import TYPE_CHECKING
+
+from kbroker.storage.record.batch import CRC_AT, HEADER, LENGTH_AT, LOG_OVERHEAD, batch_crc
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -29,4 +32,12 @@ def edited(content: bytes, changes: Sequence[tuple[int, int, bytes]]) -> bytes:
     for at, gone, new in changes:
         at %= len(out) + 1
         out[at : at + gone] = new
+    return bytes(out)
+
+
+def sealed(header: bytes, payload: bytes) -> bytes:
+    """Build a batch with a correct length and CRC from a header and a payload."""
+    out = bytearray(header[:HEADER] + payload)
+    struct.pack_into(">i", out, LENGTH_AT, len(out) - LOG_OVERHEAD)
+    struct.pack_into(">I", out, CRC_AT, batch_crc(memoryview(out)))
     return bytes(out)

@@ -20,11 +20,8 @@ from kbroker.storage.log.validator import validate
 from kbroker.storage.log_config import LogConfig
 from kbroker.storage.record.batch import (
     ATTRIBUTES_AT,
-    CRC_AT,
     HEADER,
     LAST_OFFSET_DELTA_AT,
-    LENGTH_AT,
-    LOG_OVERHEAD,
     RECORD_COUNT_AT,
     BatchHeader,
     Record,
@@ -36,7 +33,7 @@ from kbroker.storage.record.batch import (
 from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.storage.record.compression import Codec, compress
 from tests.storage.logs import NOW_MS, append_batch, new_disk, open_at
-from tests.storage.record.damage import PIECES, edited
+from tests.storage.record.damage import PIECES, edited, sealed
 
 if TYPE_CHECKING:
     from kbroker.storage.log.unified_log import Log
@@ -83,14 +80,6 @@ header_edits = st.lists(
     ),
     max_size=2,
 )
-
-
-def sealed(header: bytes, payload: bytes) -> bytes:
-    """Build a batch with a correct length and CRC from a header and a payload."""
-    out = bytearray(header[:HEADER] + payload)
-    struct.pack_into(">i", out, LENGTH_AT, len(out) - LOG_OVERHEAD)
-    struct.pack_into(">I", out, CRC_AT, batch_crc(memoryview(out)))
-    return bytes(out)
 
 
 @st.composite

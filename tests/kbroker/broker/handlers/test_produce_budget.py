@@ -22,7 +22,7 @@ from tests.kbroker.broker.handlers.data_path import DataPath, partition_state
 from tests.kbroker.broker.share_delivery.share_group import running
 from tests.kbroker.broker.transactional import EXPLICIT, Producer, read_committed
 from tests.sim.simulator.broker import Caller, Machine
-from tests.storage.record.test_hostile_batches import sealed
+from tests.storage.record.damage import sealed
 
 
 @pytest.fixture
