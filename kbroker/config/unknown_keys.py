@@ -116,7 +116,8 @@ def notice(config: BrokerConfig) -> str | None:
 def _ignored(config: BrokerConfig) -> Iterator[tuple[str, list[str]]]:
     used = _PLUGIN_KEYS if config.authorizer_class_name else ()
     unknown = [name for name in config.unknown if name not in (*used, _PROVIDERS)]
-    unknown = [name for name in unknown if not name.startswith(_provider_prefixes(config))]
+    provider_prefixes = _provider_prefixes(config)
+    unknown = [name for name in unknown if not name.startswith(provider_prefixes)]
     yield "keys that kbroker does not use", list(config.without_effect)
     yield "keys of older Kafka releases", [name for name in unknown if name in FORMER_KEYS]
     later = [name for name in unknown if is_broker_key(name)]
