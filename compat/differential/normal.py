@@ -27,7 +27,8 @@ if TYPE_CHECKING:
 UUID = re.compile(r"[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}")
 BASE64_UUID = re.compile(r"[\w-]{21}[AQgw]")
 MOMENT = re.compile(r"\b1[5-9]\d{11}\b")  # of the years 2017 to 2033
-CLOCK_BOUNDS = re.compile(r"within \[NOW([+-]\d+), NOW([+-]\d+)\]")
+# Both bounds follow the broker's clock, also one that is Long.MAX_VALUE away and so is no MOMENT.
+CLOCK_BOUNDS = re.compile(r"within \[(-?\d{13,19}), (-?\d{13,19})\]")
 CLUSTER_ID = re.compile(r'(the cluster id ")[^"]*(")')
 JUST_NOW_MS = 600_000
 LOGGER_SOURCE = 6  # DYNAMIC_BROKER_LOGGER_CONFIG
@@ -435,10 +436,10 @@ def _text(text: str, names: Names) -> str:
 def _new_text(text: str, names: Names) -> str:
     """Normalise a string: shorten the prefix, name random ids, and make times relative."""
     text = text.replace(names.prefix, "@").replace(names.prefix.encode().hex(), "@")
-    text = MOMENT.sub(lambda found: f"NOW{int(found.group()) - names.now_ms:+d}", text)
-    text = CLOCK_BOUNDS.sub(
-        lambda found: f"within [CLOCK, CLOCK+{int(found[2]) - int(found[1])}]", text
+    text = CLOCK_BOUNDS.sub(  # the upper bound may have overflowed
+        lambda found: f"within [CLOCK, CLOCK+{(int(found[2]) - int(found[1])) % 2**64}]", text
     )
+    text = MOMENT.sub(lambda found: f"NOW{int(found.group()) - names.now_ms:+d}", text)
     text = CLUSTER_ID.sub(r"\1CLUSTER\2", text)
     text = UUID.sub(lambda found: names.name("uuid", found.group()), text)
     for topic_id, name in names.printed_topic_ids.items():

@@ -1,11 +1,13 @@
 """How reports word the values that normalisation puts in place of ids, names and times."""
 
+import ctypes
 import json
 
 import pytest
 
 from kbroker.compat.compare import ABSENT
-from kbroker.compat.differential.normal import RULES, Names
+from kbroker.compat.differential.normal import RULES, Names, normalised
+from kbroker.compat.differential.peer import Entry
 from kbroker.compat.reports.document import document_of
 from kbroker.compat.reports.labels import readable, readable_path, readable_step
 from kbroker.compat.reports.page import as_html
@@ -55,6 +57,15 @@ def test_every_placeholder_that_normalisation_makes_has_words(rule):
     changed = [rule.change(value, names) for value in samples]
     made = [one for one in changed if one not in [*samples, *map(str, samples)]]
     assert [one for one in made if not readable(one).startswith("<")] == []
+
+
+@pytest.mark.parametrize(("before_ms", "after_ms"), [(5, 20), (2**63 - 1, 20), (5, 2**63 - 1)])
+def test_bounds_around_a_brokers_clock_are_shown_only_by_their_distance(before_ms, after_ms):
+    clock_ms = NOW_MS + 7
+    message = f"within [{clock_ms - before_ms}, {ctypes.c_int64(clock_ms + after_ms).value}]"
+    names = Names("host", 9092, "prefix", NOW_MS, 1, {})
+    (found,) = normalised([Entry("a", "Produce", 9, {}, message)], names)
+    assert readable(found) == f"within [<a time>, <that time + {before_ms + after_ms} ms>]"
 
 
 @pytest.mark.parametrize(
