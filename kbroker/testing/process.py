@@ -23,6 +23,7 @@ if TYPE_CHECKING:
     from .kafka import NodePlace
     from .launcher import Link
 
+_REGISTRATION_TIMEOUT = "initial.broker.registration.timeout.ms"
 _is_absolute = os.path.isabs  # captured before tests can patch it
 _plain = str.__str__  # a message cannot hold a subclass, such as a StrEnum
 _live: list[BrokerProcess] = []
@@ -160,6 +161,9 @@ class BrokerProcess:
         self._processes = processes
         # A node waits for a majority, and without forks its peers may still be importing.
         self._peers_s = 0.0 if place is None or HAS_FORKS_AND_SIGNALS else IMPORT_TIMEOUT_S
+        start_timeout_s = START_TIMEOUT_S * processes.patience + self._peers_s
+        if self._peers_s:  # with Kafka's default, the node would give up sooner
+            settings = {_REGISTRATION_TIMEOUT: f"{start_timeout_s * 1000:.0f}", **settings}
         self._request = {
             **where._asdict(),
             "root": where.temporary_root if place is None else place.directory,
@@ -167,7 +171,7 @@ class BrokerProcess:
             "settings": {_plain(key): _plain(value) for key, value in settings.items()},
             "place": None if place is None else place._asdict() | {"hub": tuple(place.hub)},
             "has_registry": has_registry,
-            "start_timeout_s": START_TIMEOUT_S * processes.patience + self._peers_s,
+            "start_timeout_s": start_timeout_s,
             "stop_timeout_s": STOP_TIMEOUT_S * processes.patience,
         }
         self._owner = os.getpid()

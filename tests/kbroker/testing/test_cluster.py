@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import signal
 import threading
+import time
 from typing import TYPE_CHECKING
 
 import pytest
@@ -163,6 +164,20 @@ def test_without_forks_a_node_waits_longer_for_peers_that_must_first_import(monk
 
     with cluster(3) as kafka:
         assert [node.is_running for node in kafka.nodes] == [True] * 3
+
+
+@pytest.mark.full
+def test_without_forks_a_node_waits_for_peers_beyond_kafkas_registration_timeout(monkeypatch):
+    monkeypatch.setattr(process, "HAS_FORKS_AND_SIGNALS", False)
+    with cluster(3) as kafka:
+        for node in kafka.nodes:
+            node.kill()
+        first, second, _ = kafka.nodes
+        first.start(wait=False)
+        time.sleep(100)  # Kafka's 60 s, and the timeout of a request that began just before
+        second.start()
+        first.wait()
+        assert first.is_running
 
 
 KILLED = """
