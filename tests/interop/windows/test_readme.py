@@ -23,7 +23,8 @@ def test_the_first_command_writes_and_reads_a_record(windows, clone):
 
 
 def test_the_second_command_passes_tests_in_each_of_its_folders(windows, clone, monkeypatch):
-    monkeypatch.setenv("PYTEST_ADDOPTS", "--junit-xml=report.xml")
+    # Wine's console prints the control codes of pytest's progress, which would bury a failure.
+    monkeypatch.setenv("PYTEST_ADDOPTS", "--junit-xml=report.xml -p no:terminalprogress")
 
     windows.powershell(command("test"), clone, timeout_s=7200)
 
