@@ -18,7 +18,7 @@ def oldest_python() -> Path:
     for python in (*system, *sorted(pyenv.glob("versions/3.11.[0-3]/bin/python"))):
         if _version(python) in {f"3.11.{patch}" for patch in range(4)}:
             return python
-    return _from_conda("3.11.3")
+    return from_conda("3.11.3")
 
 
 def newest_python() -> Path:
@@ -26,10 +26,11 @@ def newest_python() -> Path:
     python = shutil.which(f"python{NEWEST}")
     if python and _version(Path(python)).startswith(f"{NEWEST}."):
         return Path(python)
-    return _from_conda(NEWEST)
+    return from_conda(NEWEST)
 
 
-def _from_conda(version: str) -> Path:
+def from_conda(version: str) -> Path:
+    """Return conda-forge's Python from the cache, installing it if needed, or exit."""
     prefix = CACHE / f"python{version}"
     cached = prefix / "bin" / "python"
     if f"{_version(cached)}.".startswith(f"{version}."):
