@@ -13,7 +13,9 @@ LIMIT = "kbroker.max.decompressed.batch.bytes"
 @pytest.mark.full
 def test_java_splits_a_batch_over_the_decompression_limit_and_loses_no_record(tmp_path):
     # Batches grow slowly from 1 MB. They would reach the default limit only after a GB.
-    broker = Kbroker(tmp_path, {LIMIT: "1200000"})
+    # The limit applies because the topic has another codec.
+    settings = {LIMIT: "1200000", "compression.type": "lz4", "message.max.bytes": "2000000"}
+    broker = Kbroker(tmp_path, settings)
     broker.start()
     config = {"compression_type": "zstd", "batch_size": "1000000", "linger_ms": "30000"}
     try:
