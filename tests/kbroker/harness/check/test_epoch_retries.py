@@ -157,17 +157,19 @@ def test_librdkafka_stores_a_record_twice_only_with_both_rules_and_several_reque
     if late_error:
         add(partition=1, **late_error)
 
-    def is_window_full():
+    def has_sent(records):
         producer.poll(0.01)
         brokers = json.loads(reports[-1])["brokers"].values() if reports else ()
-        return sum(each["waitresp_msg_cnt"] for each in brokers) == min(in_flight, 3)
+        return sum(each["waitresp_msg_cnt"] for each in brokers) == min(in_flight, records)
 
     producer.produce("orders", "refused", partition=0)
     kafka.wait.hits(held)
     reports.clear()
     producer.produce("orders", "next", partition=0)
+    # If "tea" overtook "next", it could be retried before the error that raises the epoch.
+    until(partial(has_sent, 2))
     producer.produce("orders", "tea", partition=1)
-    until(is_window_full)
+    until(partial(has_sent, 3))
     held.release()
     assert producer.flush(TIMEOUT_S) == 0
 
