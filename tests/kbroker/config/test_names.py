@@ -161,7 +161,7 @@ def test_there_is_no_notice_if_every_setting_has_an_effect() -> None:
 
 
 def test_only_the_keys_of_an_unnamed_config_provider_are_said_to_have_no_effect() -> None:
-    keys = ("e.class", "e.param.allowlist.pattern", "env.class")
+    keys = ("f.class", "e.class", "e.param.allowlist.pattern", "env.class")
     settings = {"config.providers": "f, e"} | {f"config.providers.{each}": "x" for each in keys}
     assert notice(BrokerConfig(settings)) == (
         "these settings have no effect: keys of plugins: config.providers.env.class"

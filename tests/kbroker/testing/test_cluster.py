@@ -13,9 +13,12 @@ import trio
 from confluent_kafka import Producer
 
 from kbroker.client.admin import cluster_state
+from kbroker.client.admin.configs import Resource, describe_configs
 from kbroker.client.cluster import connect
 from kbroker.compat.kit.waiting import TIMEOUT_S
+from kbroker.system.processes import HAS_FORKS_AND_SIGNALS
 from kbroker.testing import BrokerFailed, KafkaCluster, broker, cluster, process
+from kbroker.wire.codes import ResourceType
 from tests.kit.signals import needs_posix
 
 from .inner import Session, answers, brokers_of, wait_for, wait_until_gone
@@ -24,6 +27,8 @@ from .views import LAGGING_RELEASE, views
 if TYPE_CHECKING:
     from pathlib import Path
 
+REGISTRATION_TIMEOUT = "initial.broker.registration.timeout.ms"
+
 
 def leaders(kafka: KafkaCluster, topic: str, through: int = 0) -> set[int]:
     """Return the leaders of the topic's partitions, according to one node."""
@@ -31,6 +36,18 @@ def leaders(kafka: KafkaCluster, topic: str, through: int = 0) -> set[int]:
     async def ask() -> set[int]:
         async with connect([(kafka.nodes[through].host, kafka.nodes[through].port)]) as client:
             return {each.leader for each in (await client.topic(topic)).partitions}
+
+    return trio.run(ask)
+
+
+def registration_timeout(kafka: KafkaCluster) -> str | None:
+    """Return the timeout that the first node reports among its configs."""
+
+    async def ask() -> str | None:
+        async with connect([(kafka.nodes[0].host, kafka.nodes[0].port)]) as client:
+            node = Resource(ResourceType.BROKER, "1")
+            configs = (await describe_configs(client, [node]))[node]
+            return {each.name: each.value for each in configs}[REGISTRATION_TIMEOUT]
 
     return trio.run(ask)
 
@@ -59,6 +76,7 @@ def new_controller(kafka: KafkaCluster, before: int, through: int) -> int:
 def test_every_node_of_a_new_cluster_knows_all_nodes_and_topics(topics: dict[str, int]) -> None:
     with cluster(3, topics, release=LAGGING_RELEASE) as kafka:
         assert views(kafka.bootstrap) == [([1, 2, 3], topics)] * 3
+        assert registration_timeout(kafka) == ("60000" if HAS_FORKS_AND_SIGNALS else "150000")
 
 
 @pytest.mark.slow
@@ -158,12 +176,20 @@ def test_a_node_that_crashes_fails_the_test(temporary: Path) -> None:
 
 
 @pytest.mark.slow
-def test_without_forks_a_node_waits_longer_for_peers_that_must_first_import(monkeypatch):
+@pytest.mark.parametrize(
+    ("settings", "timeout_ms"),
+    [({}, "120010"), ({REGISTRATION_TIMEOUT: "110000"}, "110000")],
+    ids=["as long as it may start", "as long as the user says"],
+)
+def test_without_forks_a_node_waits_longer_for_peers_that_must_first_import(
+    monkeypatch, settings, timeout_ms
+):
     monkeypatch.setattr(process, "HAS_FORKS_AND_SIGNALS", False)
     monkeypatch.setattr(process, "START_TIMEOUT_S", 0.01)  # shorter than any election
 
-    with cluster(3) as kafka:
+    with cluster(3, settings=settings) as kafka:
         assert [node.is_running for node in kafka.nodes] == [True] * 3
+        assert registration_timeout(kafka) == timeout_ms
 
 
 @pytest.mark.full
