@@ -166,10 +166,13 @@ class Parent:
         child = psutil.Process()
         try:
             while child.ppid() and (not self._ancestors or _is_launcher(child)):
-                if (child := child.parent()) is None:  # also if a later process has its id
+                # `parent()` gives None for the lowest id, which any process can get under Wine.
+                parent = psutil.Process(child.ppid())
+                if parent.create_time() > child.create_time():  # a later process has its id
                     self._has_ended = True
                     return
-                self._ancestors.append(child)
+                self._ancestors.append(parent)
+                child = parent
         except psutil.NoSuchProcess:
             self._has_ended = True
 

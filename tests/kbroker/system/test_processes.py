@@ -23,8 +23,11 @@ for _ in range(2400):
     time.sleep(0.05)
 """
 WATCHER = """
-import time
+import os, sys, time
 from kbroker.system.processes import Parent
+if sys.platform == "win32":  # under Wine, this process may get the lowest id
+    import psutil
+    psutil.pids = lambda: [os.getpid()]
 parent = Parent()
 print(parent.has_ended(), flush=True)
 for _ in range(2400):
