@@ -162,7 +162,7 @@ class BrokerProcess:
         # A node waits for a majority, and without forks its peers may still be importing.
         self._peers_s = 0.0 if place is None or HAS_FORKS_AND_SIGNALS else IMPORT_TIMEOUT_S
         start_timeout_s = START_TIMEOUT_S * processes.patience + self._peers_s
-        if self._peers_s:  # with Kafka's default, the node would give up sooner
+        if start_timeout_s > START_TIMEOUT_S:  # with Kafka's default, the node would give up sooner
             settings = {_REGISTRATION_TIMEOUT: f"{start_timeout_s * 1000:.0f}", **settings}
         self._request = {
             **where._asdict(),

@@ -3,12 +3,14 @@
 import pytest
 import trio
 
+from kbroker.client.admin.configs import Resource, describe_configs
 from kbroker.common.failures import report_failure
 from kbroker.common.inputs import UserError
 from kbroker.drills.options import Options
 from kbroker.drills.sandbox import open_sandbox
 from kbroker.drills.suite.plans import find_drill
 from kbroker.testing import launcher, process
+from kbroker.wire.codes import ResourceType
 
 
 @pytest.mark.parametrize(
@@ -40,6 +42,12 @@ async def test_a_drills_cluster_gets_more_time_to_start_than_a_broker_of_a_test(
 
     async with open_sandbox(Options(command=["true"], nodes=3)) as sandbox:
         assert sandbox.environment["KAFKA_BOOTSTRAP_SERVERS"].count(",") == 2
+        async with sandbox.hub.client() as cluster:
+            (configs,) = (
+                await describe_configs(cluster, [Resource(ResourceType.BROKER, "1")])
+            ).values()
+        values = {each.name: each.value for each in configs}
+        assert values["initial.broker.registration.timeout.ms"] == "100000"
 
 
 def fail_and_blame(*_):
