@@ -24,7 +24,9 @@ def test_the_first_command_writes_and_reads_a_record(windows, clone):
 
 def test_the_second_command_passes_tests_in_each_of_its_folders(windows, clone, monkeypatch):
     # Wine's console prints the control codes of pytest's progress, which would bury a failure.
-    monkeypatch.setenv("PYTEST_ADDOPTS", "--junit-xml=report.xml -p no:terminalprogress")
+    options = "--junit-xml=report.xml -p no:terminalprogress"
+    # Under Wine a node can take a minute to start, and one test waits for four starts in a row.
+    monkeypatch.setenv("PYTEST_ADDOPTS", f"{options} -o faulthandler_timeout=900")
 
     windows.powershell(command("test"), clone, timeout_s=7200)
 
