@@ -64,6 +64,8 @@ def test_a_controller_joins_and_leads_a_mixed_quorum_and_the_original_one_leaves
             if leader(first) == 2:
                 break
             first.restart()
+        else:
+            pytest.fail(f"the new controller has won none of {TURNS_MAX} elections")
         create(first, "led")
         remove(second, first)
         assert voters(second) == {2}

@@ -25,6 +25,19 @@ def cluster(tmp_path: Path) -> Iterator[list[Node]]:
         yield found
 
 
+def hand_over_to_kbroker(cluster: list[Node], active: Node, topic: str) -> None:
+    """Kill the leader while only kbroker has its newest topic, so that no other node can win.
+
+    With equal logs, Apache Kafka's follower nearly always wins: it refuses pre-votes until its
+    fetch timeout has passed, and then asks for them itself.
+    """
+    (behind,) = (node for node in cluster if not node.is_ours and node is not active)
+    behind.kill()
+    create(active, topic)
+    active.kill()
+    behind.start()
+
+
 @pytest.mark.full
 def test_kbroker_and_apache_kafka_each_lead_a_mixed_quorum_and_their_logs_agree(
     cluster: list[Node],
@@ -40,7 +53,11 @@ def test_kbroker_and_apache_kafka_each_lead_a_mixed_quorum_and_their_logs_agree(
             created.add(f"t{turn}-{node.id}")
         if led == {True, False} and turn >= 2:
             break
-        active.kill()
+        if True in led:
+            active.kill()
+        else:
+            hand_over_to_kbroker(cluster, active, f"t{turn}-ahead")
+            created.add(f"t{turn}-ahead")
         other = next(node for node in cluster if node is not active)
         create(other, f"t{turn}-meanwhile")
         created.add(f"t{turn}-meanwhile")
