@@ -45,7 +45,7 @@ def remove(node: Node, removed: Node) -> None:
 
 @pytest.mark.full
 @pytest.mark.parametrize("first_is_ours", [True, False])
-def test_a_controller_joins_and_leads_a_mixed_quorum_and_the_original_one_leaves(
+def test_a_controller_joins_a_mixed_quorum_and_leads_once_the_original_one_has_left(
     tmp_path: Path, first_is_ours: bool
 ) -> None:
     first, second = joining_nodes(tmp_path, ours=frozenset({1 if first_is_ours else 2}))
@@ -60,12 +60,15 @@ def test_a_controller_joins_and_leads_a_mixed_quorum_and_the_original_one_leaves
         tool(first, *add)
         assert voters(second) == {1, 2}
         create(second, "together")
+        # kbroker leads the two, since it also wins the election after its own restart. So it
+        # removes either the other controller or itself.
+        ours = first if first_is_ours else second
         for _ in range(TURNS_MAX):
-            if leader(first) == 2:
-                break
             first.restart()
+            if leader(first) == ours.id:
+                break
         else:
-            pytest.fail(f"the new controller has won none of {TURNS_MAX} elections")
+            pytest.fail(f"kbroker has won none of {TURNS_MAX} elections")
         create(first, "led")
         remove(second, first)
         assert voters(second) == {2}
