@@ -191,5 +191,5 @@ def test_each_dynamic_key_is_accepted_in_the_same_scopes_as_by_apache_kafka(
         for (key, text), one, other in zip(changes, ours, theirs, strict=True)
         if one != other and not is_intended(key, one, other)
     ]
-    assert len(changes) >= 178  # of Kafka 3.9, which has the fewest dynamic keys
+    assert len(changes) >= (178 if RELEASE.name == "3.9" else 201)  # 3.9 has fewer dynamic keys
     assert not differences, "\n".join(differences)
