@@ -52,6 +52,7 @@ if TYPE_CHECKING:
 
 SETTLE_S = 2.0  # after the start, before anything is measured: a JVM still has things to do
 IMAGE_ROUNDS = 3
+HEADLINE_ROUNDS = 5  # the README repeats these figures, and compares their ranges
 
 
 def idle(broker: BrokerProcess, _sizes: Sizes, _groups: frozenset[str]) -> Findings:
@@ -149,9 +150,9 @@ class Scenario(NamedTuple):
 
 
 SCENARIOS = (
-    Scenario(frozenset({"start"}), start, rounds=5, starts_broker=True),
-    Scenario(frozenset({"idle"}), idle, rounds=3),
-    Scenario(frozenset({"rss", "produce", "consume"}), produce_and_consume),
+    Scenario(frozenset({"start"}), start, rounds=HEADLINE_ROUNDS, starts_broker=True),
+    Scenario(frozenset({"idle"}), idle, rounds=HEADLINE_ROUNDS),
+    Scenario(frozenset({"rss", "produce", "consume"}), produce_and_consume, rounds=HEADLINE_ROUNDS),
     Scenario(frozenset({"small"}), small_records),
     Scenario(frozenset({"single"}), single, rounds=2),
     Scenario(frozenset({"growth-log"}), growth.log),
@@ -162,7 +163,7 @@ SCENARIOS = (
     Scenario(frozenset({"consumer-group"}), idle_members),
     Scenario(frozenset({"share"}), share_consumers),
     Scenario(frozenset({"cold"}), cold.cold),
-    Scenario(frozenset(each.name for each in WORKLOADS), small_requests),
+    Scenario(frozenset(each.name for each in WORKLOADS), small_requests, rounds=HEADLINE_ROUNDS),
     Scenario(frozenset({"transactions"}), transactions.transactions),
     Scenario(frozenset({"cleaning"}), cleaning.clean),
     Scenario(frozenset({"keyed"}), keyed.keyed),
