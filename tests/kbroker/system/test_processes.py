@@ -1,10 +1,14 @@
 """Signals, the parent and the limits of a process mean the same on every system."""
 
+import runpy
 import signal
 import subprocess
 import sys
 from contextlib import contextmanager
+from pathlib import Path
+from types import ModuleType
 
+import psutil
 import pytest
 
 from kbroker.compat.kit.waiting import TIMEOUT_S, until
@@ -92,6 +96,59 @@ def test_a_process_notices_the_end_of_its_parent():
         assert parent.stdout.readline().strip() == b"False"
         parent.stdin.close()
         assert parent.stdout.read().strip() == b"ended"
+
+
+def parent_on_windows(monkeypatch, lineage):
+    """Return Windows's `Parent` on any system, among made-up processes.
+
+    `lineage` has the program and the start time of this process, of its parent, and so on.
+    """
+
+    class Process:
+        def __init__(self, pid=1):
+            if pid > len(lineage):
+                raise psutil.NoSuchProcess(pid)
+            self.pid = pid
+            self._program, self._start_s = lineage[pid - 1]
+
+        def ppid(self):
+            return self.pid + 1
+
+        def exe(self):
+            return self._program
+
+        def create_time(self):
+            return self._start_s
+
+        def is_running(self):
+            return True
+
+    with monkeypatch.context() as patch:
+        for name in ("pywintypes", "win32api", "win32con", "win32event"):
+            patch.setitem(sys.modules, name, ModuleType(name))
+        patch.setattr(signal, "SIGBREAK", 21, raising=False)
+        patch.setattr(sys, "platform", "win32")
+        patch.setattr(psutil, "Process", Process)
+        windows = runpy.run_path(str(Path(processes.__file__).with_name("windows.py")))
+        return windows["Parent"]()
+
+
+@pytest.mark.parametrize(
+    ("ancestors", "has_ended"),
+    [
+        pytest.param([("cmd.exe", 4)], False, id="an earlier process"),
+        pytest.param([("cmd.exe", 5)], False, id="one of the same clock tick"),
+        pytest.param([("cmd.exe", 6)], True, id="a later process"),
+        pytest.param([], True, id="no process"),
+        pytest.param([("py.exe", 3), ("cmd.exe", 2)], False, id="one earlier than the launcher"),
+        pytest.param([("py.exe", 3), ("cmd.exe", 4)], True, id="one later than the launcher"),
+    ],
+)
+def test_on_windows_a_parent_has_ended_if_its_id_is_free_or_a_later_process_has_it(
+    monkeypatch, ancestors, has_ended
+):
+    parent = parent_on_windows(monkeypatch, [("python.exe", 5), *ancestors])
+    assert parent.has_ended() == has_ended
 
 
 @pytest.mark.skipif(sys.platform not in ("linux", "win32"), reason="there is no /proc")
