@@ -3,14 +3,13 @@
 import pytest
 import trio
 
-from kbroker.client.admin.configs import Resource, describe_configs
 from kbroker.common.failures import report_failure
 from kbroker.common.inputs import UserError
 from kbroker.drills.options import Options
 from kbroker.drills.sandbox import open_sandbox
 from kbroker.drills.suite.plans import find_drill
 from kbroker.testing import launcher, process
-from kbroker.wire.codes import ResourceType
+from tests.kbroker.testing.views import registration_timeout
 
 
 @pytest.mark.parametrize(
@@ -41,13 +40,9 @@ async def test_a_drills_cluster_gets_more_time_to_start_than_a_broker_of_a_test(
     monkeypatch.setattr("kbroker.drills.sandbox._NODE_PATIENCE", 10_000)
 
     async with open_sandbox(Options(command=["true"], nodes=3)) as sandbox:
-        assert sandbox.environment["KAFKA_BOOTSTRAP_SERVERS"].count(",") == 2
-        async with sandbox.hub.client() as cluster:
-            (configs,) = (
-                await describe_configs(cluster, [Resource(ResourceType.BROKER, "1")])
-            ).values()
-        values = {each.name: each.value for each in configs}
-        assert values["initial.broker.registration.timeout.ms"] == "100000"
+        bootstrap = sandbox.environment["KAFKA_BOOTSTRAP_SERVERS"]
+        assert bootstrap.count(",") == 2
+        assert await registration_timeout(bootstrap) == "100000"
 
 
 def fail_and_blame(*_):

@@ -13,21 +13,17 @@ import trio
 from confluent_kafka import Producer
 
 from kbroker.client.admin import cluster_state
-from kbroker.client.admin.configs import Resource, describe_configs
 from kbroker.client.cluster import connect
 from kbroker.compat.kit.waiting import TIMEOUT_S
 from kbroker.system.processes import HAS_FORKS_AND_SIGNALS
 from kbroker.testing import BrokerFailed, KafkaCluster, broker, cluster, process
-from kbroker.wire.codes import ResourceType
 from tests.kit.signals import needs_posix
 
 from .inner import Session, answers, brokers_of, wait_for, wait_until_gone
-from .views import LAGGING_RELEASE, views
+from .views import LAGGING_RELEASE, REGISTRATION_TIMEOUT, registration_timeout, views
 
 if TYPE_CHECKING:
     from pathlib import Path
-
-REGISTRATION_TIMEOUT = "initial.broker.registration.timeout.ms"
 
 
 def leaders(kafka: KafkaCluster, topic: str, through: int = 0) -> set[int]:
@@ -36,18 +32,6 @@ def leaders(kafka: KafkaCluster, topic: str, through: int = 0) -> set[int]:
     async def ask() -> set[int]:
         async with connect([(kafka.nodes[through].host, kafka.nodes[through].port)]) as client:
             return {each.leader for each in (await client.topic(topic)).partitions}
-
-    return trio.run(ask)
-
-
-def registration_timeout(kafka: KafkaCluster) -> str | None:
-    """Return the timeout that the first node reports among its configs."""
-
-    async def ask() -> str | None:
-        async with connect([(kafka.nodes[0].host, kafka.nodes[0].port)]) as client:
-            node = Resource(ResourceType.BROKER, "1")
-            configs = (await describe_configs(client, [node]))[node]
-            return {each.name: each.value for each in configs}[REGISTRATION_TIMEOUT]
 
     return trio.run(ask)
 
@@ -76,7 +60,8 @@ def new_controller(kafka: KafkaCluster, before: int, through: int) -> int:
 def test_every_node_of_a_new_cluster_knows_all_nodes_and_topics(topics: dict[str, int]) -> None:
     with cluster(3, topics, release=LAGGING_RELEASE) as kafka:
         assert views(kafka.bootstrap) == [([1, 2, 3], topics)] * 3
-        assert registration_timeout(kafka) == ("60000" if HAS_FORKS_AND_SIGNALS else "150000")
+        timeout_ms = "60000" if HAS_FORKS_AND_SIGNALS else "150000"
+        assert trio.run(registration_timeout, kafka.bootstrap) == timeout_ms
 
 
 @pytest.mark.slow
@@ -189,7 +174,7 @@ def test_without_forks_a_node_waits_longer_for_peers_that_must_first_import(
 
     with cluster(3, settings=settings) as kafka:
         assert [node.is_running for node in kafka.nodes] == [True] * 3
-        assert registration_timeout(kafka) == timeout_ms
+        assert trio.run(registration_timeout, kafka.bootstrap) == timeout_ms
 
 
 @pytest.mark.full

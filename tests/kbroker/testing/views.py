@@ -1,10 +1,14 @@
 """What each node of a cluster tells a client that asks only once."""
 
+from kbroker.client.admin.configs import Resource, describe_configs
+from kbroker.client.cluster import connect
 from kbroker.compat.raw import RawClient
+from kbroker.wire.codes import ResourceType
 from kbroker.wire.messages.metadata import MetadataRequest, MetadataResponse
 
 # The followers of this release's quorum learn of a commit only when their fetch has timed out.
 LAGGING_RELEASE = "3.9"
+REGISTRATION_TIMEOUT = "initial.broker.registration.timeout.ms"
 
 
 def views(bootstrap):
@@ -17,3 +21,12 @@ def views(bootstrap):
         led = {t.name: sum(each.leader_id >= 0 for each in t.partitions) for t in response.topics}
         found.append((sorted(each.node_id for each in response.brokers), led))
     return found
+
+
+async def registration_timeout(bootstrap):
+    """Return the timeout that node 1 reports among its configs."""
+    host, _, port = bootstrap.split(",")[0].rpartition(":")
+    node = Resource(ResourceType.BROKER, "1")
+    async with connect([(host, int(port))]) as client:
+        configs = (await describe_configs(client, [node]))[node]
+    return {each.name: each.value for each in configs}[REGISTRATION_TIMEOUT]
