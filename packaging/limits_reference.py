@@ -13,7 +13,7 @@ from kbroker.common.text import count_text
 from kbroker.common.text_files import FILE_BYTES_MAX
 from kbroker.controller.quota_entities import ACCOUNT_NAME_LENGTH_MAX, ACCOUNTS_MAX
 from kbroker.controller.state.assignments import RECORDS_A_REQUEST_MAX
-from kbroker.drills import timeline
+from kbroker.drills import sandbox, timeline
 from kbroker.drills.events import log
 from kbroker.drills.faults import fault
 from kbroker.drills.faults.definitions import loads
@@ -40,6 +40,7 @@ from kbroker.services.registry.formats.protobuf import parser as protobuf_parser
 from kbroker.services.web import connection, connection_quota, control, guards
 from kbroker.services.web.console import lag, rows, scan
 from kbroker.services.web.console.app import CALL_TIMEOUT_S
+from kbroker.testing.kafka import START_TIMEOUT_S
 
 _PREFIXES = {"Gi": 1 << 30, "Mi": 1 << 20, "Ki": 1 << 10}
 _PERIODS_S = {"year": 365 * 86_400, "hour": 3600}
@@ -235,6 +236,10 @@ def _drills() -> dict[str, str]:
         "one run of a test suite": (
             f"`--timeout`: by default {runs.LIMIT_FACTOR:g} times the baseline run's time, plus "
             f"{_time(runs.LIMIT_SLACK_S)}, plus {_time(runs.HIT_S)} for each injected fault"
+        ),
+        "the start of a node, with `--nodes`": (
+            f"{_time(START_TIMEOUT_S * sandbox.NODE_PATIENCE)}, and longer on Windows. "
+            "`initial.broker.registration.timeout.ms` defaults to the same time."
         ),
         "`--setup`": _time(system_start.SETUP_S),
         "`--results`": (

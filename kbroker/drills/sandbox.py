@@ -41,7 +41,7 @@ if TYPE_CHECKING:
     from .options import Options
 
 # A test gives up on a node after half a minute, but the essential faults run on any machine.
-_NODE_PATIENCE: Final = 20.0
+NODE_PATIENCE: Final = 20.0
 # Creating and deleting the usual 50 of each would take longer than the broker's start.
 _INTERNAL_PARTITIONS: Final = (
     "offsets.topic.num.partitions",
@@ -194,7 +194,7 @@ class _Directory:
 async def _nodes(options: Options, keys: dict[str, str], hub: HubPort) -> AsyncIterator[str]:
     """Run each node in a process of its own, and yield the bootstrap servers."""
     assert options.nodes is not None
-    processes = Processes(patience=_NODE_PATIENCE)
+    processes = Processes(patience=NODE_PATIENCE)
     cluster = KafkaCluster(
         options.nodes,
         keys,

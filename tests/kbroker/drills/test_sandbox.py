@@ -37,7 +37,7 @@ async def test_the_offsets_topic_has_one_partition_unless_the_drill_or_the_optio
 async def test_a_drills_cluster_gets_more_time_to_start_than_a_broker_of_a_test(monkeypatch):
     monkeypatch.setattr(launcher, "TIMEOUT_S", 0.2)
     monkeypatch.setattr(process, "START_TIMEOUT_S", 0.01)
-    monkeypatch.setattr("kbroker.drills.sandbox._NODE_PATIENCE", 10_000)
+    monkeypatch.setattr("kbroker.drills.sandbox.NODE_PATIENCE", 10_000)
 
     async with open_sandbox(Options(command=["true"], nodes=3)) as sandbox:
         bootstrap = sandbox.environment["KAFKA_BOOTSTRAP_SERVERS"]
