@@ -4,11 +4,13 @@ import json
 import os
 import signal
 import sys
+import time
 
 from confluent_kafka import AcknowledgeType, KafkaException, Producer, ShareConsumer
 
 FLAGS = set(sys.argv[1:])
 SERVERS = {"bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"]}
+ATTEMPTS, PAUSE_S = 10, 0.5
 stopping = []
 
 
@@ -34,17 +36,24 @@ def handle(consumer, producer, messages):
     if "accept-first" in FLAGS:
         consumer.commit_sync()
     for each in messages:
-        outcome = AcknowledgeType.ACCEPT if bill(producer, each) else after_failure()
+        outcome = outcome_of(producer, each)
         if "implicit" not in FLAGS:
             consumer.acknowledge(each, outcome)
     if "implicit" not in FLAGS and any(consumer.commit_sync().values()):
         print("Some records will come again.", flush=True)
 
 
-def after_failure():
-    if FLAGS.isdisjoint({"reject", "release"}):
-        crash("A write has failed.")
-    return AcknowledgeType.REJECT if "reject" in FLAGS else AcknowledgeType.RELEASE
+def outcome_of(producer, message):
+    # A crash uses up one of the record's deliveries, so quick restarts in an outage would lose it.
+    for _ in range(ATTEMPTS):
+        if bill(producer, message):
+            return AcknowledgeType.ACCEPT
+        if "reject" in FLAGS:
+            return AcknowledgeType.REJECT
+        if "release" in FLAGS:
+            return AcknowledgeType.RELEASE
+        time.sleep(PAUSE_S)
+    return crash("A write has failed.")
 
 
 def crash(reason):
