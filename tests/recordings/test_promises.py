@@ -105,6 +105,12 @@ def test_a_duplicate_with_other_values_does_not_count_as_held_under_at_least_onc
     )
 
 
+def test_the_summary_names_the_share_group_for_records_that_reached_its_delivery_limit():
+    details = unwrapped(text.details(replay(load("share-group-releases")).report()))
+    (sentence,) = re.findall(r"at-least-once was not checked for [^.]+", details)
+    assert "share group" in sentence
+
+
 def with_another_outcome_for_each_record(recording, place="invoices"):
     def declined(each):
         return each._replace(value=each.value + b" declined") if each.source == place else each

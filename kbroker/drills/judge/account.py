@@ -62,7 +62,8 @@ EXPLANATIONS: Final[dict[str, str]] = {
     HIDDEN: "another bug or warning hides what became of them. Fix that one first.",
     Exemption.INVARIANT: "--invariant allows results to differ. Let its command check them.",
     Exemption.FEED: f"the service did not accept them from --feed. {NO_ACTION}",
-    Exemption.SET_ASIDE: "they went to a dead-letter topic. Check that you want them there.",
+    Exemption.SET_ASIDE: "they went to a dead-letter topic, or a share group gave up on them. "
+    "Check that you want that.",
 }
 # With these reasons the judge has seen a difference, and no finding tells the user of it.
 _UNREPORTED: Final = (Exemption.INVARIANT, Exemption.FEED, BAD_RECORD, OTHER_VALUES, HIDDEN)
