@@ -19,6 +19,7 @@ from kbroker.client.records.reading import (
     list_offsets,
     offsets_for,
 )
+from tests.kit.reading import next_batches
 
 from .simulator.cluster import NODE_WAIT_S, PORT, simulate
 from .simulator.hosts import WINDOW_BYTES
@@ -49,8 +50,8 @@ async def written(client: Cluster) -> list[bytes | None]:
     await client.topic("t")
     reader = Reader(client, await offsets_for(client, {("t", 0): BEGINNING}))
     found: list[bytes | None] = []
-    while records := [each for some in await reader.read(0.1) for each in some]:
-        found += [record.value for record in records]
+    while batches := await next_batches(reader, 0.1):
+        found += [record.value for batch in batches for record in batch]
     return found
 
 

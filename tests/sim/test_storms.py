@@ -24,7 +24,7 @@ from tests.kit.seeds import slow_after_first
 from .checks.audit import table, uncompared
 from .checks.model import Model, Violation
 from .faults.drawn import Fault, overloads_of
-from .faults.features import FULL_DISK
+from .faults.features import COMPACTED_TRANSACTIONS, FULL_DISK
 from .storm import AUDITED_SEEDS, SEEDS, failure, shrunk
 from .storms.aimed_storm import AimedStorm
 from .storms.consumer_storm import ConsumerStorm
@@ -178,6 +178,12 @@ KEPT = {
     "batches stored behind an unacknowledged one made it expire": RecordStorm.of(56, nodes=3),
     "a killed node waited for a thread that the simulator had ended": without_overload(
         5368, nodes=5
+    ),
+    "the last check stopped reading at a segment that held only markers": RecordStorm(
+        82440645,
+        (Fault(7.108, "stop", 0.0),),
+        features=(COMPACTED_TRANSACTIONS,),
+        clients=("lone commits", "transactions"),
     ),
 }
 

@@ -9,6 +9,7 @@ import trio
 from kbroker.client.records.reading import Reader
 from kbroker.storage.record.builder import NewRecord, build_batch
 from kbroker.wire.errors import ErrorCode
+from tests.kit.reading import next_batches
 from tests.sim.checks.model import Violation
 from tests.sim.simulator.cluster import BEGAN_MS
 
@@ -90,7 +91,7 @@ class Table:
         async with self._context.client() as client:
             await client.refresh([self._where[0]])
             reader = Reader(client, {self._where: 0})
-            while batches := list(await reader.read(1)):
+            while batches := await next_batches(reader, 1):
                 for record in (each for batch in batches for each in batch):
                     assert record.key is not None
                     keep(found, record.key, record.value)

@@ -41,6 +41,7 @@ from kbroker.wire.messages.txn_offset_commit import (
     TxnOffsetCommitRequestTopic,
     TxnOffsetCommitResponse,
 )
+from tests.kit.reading import next_batches
 from tests.sim.checks.model import Violation
 from tests.sim.checks.stored import segments_of
 from tests.sim.simulator.cluster import BEGAN_MS, PORT
@@ -174,7 +175,7 @@ class Transactor:
             async with self._context.client() as client:
                 await client.refresh([self._wheres[0][0]])
                 reader = Reader(client, dict.fromkeys(self._wheres, 0))
-                while found := list(await reader.read(1)):
+                while found := await next_batches(reader, 1):
                     for batch in found:
                         self._count("an open transaction is not read")
                         if any((record.value or b"").startswith(prefix) for record in batch):
@@ -341,7 +342,7 @@ class Transactor:
         async with self._context.client() as client:
             await client.refresh([self._wheres[0][0]])
             reader = Reader(client, dict.fromkeys(self._wheres, 0))
-            while found := list(await reader.read(1)):
+            while found := await next_batches(reader, 1):
                 for batch in found:
                     for record in batch:
                         assert record.value is not None

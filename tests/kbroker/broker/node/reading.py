@@ -1,6 +1,7 @@
 """Reads a whole partition as a consumer does."""
 
 from kbroker.client.records.reading import BEGINNING, Isolation, Reader, offsets_for
+from tests.kit.reading import next_batches
 
 
 async def read_to_end(client, topic, isolation=Isolation.READ_COMMITTED, index=0):
@@ -8,8 +9,7 @@ async def read_to_end(client, topic, isolation=Isolation.READ_COMMITTED, index=0
     where = (topic, index)
     await client.topic(topic)
     reader = Reader(client, await offsets_for(client, {where: BEGINNING}), isolation)
-    found, position = [], None
-    while position != reader.positions[where]:
-        position = reader.positions[where]
-        found += [record for batch in await reader.read(0) for record in batch]
+    found = []
+    while batches := await next_batches(reader, 0):
+        found += [record for batch in batches for record in batch]
     return found

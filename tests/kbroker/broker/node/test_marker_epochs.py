@@ -15,6 +15,7 @@ from kbroker.controller.topic_names import TRANSACTION_STATE
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages import alter_partition_reassignments as moves
 from tests.kbroker.broker.transactional import EXPLICIT, Producer
+from tests.kit.reading import next_batches
 from tests.sim.simulator.cluster import simulate
 
 from .replicated import CONTROLLER, TOPIC, create_on, produce, reassign
@@ -26,7 +27,7 @@ async def committed_values(cluster, through, index):
         await client.refresh([TOPIC])
         reader = Reader(client, {(TOPIC, index): 0})
         values = []
-        while batches := list(await reader.read(1)):
+        while batches := await next_batches(reader, 1):
             values += [record.value for batch in batches for record in batch]
         return values
 
