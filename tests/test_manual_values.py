@@ -129,6 +129,21 @@ def test_the_figures_of_the_readme_are_those_of_the_benchmarks():
     ) in " ".join(readme.split())
 
 
+def test_the_readme_names_a_broker_as_ahead_only_if_the_ranges_of_five_runs_are_apart():
+    readme, benchmarks = (user_pages()[each] for each in ("README.md", "docs/benchmarks.md"))
+    table = readme.partition("| ahead |\n|---|---|---|---|\n")[2].partition("\n\n")[0]
+    rows = [line.strip("| ").split(" | ") for line in table.splitlines()]
+    assert rows
+    for title, ours, theirs, ahead in rows:
+        assert f"| 5 | {ours} | {theirs} |" in benchmarks, title
+        (our_low, our_high), (their_low, their_high) = (
+            map(number, re.search(r"\((\S+) to (\S+)\)", each).groups()) for each in (ours, theirs)
+        )
+        is_level = our_low <= their_high and their_low <= our_high
+        is_better = our_low > their_low if "/s " in ours else our_low < their_low
+        assert ahead == ("level" if is_level else "kbroker" if is_better else "Apache Kafka"), title
+
+
 def test_every_seed_file_in_the_manual_is_read(tmp_path):
     seeds = [
         code
