@@ -185,6 +185,20 @@ KEPT = {
         features=(COMPACTED_TRANSACTIONS,),
         clients=("lone commits", "transactions"),
     ),
+    "a late fetch of its killed process kept an idle follower out of the ISR": RecordStorm(
+        3141500149,
+        (
+            *(Fault(0.31, "kill", 7.047, 1), Fault(0.653, "cut from", 5.151, 2)),
+            *(Fault(0.871, "kill", 0.657, 2), Fault(6.057, "slow", 0.0, 1)),
+            Fault(6.289, "slow", 0.0, 1),
+        ),
+        nodes=3,
+        release="3.9",
+        clients=("transactions", "lone commits"),
+    ),
+    "a reader did not expect the flipped bit in a batch that compaction had emptied": LongStorm(
+        1766884011, features=(FULL_DISK,)
+    ),
 }
 
 

@@ -111,6 +111,13 @@ class FetchPartition:
             if session.waiter is not None:
                 session.waiter.progress(appended_bytes)
 
+    def report_again(self) -> None:
+        """Have the session's next request tell the leader where the follower is (Reporter)."""
+        if self.session is not None:
+            self.is_noted = False
+            self.end_idling()
+            self.session.due[self] = None
+
     def end_idling(self) -> None:
         """Count an idle follower as caught up until its session's last request, and no longer."""
         if self.idle_follower is not None:

@@ -41,6 +41,14 @@ class ReplicaRules(Protocol):
         ...
 
 
+class Reporter(Protocol):
+    """A partition in a fetch. In a session, it reports a follower's state only if that changes."""
+
+    def report_again(self) -> None:
+        """Have the session's next request report the follower's state, even if unchanged."""
+        ...
+
+
 class IsrChange(NamedTuple):
     """An ISR that a leader asks the controller for, with the epochs that it knows."""
 
@@ -62,6 +70,7 @@ class Follower:
         "end_offset",
         "fetched_ms",
         "leader_end",
+        "reporter",
         "start_offset",
     )
 
@@ -72,6 +81,17 @@ class Follower:
         self.caught_up_ms = caught_up_ms  # when it last had everything
         self.fetched_ms = LONG_AGO_MS
         self.leader_end = UNKNOWN  # when it last fetched
+        self.reporter: Reporter | None = None  # of this state
+
+    def change_reporter(self, reporter: Reporter) -> None:
+        """Note that another fetch has overwritten this state.
+
+        That may be a late request of a closed connection or a dead process, so the previous
+        reporter must correct it.
+        """
+        if self.reporter is not None:
+            self.reporter.report_again()
+        self.reporter = reporter
 
     def stayed_until(self, fetched_ms: int) -> None:
         """Note a later fetch that found the follower still at the log end."""

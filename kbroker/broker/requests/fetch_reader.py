@@ -292,9 +292,12 @@ class FetchReader:
             end_offset=want.fetch_offset,
             start_offset=want.log_start_offset,
         )
+        assert partition.followers is not None
+        follower = partition.followers[self.replica_id]
+        if follower.reporter is not want:
+            follower.change_reporter(want)
         if want.fetch_offset == log.log_end_offset and want.session is not None:
-            assert partition.followers is not None
-            want.idle_follower = partition.followers[self.replica_id]
+            want.idle_follower = follower
             want.session.follower_clock = partition.isr_keeper.now_ms
 
     def _failure(

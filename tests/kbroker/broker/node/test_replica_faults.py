@@ -212,6 +212,32 @@ def test_a_replica_fetch_with_a_stale_broker_epoch_does_not_commit_records(seed:
     simulate(story, nodes=CONTROLLER, settings=apart, seed=seed, limit_s=LIMIT_S)
 
 
+def test_a_record_is_committed_after_an_outdated_fetch_of_a_follower_that_has_it() -> None:
+    """The network may deliver a request of a connection that the follower has given up."""
+
+    async def story(cluster: SimCluster) -> None:
+        await cluster.ready()
+        await create(cluster)
+        leader = (await led(cluster, 1)).leader
+        fast, slow = others(leader)
+        cluster.network.cut([leader], [slow])
+        async with trio.open_nursery() as clients:
+            answers: list[int] = []
+
+            async def write() -> None:
+                answers.append((await produce(cluster, leader, b"a", timeout_ms=8000)).error_code)
+
+            clients.start_soon(write)
+            await trio.sleep(1)
+            late = ReplicaState(fast, cluster.node(leader).image.brokers[fast].epoch)
+            assert await follow(cluster, leader, late, 0, 0) is ErrorCode.NONE
+            assert not answers
+            cluster.network.heal()
+        assert answers == [ErrorCode.NONE]
+
+    simulate(story, nodes=CONTROLLER, settings=apart, limit_s=LIMIT_S)
+
+
 @pytest.mark.parametrize("trouble", ["full", "broken"])
 def test_a_new_partition_gets_another_leader_if_the_first_cannot_create_its_log(
     trouble: str,
