@@ -140,6 +140,7 @@ class History:
         self.gaps: set[Record] = set()  # that a leader has lacked
         self.ever_committed: set[Record] = set()
         self.ever_destroyed: set[Record] = set()
+        self.ever_flipped: set[Record] = set()  # batches in which a fault has flipped a bit
         self.has_lost = False  # clients may miss a committed record, within a `Limit`
         self.start_offset = self.end_offset = 0
         config = self._config = partition.log.config
@@ -227,7 +228,9 @@ class History:
             x.is_marker and start_offset <= x.offset < kept_to for x in gone
         )
         if cause is Cause.FLIPPED_BIT:
-            replica.compared.update(each for each in files.records if each.is_corrupt)
+            flipped = {each for each in files.records if each.is_corrupt}
+            replica.compared |= flipped
+            self.ever_flipped |= flipped
         if cause is not Cause.POWER_LOSS and files.sizes:
             for record in replica.destroyed:
                 if record.offset < min(files.sizes):

@@ -230,9 +230,10 @@ class Client:
         if not served:
             return offset
         self._context.model.count("a reader gets the committed records", self._where[0])
-        for record in served - history.ever_committed - history.ever_destroyed:
-            if not (record.is_corrupt and history.ever_destroyed):
-                raise Violation(f"{history.name} serves {record}, which is not committed")
+        # As in Apache Kafka, a fetch does not verify checksums.
+        known = history.ever_committed | history.ever_destroyed | history.ever_flipped
+        for record in served - known:
+            raise Violation(f"{history.name} serves {record}, which is not committed")
         end_offset = max(each.offset for each in served) + 1
         for record in needed & history.needed - served - history.gaps:
             if offset <= record.offset < end_offset:
