@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import subprocess
 import sys
+import time
 from collections import Counter
 from contextlib import closing
 from typing import TYPE_CHECKING, Any
@@ -25,8 +26,10 @@ pytestmark = pytest.mark.usefixtures("transactions")
 PARTITIONS, WIDE = 3, 30
 KILLS_CI, KILLS_FULL = 3, 50
 RATE = 50_000  # records a second: about as many as are spread by key
-LIVES_S = (0.3, 2.5)  # shorter than a start, and longer than a transaction
-TRIES = 10  # for each kill: on a fast machine it may have finished first
+# A life is a multiple of the time of the last whole run, so that fast machines see kills too.
+LIVES = (0.2, 1.5)
+FIRST_RUN_S = 1.7  # assumed until a run has finished
+TRIES = 10  # for each kill, since it may have finished first
 
 
 @pytest.mark.parametrize(
@@ -49,16 +52,18 @@ def test_spread_loses_and_duplicates_no_record_when_it_is_killed_at_random(
     words = ["spread", source, target, "--partitions", str(WIDE), "--bootstrap", broker.bootstrap]
     writer = Writer("librdkafka", broker.bootstrap, source, PARTITIONS, rate=RATE)
     kills = request.config.getoption("kills") or kills_default
-    killed = 0
+    killed, run_s = 0, FIRST_RUN_S
     try:
         for _ in range(TRIES * kills):
             if killed == kills:
                 break
+            began = time.monotonic()
             spreading = subprocess.Popen(
                 [sys.executable, "-m", "kbroker", *words, "--by-key"], stdout=subprocess.DEVNULL
             )
             try:
-                assert spreading.wait(rng.uniform(*LIVES_S)) == 0
+                assert spreading.wait(run_s * rng.uniform(*LIVES)) == 0
+                run_s = time.monotonic() - began
             except subprocess.TimeoutExpired:
                 killed += 1
             spreading.kill()
