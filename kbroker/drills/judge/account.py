@@ -63,7 +63,7 @@ EXPLANATIONS: Final[dict[str, str]] = {
     Exemption.INVARIANT: "--invariant allows results to differ. Let its command check them.",
     Exemption.FEED: f"the service did not accept them from --feed. {NO_ACTION}",
     Exemption.SET_ASIDE: "they went to a dead-letter topic, or a share group gave up on them. "
-    "Check that you want that.",
+    "If they should have a result, find out why the service failed on them.",
 }
 # With these reasons the judge has seen a difference, and no finding tells the user of it.
 _UNREPORTED: Final = (Exemption.INVARIANT, Exemption.FEED, BAD_RECORD, OTHER_VALUES, HIDDEN)
