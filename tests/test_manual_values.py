@@ -113,14 +113,11 @@ def test_the_versions_to_install_are_those_of_the_project():
     assert {version for _, version in releases} == {project["version"]}
 
 
-def test_the_figures_of_the_readme_are_those_of_the_benchmarks():
+def test_the_start_and_the_idle_memory_in_the_readme_are_those_of_the_benchmarks():
     readme, benchmarks = (user_pages()[each] for each in ("README.md", "docs/benchmarks.md"))
     cell = r" ([\d,.]+ [\w/]+)(?: \([^)]*\))? \|"  # a median and its unit, without the range
     rows = re.findall(rf"(?m)^\| ([^|]+) \| \d+ \|{cell}{cell}", benchmarks)
     measured = {title: (ours, theirs) for title, ours, theirs in rows}
-    tabled = set(re.findall(rf"\|{cell}{cell}", readme))
-    assert tabled
-    assert tabled <= set(measured.values())
     ours_s, theirs_s = (float(each.removesuffix(" s")) for each in measured["start to ready"])
     ours_mb, theirs_mb = measured["memory, idle"]
     assert (

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 from tests.bench import load
 from tests.bench.findings import Findings, at
 from tests.bench.rows import OURS, PEER
-from tests.bench.sizes import REPLICATED_JIT_SHARE_MAX
+from tests.bench.sizes import HEADLINE_ROUNDS, REPLICATED_JIT_SHARE_MAX
 from tests.interop.replication import cluster_admin, failover
 from tests.interop.replication.storm import compile_clients
 
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 NODES = frozenset({1, 2, 3})
 TOPIC = "bench-replicated"
 RECORD_BYTES = 1000
-WARM_RUNS, SINGLE_RUNS = 5, 3
+SINGLE_RUNS = 3
 STEADY_RUNS = 3  # the least warm-up, which the producer's own JVM needs too
 
 
@@ -68,7 +68,7 @@ def replication(columns: list[Column], folder: Path, sizes: Sizes) -> Results:
                 if is_fresh:
                     yield name, runs[0].findings(f"{row}.first")
                 yield name, Findings({f"{row}.warm-up": len(runs) * sizes.replicated_bytes / 1e9})
-            for name in _turns(names, WARM_RUNS):
+            for name in _turns(names, HEADLINE_ROUNDS):
                 yield name, producers[name](topic, records, RECORD_BYTES).findings(f"{row}.warm")
             for name in _turns(names, SINGLE_RUNS if partitions == 1 else 0):
                 yield name, _single_records(clusters[name], topic, sizes)

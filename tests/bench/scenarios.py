@@ -39,6 +39,7 @@ from tests.bench.producers import cells
 from tests.bench.rows import OURS
 from tests.bench.series import fresh_test, series
 from tests.bench.share_group import share_consumers
+from tests.bench.sizes import HEADLINE_ROUNDS
 from tests.bench.workloads import WORKLOADS
 
 if TYPE_CHECKING:
@@ -52,7 +53,6 @@ if TYPE_CHECKING:
 
 SETTLE_S = 2.0  # after the start, before anything is measured: a JVM still has things to do
 IMAGE_ROUNDS = 3
-HEADLINE_ROUNDS = 5  # the README repeats these figures, and compares their ranges
 
 
 def idle(broker: BrokerProcess, _sizes: Sizes, _groups: frozenset[str]) -> Findings:

@@ -13,13 +13,10 @@ from kbroker.client.admin.topics import create_topic
 from kbroker.client.errors import ClientError
 from kbroker.client.records.producer import Producer
 from kbroker.client.records.reading import (
-    BEGINNING,
     MAX_TIMESTAMP,
-    Reader,
     list_offsets,
-    offsets_for,
 )
-from tests.kit.reading import next_batches
+from tests.kit.reading import read_to_end
 
 from .simulator.cluster import NODE_WAIT_S, PORT, simulate
 from .simulator.hosts import WINDOW_BYTES
@@ -47,12 +44,7 @@ async def write(cluster: SimCluster, client: Cluster, *values: bytes) -> None:
 
 
 async def written(client: Cluster) -> list[bytes | None]:
-    await client.topic("t")
-    reader = Reader(client, await offsets_for(client, {("t", 0): BEGINNING}))
-    found: list[bytes | None] = []
-    while batches := await next_batches(reader, 0.1):
-        found += [record.value for batch in batches for record in batch]
-    return found
+    return [record.value for record in await read_to_end(client, "t")]
 
 
 def run(story: Callable[[SimCluster], Awaitable[None]], *, nodes: int = 1, seed: int = 1) -> str:

@@ -17,7 +17,7 @@ from kbroker.compat.kit.ports import free_ports
 from kbroker.compat.kit.waiting import until_async
 from kbroker.storage.producer.snapshot import decode_snapshot
 from kbroker.testing import broker
-from tests.kbroker.broker.node.reading import read_to_end
+from tests.kit.reading import read_to_end
 
 from . import half_repaired, later_state, more_state, three_nodes
 from .archives import assert_records_are_whole, unpack

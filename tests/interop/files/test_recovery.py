@@ -23,7 +23,7 @@ from kbroker.storage.disk.os_disk import OsDisk
 from kbroker.storage.record.batch import BatchHeader
 from kbroker.wire.errors import ErrorCode
 from tests.interop.chance import seeded
-from tests.kbroker.broker.node.reading import read_to_end
+from tests.kit.reading import read_to_end
 
 from .random_logs import RandomLog
 from .seen import look

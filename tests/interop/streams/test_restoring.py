@@ -10,7 +10,7 @@ from kbroker.client.records.reading import END, Isolation, offsets_for
 from kbroker.compat.clients.committed import read_committed
 from kbroker.compat.kit.waiting import TIMEOUT_S, until
 from tests.interop.replication import cluster_admin
-from tests.kbroker.broker.node.reading import read_to_end
+from tests.kit.reading import read_to_end
 
 from .application import Application
 

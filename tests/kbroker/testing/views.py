@@ -1,5 +1,6 @@
 """What each node of a cluster tells a client that asks only once."""
 
+from kbroker.cli.shared.remote import parse_bootstrap
 from kbroker.client.admin.configs import Resource, describe_configs
 from kbroker.client.cluster import connect
 from kbroker.compat.raw import RawClient
@@ -25,8 +26,7 @@ def views(bootstrap):
 
 async def registration_timeout(bootstrap):
     """Return the timeout that node 1 reports among its configs."""
-    host, _, port = bootstrap.split(",")[0].rpartition(":")
     node = Resource(ResourceType.BROKER, "1")
-    async with connect([(host, int(port))]) as client:
+    async with connect(parse_bootstrap(bootstrap, "bootstrap")) as client:
         configs = (await describe_configs(client, [node]))[node]
     return {each.name: each.value for each in configs}[REGISTRATION_TIMEOUT]

@@ -13,6 +13,7 @@ from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.create_acls import CreateAclsResponse
 from kbroker.wire.messages.produce import ProduceResponse
 from tests.kbroker.security.authorization.authorizing_broker import AUTHORIZING, JAAS, acl
+from tests.kit.reading import read_to_end
 
 from .damaged import (
     BIG,
@@ -34,7 +35,6 @@ from .damaged import (
     stop,
     write,
 )
-from .reading import read_to_end
 from .replicated import TOPIC, ask, create_on, led, log_of, records_of, values_of
 
 # Without a checkpoint of the recovery point, a start after a kill recovers all segments.

@@ -9,13 +9,12 @@ from kbroker.broker.coordinators.transaction import marker_sender
 from kbroker.broker.handlers import end_txn
 from kbroker.broker.partitions.turns import Turns
 from kbroker.client.admin.cluster_state import ElectionType, elect_leaders
-from kbroker.client.records.reading import Reader
 from kbroker.compat.kit import request_for
 from kbroker.controller.topic_names import TRANSACTION_STATE
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages import alter_partition_reassignments as moves
 from tests.kbroker.broker.transactional import EXPLICIT, Producer
-from tests.kit.reading import next_batches
+from tests.kit.reading import read_to_end
 from tests.sim.simulator.cluster import simulate
 
 from .replicated import CONTROLLER, TOPIC, create_on, produce, reassign
@@ -24,12 +23,7 @@ from .transacting import LIMIT_S, NAME, calling, coordinator, settings
 
 async def committed_values(cluster, through, index):
     async with cluster.client(through) as client:
-        await client.refresh([TOPIC])
-        reader = Reader(client, {(TOPIC, index): 0})
-        values = []
-        while batches := await next_batches(reader, 1):
-            values += [record.value for batch in batches for record in batch]
-        return values
+        return [record.value for record in await read_to_end(client, TOPIC, index=index)]
 
 
 async def send(cluster, producer, leader, value, **options):
