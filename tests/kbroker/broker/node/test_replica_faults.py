@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 import pytest
 import trio
 
+from kbroker.broker.partitions.isr_upkeep import check_followers
 from kbroker.broker.replication.fetcher import VERSIONS
 from kbroker.client.admin.topics import delete_records
 from kbroker.wire.errors import ErrorCode
@@ -220,6 +221,10 @@ def test_a_record_is_committed_after_an_outdated_fetch_of_a_follower_that_has_it
         await create(cluster)
         leader = (await led(cluster, 1)).leader
         fast, slow = others(leader)
+        await whole(cluster, leader)
+        # Another partition makes the follower reconnect and replace its fetch session.
+        await create_on(cluster, [leader, fast], name="other")
+        await trio.sleep(1)
         cluster.network.cut([leader], [slow])
         async with trio.open_nursery() as clients:
             answers: list[int] = []
@@ -234,6 +239,23 @@ def test_a_record_is_committed_after_an_outdated_fetch_of_a_follower_that_has_it
             assert not answers
             cluster.network.heal()
         assert answers == [ErrorCode.NONE]
+
+    simulate(story, nodes=CONTROLLER, settings=apart, limit_s=LIMIT_S)
+
+
+def test_an_idle_follower_stays_in_the_isr_if_a_lag_check_follows_its_outdated_fetch() -> None:
+    async def story(cluster: SimCluster) -> None:
+        await cluster.ready()
+        await create(cluster)
+        leader = cluster.node((await led(cluster, 1)).leader)
+        follower = others(leader.id)[0]
+        await produce(cluster, leader.id, b"a")
+        (replica,) = leader.partitions
+        await trio.sleep(replica.isr_keeper.lag_ms_max() / 1000 + 1)
+        late = ReplicaState(follower, leader.image.brokers[follower].epoch)
+        assert await follow(cluster, leader.id, late, 0, 0) is ErrorCode.NONE
+        check_followers(replica)
+        assert replica.followers.change is None
 
     simulate(story, nodes=CONTROLLER, settings=apart, limit_s=LIMIT_S)
 
