@@ -14,6 +14,7 @@ import trio
 
 from kbroker.broker.partitions.partition import Partition
 from kbroker.broker.server.connection import Connection
+from kbroker.client.admin.topics import delete_topic
 from kbroker.config.parsers.topic_spec import TopicSpec
 from kbroker.controller.image.metadata_image import PartitionImage, TopicImage
 from kbroker.storage.checkpoint.leader_epoch_cache import LeaderEpochCache
@@ -27,10 +28,15 @@ from kbroker.wire.messages.delete_topics import (
     DeleteTopicState,
 )
 from tests.sim.simulator.broker import Client, Machine
+from tests.sim.simulator.cluster import simulate
 from tests.storage.logs import batch_of
+
+from .node.replicated import BROKERS, CONTROLLER, TOPIC, apart, create_on, produce_in_the_end
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
+
+    from tests.sim.simulator.cluster import SimCluster
 
 PARTITIONS = 20
 OF_PARTITIONS = (Partition, Log, LogSegment, OffsetIndex, LeaderEpochCache, ProducerState)
@@ -74,6 +80,25 @@ async def test_a_deleted_topics_objects_are_freed_without_the_garbage_collector(
     images = 2  # the controller's and the committed one
     assert before[TopicImage] - after[TopicImage] == images
     assert before[PartitionImage] - after[PartitionImage] == images * PARTITIONS
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("_no_collector")
+def test_a_deleted_topics_leader_and_followers_are_freed_without_the_garbage_collector() -> None:
+    async def story(cluster: SimCluster) -> None:
+        await cluster.ready()
+        await create_on(cluster, [*BROKERS], name="kept")  # keeps the fetch sessions in use
+        await create_on(cluster, [*BROKERS])
+        await produce_in_the_end(cluster, 1, b"a")
+        before = alive()
+        async with cluster.client(1) as client:
+            await delete_topic(client, TOPIC)
+        await trio.sleep(120)  # until the files are gone too
+        after = alive()
+        for kind in OF_PARTITIONS:
+            assert before[kind] - after[kind] == len(BROKERS), kind
+
+    simulate(story, nodes=CONTROLLER, settings=apart, limit_s=300)
 
 
 @pytest.mark.slow
