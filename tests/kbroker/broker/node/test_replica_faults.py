@@ -166,10 +166,10 @@ def test_no_record_is_lost_when_all_nodes_are_killed_and_restarted_in_any_order(
     simulate(story, nodes=CONTROLLER, settings=apart, limit_s=LIMIT_S)
 
 
-async def follow(
+async def replica_fetch(
     cluster: SimCluster, leader: int, replica: ReplicaState, offset: int, epoch: int
-) -> ErrorCode:
-    """Send a replica fetch and return its error code."""
+) -> FetchRequest:
+    """Build a replica fetch without a session."""
     found = await partition(cluster, leader)
     async with cluster.client(leader) as client:
         await client.refresh([TOPIC])
@@ -177,9 +177,16 @@ async def follow(
     wanted = FetchPartition(
         fetch_offset=offset, current_leader_epoch=found.leader_epoch, last_fetched_epoch=epoch
     )
-    request = FetchRequest(
+    return FetchRequest(
         replica_state=replica, topics=[FetchTopic(topic_id=topic_id, partitions=[wanted])]
     )
+
+
+async def follow(
+    cluster: SimCluster, leader: int, replica: ReplicaState, offset: int, epoch: int
+) -> ErrorCode:
+    """Send a replica fetch and return its error code."""
+    request = await replica_fetch(cluster, leader, replica, offset, epoch)
     response = await ask(cluster, leader, request, FetchResponse, spoken=VERSIONS)
     return ErrorCode(response.responses[0].partitions[0].error_code)
 
@@ -213,7 +220,10 @@ def test_a_replica_fetch_with_a_stale_broker_epoch_does_not_commit_records(seed:
     simulate(story, nodes=CONTROLLER, settings=apart, seed=seed, limit_s=LIMIT_S)
 
 
-def test_a_record_is_committed_after_an_outdated_fetch_of_a_follower_that_has_it() -> None:
+@pytest.mark.parametrize("has_session", [False, True])
+def test_a_record_is_committed_after_an_outdated_fetch_of_a_follower_that_has_it(
+    has_session: bool,
+) -> None:
     """The network may deliver a request of a connection that the follower has given up."""
 
     async def story(cluster: SimCluster) -> None:
@@ -225,6 +235,23 @@ def test_a_record_is_committed_after_an_outdated_fetch_of_a_follower_that_has_it
         # Another partition makes the follower reconnect and replace its fetch session.
         await create_on(cluster, [leader, fast], name="other")
         await trio.sleep(1)
+        replica = ReplicaState(fast, cluster.node(leader).image.brokers[fast].epoch)
+        late = await replica_fetch(cluster, leader, replica, 0, 0)
+
+        async def send_late() -> FetchResponse:
+            response = await ask(cluster, leader, late, FetchResponse, spoken=VERSIONS)
+            assert response.error_code == ErrorCode.NONE
+            return response
+
+        if has_session:
+            late.session_epoch = 0
+            late.session_id = (await send_late()).session_id
+            # The follower's two sessions must not wake each other.
+            late.session_epoch, late.min_bytes, late.max_wait_ms = 1, 1, 2000
+            began = trio.current_time()
+            await send_late()
+            assert trio.current_time() - began >= 2
+            late.session_epoch = 2
         cluster.network.cut([leader], [slow])
         async with trio.open_nursery() as clients:
             answers: list[int] = []
@@ -234,8 +261,7 @@ def test_a_record_is_committed_after_an_outdated_fetch_of_a_follower_that_has_it
 
             clients.start_soon(write)
             await trio.sleep(1)
-            late = ReplicaState(fast, cluster.node(leader).image.brokers[fast].epoch)
-            assert await follow(cluster, leader, late, 0, 0) is ErrorCode.NONE
+            assert (await send_late()).responses[0].partitions[0].error_code == ErrorCode.NONE
             assert not answers
             cluster.network.heal()
         assert answers == [ErrorCode.NONE]

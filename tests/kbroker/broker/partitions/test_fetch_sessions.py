@@ -96,6 +96,16 @@ def test_an_incremental_fetch_updates_a_partitions_offset_size_limit_and_epochs(
     assert (known.current_leader_epoch, known.last_fetched_epoch) == (5, 4)
 
 
+def test_a_follower_behind_the_log_end_reports_again_after_its_state_is_overwritten() -> None:
+    """Its offset stays the same while a throttle or the size limit withholds its records."""
+    partitions = wanted(0)
+    cache().create(partitions, is_follower=True, uses_topic_ids=False, now_ms=0)
+    (behind,) = partitions.values()
+    behind.is_noted = True
+    behind.report_again()
+    assert not behind.is_noted
+
+
 @pytest.mark.parametrize("epoch", [0 + 2, 7, EPOCH_MAX])
 def test_a_wrong_session_epoch_is_rejected_and_leaves_the_session_unchanged(epoch: int) -> None:
     sessions = cache()
