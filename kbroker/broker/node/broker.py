@@ -322,7 +322,6 @@ class Broker:
             raise StartupError(f"cannot register with the controller: {error}") from error
         # Start heartbeats now: the next steps may outlast the broker's session.
         await state.start(registration.run)
-        parts.replicas.publisher.report_directories(controller.image)
         await state.start(parts.replicas.assignments.run)
         await state.start(parts.replicas.withdrawals.run)
         await state.start(parts.replicas.isr_changes.run)

@@ -19,7 +19,7 @@ from kbroker.broker.partitions.partition import NO_LEADER_EPOCH, Partition
 from kbroker.broker.partitions.turns import Turns
 from kbroker.config import log_config
 from kbroker.controller.features import DIRECTORY_ASSIGNMENT_SINCE
-from kbroker.controller.image.parts import DAMAGED_DIRECTORY, LOST_DIRECTORY, NO_LEADER
+from kbroker.controller.image.parts import LOST_DIRECTORY, NO_LEADER
 from kbroker.storage.errors import DiskError, DiskFull, StorageError
 from kbroker.wire.codes import ResourceType
 from kbroker.wire.errors import ErrorCode
@@ -32,6 +32,7 @@ if TYPE_CHECKING:
     from kbroker.broker.log_dirs.assignments import Assignments
     from kbroker.broker.log_dirs.moves import Moves
     from kbroker.broker.log_dirs.store import LogStore
+    from kbroker.broker.log_dirs.withdrawals import Withdrawals
     from kbroker.broker.partitions.interfaces import IsrKeeper
     from kbroker.broker.partitions.table import PartitionTable
     from kbroker.broker.replication.fetchers import Fetchers
@@ -70,6 +71,7 @@ class Publisher:
         coordinators: Mapping[str, Coordinator],
         request_flush: Callable[[Partition], None],
         assignments: Assignments,
+        withdrawals: Withdrawals,
         moves: Moves,
         fetchers: Fetchers,
         isr_keeper: IsrKeeper,
@@ -86,6 +88,7 @@ class Publisher:
         self._coordinators = coordinators
         self._request_flush = request_flush
         self._assignments = assignments
+        self._withdrawals = withdrawals
         self._moves = moves
         self._fetchers = fetchers
         self._isr_keeper = isr_keeper
@@ -142,22 +145,6 @@ class Publisher:
             if topic is not None:
                 await self._follow(topic, index, image.metadata_version)
                 failures += (topic_id, index) in self._awaiting_space
-
-    def report_directories(self, image: MetadataImage) -> None:
-        """Bring back the working replicas that an earlier process reported as lost or damaged.
-
-        Their logs may have been opened before the metadata showed that.
-        """
-        for partition in self._table:
-            topic = image.topics_by_id.get(partition.topic_id)
-            if topic is None or partition.offline:
-                continue
-            state = topic.partitions[partition.index]
-            if self._node_id in state.replicas and (
-                state.directory_of(self._node_id) in (LOST_DIRECTORY, DAMAGED_DIRECTORY)
-            ):
-                directory_id = self._store.directory_id_of(partition.log)
-                self._assignments.assign(partition.topic_id, partition.index, directory_id)
 
     def _state_of(self, topic: TopicImage, index: int) -> PartitionImage:
         """Return the partition's state, without leadership until this process is registered.
@@ -244,6 +231,8 @@ class Publisher:
             last_leader = self._node_id if was_led_before else partition.leader_id
             partition.apply(state)
             self._news.note(partition, last_leader, topic.partitions[index])
+            if knows_directories:
+                self._withdrawals.correct(partition, state.directory_of(self._node_id))
         if not partition.is_leader and not self._fetchers.is_right(
             partition, state.leader, state.leader_epoch
         ):

@@ -82,6 +82,8 @@ def create_replica_keeping(
         )
     )
     isr_changes = IsrChanges(channel, image, config, table, lambda: registration.broker_epoch)
+    withdrawals = Withdrawals(assignments, moves, image, table, store)
+    store.on_full = withdrawals.withdraw
     publisher = Publisher(
         config.node_id,
         table,
@@ -94,13 +96,12 @@ def create_replica_keeping(
         },
         flusher.request,
         assignments,
+        withdrawals,
         moves,
         fetchers,
         isr_changes,
         partial(registration.is_in, image),
     )
-    withdrawals = Withdrawals(assignments, moves, image, table, store)
-    store.on_full = withdrawals.withdraw
     return ReplicaKeeping(
         flusher=flusher,
         assignments=assignments,

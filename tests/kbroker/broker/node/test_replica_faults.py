@@ -8,9 +8,11 @@ from typing import TYPE_CHECKING
 import pytest
 import trio
 
+from kbroker.broker.log_dirs.assignments import send_assignments
 from kbroker.broker.partitions.isr_upkeep import check_followers
 from kbroker.broker.replication.fetcher import VERSIONS
 from kbroker.client.admin.topics import delete_records
+from kbroker.controller.image.parts import LOST_DIRECTORY
 from kbroker.wire.errors import ErrorCode
 from kbroker.wire.messages.fetch import (
     FetchPartition,
@@ -303,5 +305,25 @@ def test_a_new_partition_gets_another_leader_if_the_first_cannot_create_its_log(
         if trouble == "full":
             bad.disk.limit(f"{DATA}/{TOPIC}-0", None)
             await in_sync(cluster, 2, NODES)
+
+    simulate(story, nodes=CONTROLLER, settings=apart, limit_s=60.0)
+
+
+def test_a_working_replica_rejoins_the_isr_after_a_late_request_has_reported_it_as_lost() -> None:
+    async def story(cluster: SimCluster) -> None:
+        await cluster.ready()
+        await create_on(cluster, [2, 1, 3])
+        await produce_in_the_end(cluster, 2, b"a")
+        follower = cluster.node(1)
+        (replica,) = follower.partitions
+        await send_assignments(
+            follower.broker._parts.member.channel,
+            follower.id,
+            follower.image.brokers[follower.id].epoch,
+            {(replica.topic_id, 0): LOST_DIRECTORY},
+        )
+        await trio.sleep(1)
+        assert await produce_in_the_end(cluster, 2, b"b") == 1
+        await in_sync(cluster, 2, NODES)
 
     simulate(story, nodes=CONTROLLER, settings=apart, limit_s=60.0)

@@ -9,6 +9,7 @@ import trio
 
 from kbroker.broker.log_dirs.assignments import Assignments
 from kbroker.broker.log_dirs.maintenance import Maintenance
+from kbroker.broker.log_dirs.withdrawals import Withdrawals
 from kbroker.broker.node.publisher import Publisher
 from kbroker.broker.partitions.flusher import Flusher
 from kbroker.compat.kit.waiting import until_async
@@ -86,6 +87,7 @@ class TopicLogs:
             {CONSUMER_OFFSETS: services.groups},
             self.flusher.request,
             self.assignments,
+            Withdrawals(self.assignments, self.moves, self.cluster.image, self.table, self.store),
             services.moves,
             self.fetchers,
             Isrs(),
