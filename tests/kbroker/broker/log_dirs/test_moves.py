@@ -5,6 +5,7 @@ from __future__ import annotations
 import errno
 import random
 import threading
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -353,17 +354,26 @@ async def test_a_replica_reported_lost_at_the_end_of_its_move_is_assigned_to_the
     await rig.start(nursery)
     image = rig.cluster.image
     withdrawals = Withdrawals(rig.assignments, rig.moves, image, PartitionTable(image), rig.store)
-    await nursery.start(withdrawals.run)
     rig.moves.begin(rig.partition, rig.target)
     await rig.controller.was_told.wait()
     rig.append(2 * COPIED_AT_ONCE_BYTES // 900)
     rig.controller.may_answer.set()
-    await let_time_pass_until(lambda: not rig.assignments.is_due(rig.partition.topic_id, 0))
+    is_due = partial(rig.assignments.is_due, rig.partition.topic_id, 0)
+    await let_time_pass_until(lambda: not is_due())
+    withdrawals.correct(rig.partition, TARGET)
+    assert not is_due()
+    withdrawals.correct(rig.partition, HOME)  # a late request has undone the report
+    assert is_due()
+    await let_time_pass_until(lambda: not is_due())
     withdrawals.withdraw(rig.partition)
+    await let_time_pass_until(lambda: not is_due())
+    withdrawals.correct(rig.partition, LOST_DIRECTORY)
+    assert not is_due()  # only `run` ends a withdrawal
+    await nursery.start(withdrawals.run)
     await let_time_pass_until(lambda: rig.moves.get(rig.partition) is None)
     assert rig.partition.log.directory.log_dir == "/target"
     told = [directory for _, directory in rig.controller.told]
-    assert told == [TARGET, LOST_DIRECTORY, TARGET]
+    assert told == [TARGET, TARGET, LOST_DIRECTORY, TARGET]
 
 
 @pytest.mark.parametrize("assigned", [TARGET, MIGRATING_DIRECTORY])
