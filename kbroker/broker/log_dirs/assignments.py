@@ -1,7 +1,7 @@
 """Tells the controller which log directory holds each replica of this broker.
 
 If a replica is assigned several times, the last one counts. An assignment that could not be sent is
-sent again. Source: AssignmentsManager.
+sent again, as is one that is repeated while its request is in flight. Source: AssignmentsManager.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from kbroker.wire.messages.assign_replicas_to_dirs import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
+    from collections.abc import Callable, Iterable, Mapping
 
     from kbroker.controller.channel import ControllerChannel
 
@@ -45,6 +45,7 @@ class Assignments:
         self._node_id = node_id
         self._broker_epoch = broker_epoch
         self._wanted: dict[Replica, bytes] = {}
+        self._sent: set[Replica] = set()  # in the last request, and not assigned since
         self._accepted: dict[Replica, trio.Event] = {}
         self._changed = trio.Event()
         self._log_once = LogOnce(trio.current_time)
@@ -56,6 +57,7 @@ class Assignments:
         later assignment replaces it.
         """
         replica = (topic_id, index)
+        self._sent.discard(replica)
         if self._wanted.get(replica) != directory_id:
             if replica in self._accepted:
                 self._accepted[replica].set()
@@ -79,6 +81,7 @@ class Assignments:
     async def _tell_all(self) -> None:
         while self._wanted:
             some = dict(islice(self._wanted.items(), ASSIGNMENTS_A_REQUEST_MAX))
+            self._sent = set(some)
             if not await self._tell(some):
                 await trio.sleep(RETRY_S)
 
@@ -90,7 +93,7 @@ class Assignments:
         except RequestError as error:
             if error.code is ErrorCode.UNSUPPORTED_VERSION:
                 # This metadata.version has no directories. Do not wait for an upgrade.
-                self._settle(assignments)
+                self._settle(assignments.keys())
                 return True
             if self._log_once.is_news(str(error)):
                 log.warning(
@@ -98,13 +101,13 @@ class Assignments:
                 )
             return False
         # A partition unknown to the controller is deleted, or will be assigned again.
-        self._settle({each: where for each, where in assignments.items() if each not in failed})
+        self._settle(each for each in assignments if each not in failed)
         return not failed
 
-    def _settle(self, assignments: Mapping[Replica, bytes]) -> None:
-        """Mark the assignments as done, except those that have changed meanwhile."""
-        for replica, directory_id in assignments.items():
-            if self._wanted.get(replica) == directory_id:
+    def _settle(self, replicas: Iterable[Replica]) -> None:
+        """Mark the assignments as done, except those that were made again meanwhile."""
+        for replica in replicas:
+            if replica in self._sent:
                 del self._wanted[replica]
                 self._accepted.pop(replica).set()
 

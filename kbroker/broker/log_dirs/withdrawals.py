@@ -87,13 +87,10 @@ class Withdrawals:
         An earlier process may have reported it as lost, or a late request may have undone its
         return or its move. Source: ReplicaManager.maybeUpdateTopicAssignment.
         """
-        if partition not in self._full and self._may_return(partition):
+        if partition not in self._full and not partition.offline:
             directory_id = self._moves.directory_id_of(partition)
             if directory_id != assigned:
                 self._assign(partition, directory_id)
-
-    def _may_return(self, partition: Partition) -> bool:
-        return not (partition.offline or partition.removed or self._is_due(partition))
 
     def _coordinates_in(self, partition: Partition, directory: LogDir) -> bool:
         return (
@@ -140,7 +137,7 @@ class Withdrawals:
                 if self._full[partition] is not known or self._stays_away(partition, is_full):
                     continue
                 del self._full[partition]
-                if self._may_return(partition):
+                if not (partition.offline or partition.removed or self._is_due(partition)):
                     self._assign(partition, self._moves.directory_id_of(partition))
 
     def _has_successor(self, partition: Partition) -> bool:

@@ -28,10 +28,12 @@ class Channel:
 
     def __init__(self, *codes: ErrorCode) -> None:
         self.told: list[list[int]] = []
+        self.may_answer = trio.Event()
+        self.may_answer.set()
         self._codes = list(codes)
 
     async def send(self, request: Request[Any]) -> Any:
-        await trio.lowlevel.checkpoint()
+        await self.may_answer.wait()
         assert isinstance(request, AssignReplicasToDirsRequest)
         (directory,) = request.directories
         (topic,) = directory.topics
@@ -74,6 +76,22 @@ async def test_only_the_failed_directory_assignment_is_sent_to_the_controller_ag
         nursery.cancel_scope.cancel()
     assert channel.told == [[0, 1, 2], [1], [1]]
     assert trio.current_time() == 2 * RETRY_S
+
+
+async def test_an_assignment_that_is_repeated_before_the_response_is_sent_again(
+    autojump_clock: trio.testing.MockClock, nursery: trio.Nursery
+) -> None:
+    """The controller may have applied a late request after the one in flight."""
+    channel = Channel(ErrorCode.NONE, ErrorCode.NONE)
+    channel.may_answer = trio.Event()
+    assignments = Assignments(channel, 1, lambda: 5)
+    accepted = [assignments.assign(TOPIC, index, DIRECTORY) for index in range(2)]
+    await nursery.start(assignments.run)
+    await trio.testing.wait_all_tasks_blocked()
+    assignments.assign(TOPIC, 0, DIRECTORY)
+    channel.may_answer.set()
+    await accepted[0].wait()
+    assert channel.told == [[0, 1], [0]]
 
 
 async def test_a_directory_assignment_for_an_unknown_topic_is_not_retried(

@@ -362,8 +362,11 @@ async def test_a_replica_reported_lost_at_the_end_of_its_move_is_assigned_to_the
     await let_time_pass_until(lambda: not is_due())
     withdrawals.correct(rig.partition, TARGET)
     assert not is_due()
+    rig.controller.was_told, rig.controller.may_answer = trio.Event(), trio.Event()
     withdrawals.correct(rig.partition, HOME)  # a late request has undone the report
-    assert is_due()
+    await rig.controller.was_told.wait()
+    withdrawals.correct(rig.partition, HOME)  # and again, before the response
+    rig.controller.may_answer.set()
     await let_time_pass_until(lambda: not is_due())
     withdrawals.withdraw(rig.partition)
     await let_time_pass_until(lambda: not is_due())
@@ -373,7 +376,7 @@ async def test_a_replica_reported_lost_at_the_end_of_its_move_is_assigned_to_the
     await let_time_pass_until(lambda: rig.moves.get(rig.partition) is None)
     assert rig.partition.log.directory.log_dir == "/target"
     told = [directory for _, directory in rig.controller.told]
-    assert told == [TARGET, TARGET, LOST_DIRECTORY, TARGET]
+    assert told == [TARGET, TARGET, TARGET, LOST_DIRECTORY, TARGET]
 
 
 @pytest.mark.parametrize("assigned", [TARGET, MIGRATING_DIRECTORY])
