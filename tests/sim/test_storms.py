@@ -199,6 +199,9 @@ KEPT = {
     "a reader did not expect the flipped bit in a batch that compaction had emptied": LongStorm(
         1766884011, features=(FULL_DISK,)
     ),
+    "a check expected the election of a replica that a reassignment had deleted": LongStorm(
+        2829723989, features=(FULL_DISK,)
+    ),
 }
 
 

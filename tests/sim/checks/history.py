@@ -296,8 +296,9 @@ class History:
             return
         members = map(frozenset, (image.replicas, image.isr, image.elr))
         new = self.state = State(image.partition_epoch, image.leader_epoch, image.leader, *members)
-        self._eligible[new.leader_epoch] = new.eligible
-        self._copies = max(self._copies, len(new.eligible & new.replicas))
+        # As in Apache Kafka, the ELR may keep a broker whose replica a reassignment has deleted.
+        candidates = self._eligible[new.leader_epoch] = new.eligible & new.replicas
+        self._copies = max(self._copies, len(candidates))
         is_next = old is not None and new.partition_epoch == old.partition_epoch + 1
         for node_id, replica in self.replicas.items():
             replica.is_discarded |= node_id not in new.replicas
