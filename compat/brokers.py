@@ -237,7 +237,7 @@ class Kbroker(BrokerProcess):
     ) -> None:
         super().__init__(folder, settings)
         self._release = release or apache.chosen()
-        self._python = python
+        self.python = python
         self._options = options or []
         self.variables: dict[str, str] = {}  # what it prints before it is ready
 
@@ -245,7 +245,7 @@ class Kbroker(BrokerProcess):
         """Make the data directory. The options are those of `kbroker format`, which are also those
         of `kafka-storage format`.
         """
-        format_with_kbroker(self._python, self._release, "--data", str(self.data), *options)
+        format_with_kbroker(self.python, self._release, "--data", str(self.data), *options)
 
     def start(self) -> None:
         super().start()
@@ -266,7 +266,7 @@ class Kbroker(BrokerProcess):
             (self.port,) = free_ports(1)
 
     def _spawn(self, log: int) -> subprocess.Popen[bytes]:
-        command = kbroker_command(self._python, "serve", self._release)
+        command = kbroker_command(self.python, "serve", self._release)
         command += [*(OPTIONS if CHECKS.is_on else ()), *self._options]
         if "listeners" not in self.settings:
             command += ["--listen", f"{self.host}:{self.port}"]

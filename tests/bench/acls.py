@@ -51,8 +51,9 @@ def request_cost(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -
 
 def deletion(broker: BrokerProcess, sizes: Sizes, _groups: frozenset[str]) -> Findings:
     """Ping a broker while another client deletes ACLs, each by an exact filter."""
-    with _with_authorizer(broker) as guarded:
-        runs = [_delete_acls(guarded, sizes.deleted_acls) for _ in range(WARM_UPS + MEASURED)]
+    broker.settings |= AUTHORIZING
+    broker.start()
+    runs = [_delete_acls(broker, sizes.deleted_acls) for _ in range(WARM_UPS + MEASURED)]
     stall_ms, whole_ms = map(median, zip(*runs[WARM_UPS:], strict=True))
     return Findings({"deletion.acls": stall_ms, "deletion.acls.cpu": whole_ms})
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import shlex
-import sys
 import time
 from contextlib import contextmanager
 from statistics import mean, median
@@ -29,7 +28,7 @@ from tests.bench.stalls import longest_ping
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-    from kbroker.compat.brokers import BrokerProcess
+    from kbroker.compat.brokers import BrokerProcess, Kbroker
     from tests.bench.sizes import Sizes
 
 WARM_UPS, MEASURED = 2, 3
@@ -95,16 +94,16 @@ def _compaction(broker: BrokerProcess, sizes: Sizes) -> float:
     return mean(costs_s[-MEASURED:])
 
 
-def _uncompiled(beside: BrokerProcess, sizes: Sizes) -> float:
+def _uncompiled(beside: Kbroker, sizes: Sizes) -> float:
     with without_compiled_scanner(beside) as broker:
         topic = _create(broker, "uncompiled", {})
         return _warm(broker, _produce, topic, WORKS["ordinary"], sizes.keyed_records)[0]
 
 
 @contextmanager
-def without_compiled_scanner(beside: BrokerProcess) -> Iterator[BrokerProcess]:
+def without_compiled_scanner(beside: Kbroker) -> Iterator[BrokerProcess]:
     """Run a second kbroker, which cannot import its compiled scanner."""
-    command = shlex.join([sys.executable, "-c", UNCOMPILED, "serve"])
+    command = shlex.join([beside.python, "-c", UNCOMPILED, "serve"])
     command += " --listen 127.0.0.1:{port} --data {data}"
     broker = CommandBroker(beside.folder / "uncompiled", name=OURS, command=command)
     broker.start()

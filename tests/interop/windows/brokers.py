@@ -25,7 +25,7 @@ class WindowsKbroker(Kbroker):
             self.kill()
 
     def _spawn(self, log):
-        command = [self._python, "-m", "kbroker", "serve", *self._options]
+        command = [self.python, "-m", "kbroker", "serve", *self._options]
         command += ["--listen", f"{self.host}:{self.port}", "--data", windows_path(self.data)]
         command += [f"--set={key}={value}" for key, value in self.settings.items()]
         # Not in the checkout, so that it imports the installed wheel.
