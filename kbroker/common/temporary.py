@@ -69,13 +69,9 @@ def temporary_root(environment: Mapping[str, str]) -> str:
     return root.rstrip("/" + os.sep)
 
 
-def _remove_abandoned(root: str) -> None:
-    try:
-        names = os.listdir(root or "/")
-    except OSError:  # creating a directory in it will report the error, or work nevertheless
-        return
-    for name in filter(_NAME.fullmatch, names):
-        path = f"{root}/{name}"
+def remove_if_abandoned(path: str) -> None:
+    """Remove `path` if it is a temporary directory that no process uses."""
+    if _NAME.fullmatch(os.path.basename(path)):
         with suppress(OSError):  # it is in use, another user's, or removed already
             fd = files.take_abandoned_directory(path)
             try:
@@ -83,6 +79,15 @@ def _remove_abandoned(root: str) -> None:
                     files.remove_tree(path)
             finally:
                 os.close(fd)
+
+
+def _remove_abandoned(root: str) -> None:
+    try:
+        names = os.listdir(root or "/")
+    except OSError:  # creating a directory in it will report the error, or work nevertheless
+        return
+    for name in filter(_NAME.fullmatch, names):
+        remove_if_abandoned(f"{root}/{name}")
 
 
 def _has_broker(path: str) -> bool:

@@ -12,7 +12,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, NoReturn
 
-from kbroker.common.temporary import TemporaryDirectory
+from kbroker.common.temporary import TemporaryDirectory, remove_if_abandoned
 from kbroker.harness.control.messages import encode, receive
 from kbroker.local.secure import SECURE_DIR
 from kbroker.system.processes import killing_signal
@@ -102,6 +102,9 @@ class _Job:
             _report(self.channel, _why(status, output), output or last_words[-OUTPUT_MAX:])
         # Also after a clean exit: the process may have had a file open while it removed the rest.
         self.directory.remove()
+        if self.request.get("place") is not None:
+            # A node that was still starting may have created its cluster's removed directory again.
+            remove_if_abandoned(self.request["root"])
 
     def release(self) -> None:
         self.directory.release()

@@ -6,6 +6,7 @@ import os
 import signal
 import threading
 import time
+from contextlib import closing
 from typing import TYPE_CHECKING
 
 import pytest
@@ -15,8 +16,10 @@ from confluent_kafka import Producer
 from kbroker.client.admin import cluster_state
 from kbroker.client.cluster import connect
 from kbroker.compat.kit.waiting import TIMEOUT_S
+from kbroker.local.cluster.layout import FreePorts, cluster_keys, node_keys
 from kbroker.system.processes import HAS_FORKS_AND_SIGNALS
 from kbroker.testing import BrokerFailed, KafkaCluster, broker, cluster, process
+from kbroker.testing.kafka import NodePlace
 from tests.kit.signals import needs_posix
 
 from .inner import Session, answers, brokers_of, wait_for, wait_until_gone
@@ -209,6 +212,28 @@ def test_a_killed_pytest_session_leaves_no_cluster_processes_or_data(tmp_path: P
     session.run()
     wait_until_gone(tmp_path)
     assert session.data_directories() == []
+
+
+def test_a_clusters_directory_that_is_created_again_is_removed_with_the_last_node(
+    temporary, tmp_path_factory
+):
+    # With this setting, the node has no lock in the cluster's directory, like one that is starting.
+    elsewhere = str(tmp_path_factory.mktemp("elsewhere"))
+    processes = process.Processes()
+    directory = processes.directory()
+    with closing(FreePorts(1)) as free:
+        keys = node_keys(1, free.ports, elsewhere)
+        place = NodePlace(directory.cluster_id, directory.path, keys, directory.hub)
+        node = processes.broker((), cluster_keys(1, {}), place)
+        node.begin()
+        try:
+            node.wait()
+            directory.remove()
+            os.makedirs(f"{directory.path}/node1")
+        finally:
+            node.kill()
+
+    assert list(temporary.iterdir()) == []
 
 
 def advertised(kafka) -> dict[int, str]:
