@@ -181,6 +181,11 @@ class Followers:
         """Pairs of broker id and follower."""
         return self._by_id.items()
 
+    def forget_reporters(self) -> None:
+        """Drop the reporters, which would keep a deleted replica in a reference cycle."""
+        for follower in self._by_id.values():
+            follower.reporter = None
+
     def fetched(
         self,
         broker_id: int,

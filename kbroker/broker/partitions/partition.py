@@ -603,8 +603,7 @@ class Partition:
         self.removed = True
         self.log.owner = self._store
         if self.followers is not None:
-            for _, follower in self.followers.all:
-                follower.reporter = None  # it would keep this replica in a reference cycle
+            self.followers.forget_reporters()
         self._release(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
 
     def _fail_waiting(self, why: ErrorCode) -> None:

@@ -322,6 +322,7 @@ def test_a_working_replica_rejoins_the_isr_after_a_late_request_has_reported_it_
             follower.image.brokers[follower.id].epoch,
             {(replica.topic_id, 0): LOST_DIRECTORY},
         )
+        assert follower.id not in cluster.node(CONTROLLER).image.topics[TOPIC].partitions[0].isr
         await trio.sleep(1)
         assert await produce_in_the_end(cluster, 2, b"b") == 1
         await in_sync(cluster, 2, NODES)
