@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from kbroker.common.temporary import TemporaryDirectory
+from kbroker.common.temporary import TemporaryDirectory, remove_if_abandoned
 from kbroker.compat.kit.waiting import comes_to
 from kbroker.storage.disk.os_disk import OsDisk
 from kbroker.testing import broker
@@ -58,6 +58,8 @@ def test_cleanup_of_abandoned_directories_keeps_symlinks_and_other_names(tmp_pat
     (tmp_path / "kbroker-secure" / "file").touch()
     (tmp_path / "kbroker-tmp-0123456789ab").symlink_to("kbroker-secure")
     before = set(tmp_path.iterdir())
+    for path in before:
+        remove_if_abandoned(str(path))
     assert left_by_the_next_start(tmp_path) == before
     assert (tmp_path / "kbroker-secure" / "file").exists()
 

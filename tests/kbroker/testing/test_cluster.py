@@ -214,8 +214,9 @@ def test_a_killed_pytest_session_leaves_no_cluster_processes_or_data(tmp_path: P
     assert session.data_directories() == []
 
 
+@pytest.mark.parametrize("end", [process.BrokerProcess.kill, process.BrokerProcess.stop])
 def test_a_clusters_directory_that_is_created_again_is_removed_with_the_last_node(
-    temporary, tmp_path_factory
+    temporary, tmp_path_factory, end
 ):
     # With this setting, the node has no lock in the cluster's directory, like one that is starting.
     elsewhere = str(tmp_path_factory.mktemp("elsewhere"))
@@ -231,7 +232,7 @@ def test_a_clusters_directory_that_is_created_again_is_removed_with_the_last_nod
             directory.remove()
             os.makedirs(f"{directory.path}/node1")
         finally:
-            node.kill()
+            end(node)
 
     assert list(temporary.iterdir()) == []
 
