@@ -84,6 +84,23 @@ async def test_a_replica_on_a_full_disk_is_reported_lost_only_if_it_is_in_an_isr
     assert controller.told == told + told[:2]
 
 
+@pytest.mark.parametrize(("is_offline", "told"), [(False, [HERE]), (True, [])])
+async def test_a_replica_that_the_metadata_call_lost_is_assigned_again_unless_it_is_offline(
+    nursery: trio.Nursery, is_offline: bool, told: list[bytes]
+) -> None:
+    rig, controller = TopicLogs(), Controller()
+    assignments = Assignments(controller, NODE_ID, lambda: 1)
+    withdrawals = Withdrawals(assignments, rig.moves, rig.cluster.image, rig.table, rig.store)
+    await nursery.start(assignments.run)
+    await rig.publish(rig.cluster.add_topic("t", replicas=[NODE_ID, OTHER]))
+    partition = rig.partition
+    if is_offline:
+        partition.go_offline()
+    withdrawals.correct(partition, LOST_DIRECTORY)
+    await trio.testing.wait_all_tasks_blocked()
+    assert controller.told == told
+
+
 @pytest.mark.parametrize("fails_first", [True, False])
 async def test_a_directory_move_and_a_full_disk_report_for_one_replica_do_not_deadlock(
     autojump_clock: trio.testing.MockClock, nursery: trio.Nursery, fails_first: bool
