@@ -202,6 +202,9 @@ KEPT = {
     "a check expected the election of a replica that a reassignment had deleted": LongStorm(
         2829723989, features=(FULL_DISK,)
     ),
+    "a reader did not expect the gap that damage had left in the follower that served it": (
+        LongStorm(190864810, features=(COMPACTED_TRANSACTIONS,))
+    ),
 }
 
 

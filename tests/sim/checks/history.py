@@ -185,6 +185,15 @@ class History:
         """Return the committed records that the replica should have in the end, and has not."""
         return self.needed - replica.files.records
 
+    def owed_by(self, host: str) -> set[Record]:
+        """Return the committed records that a node must not skip when it serves a reader.
+
+        A follower serves readers too, and keeps the gaps that faults have left in its own log.
+        """
+        (replica,) = (each for each in self.replicas.values() if each.node.name == host)
+        kept_gaps = {record for record, cause in replica.destroyed.items() if cause in _LASTING}
+        return self.needed - self.gaps - kept_gaps
+
     @property
     def members(self) -> list[Replica]:
         """Return the members of the ISR that serve the partition."""

@@ -162,7 +162,7 @@ class Context:
         except OSError as error:
             raise ConnectionEnded from error
         async with aclosing(stream):
-            yield Caller(stream, self.release)
+            yield Caller(stream, self.release, host)
 
 
 MAY_PASS = (TryAgain, ConnectionEnded, trio.TooSlowError)

@@ -235,7 +235,7 @@ class Client:
         for record in served - known:
             raise Violation(f"{history.name} serves {record}, which is not committed")
         end_offset = max(each.offset for each in served) + 1
-        for record in needed & history.needed - served - history.gaps:
+        for record in needed & history.owed_by(leader.host) - served:
             if offset <= record.offset < end_offset:
                 raise Violation(f"a reader of {history.name} skips {record}")
         return end_offset

@@ -52,9 +52,10 @@ class ConnectionEnded(Exception):
 class Caller:
     """One connection; requests one after the other, at the newest version that is served."""
 
-    def __init__(self, stream: Stream, release: Release = DEFAULT) -> None:
+    def __init__(self, stream: Stream, release: Release = DEFAULT, host: str | None = None) -> None:
         self._release = release
         self.stream = stream
+        self.host = host
         self._correlation_id = 0
         self._answered_id = 0
         self._received = bytearray()
