@@ -13,6 +13,7 @@ import time
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
+from kbroker.common.temporary import TemporaryDirectory
 from kbroker.harness.control.hosting import HubPort
 from kbroker.harness.control.messages import encode, receive
 from kbroker.storage.disk.os_disk import OsDisk
@@ -34,6 +35,8 @@ POLL_S = 0.02
 
 def keep(channel: socket, directory: str, move: Callable[[Fields], None]) -> None:
     """Keep the directory until the channel closes, then remove it."""
+    # Without forks, this process inherits no lock, and the template that has one may be killed.
+    held = TemporaryDirectory.adopt(directory)
     cluster_id = uuid_text(random_uuid(random.SystemRandom()))
     port = HubPort()
 
@@ -51,6 +54,7 @@ def keep(channel: socket, directory: str, move: Callable[[Fields], None]) -> Non
     for name in os.listdir(directory):
         while time.monotonic() < deadline and _is_in_use(f"{directory}/{name}"):
             time.sleep(POLL_S)
+    held.release()
     shutil.rmtree(native_path(directory), ignore_errors=True)  # the template removes the rest
 
 

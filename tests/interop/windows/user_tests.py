@@ -5,6 +5,7 @@ import subprocess
 import sys
 import time
 
+import psutil
 from confluent_kafka import Producer
 
 from kbroker.testing import broker, cluster
@@ -39,6 +40,21 @@ def test_a_cluster_of_three_that_loses_its_leader_has_each_record_once():
         kafka.wait.isr(timeout=120)
         assert acknowledged == [b"%d" % each for each in range(3 * PART)]
         assert [each.value for each in kafka.records("orders")] == acknowledged
+
+
+def test_a_cluster_keeps_its_records_after_the_process_that_starts_its_nodes_is_killed():
+    with cluster(1, topics=["orders"]) as kafka:
+        kafka.produce("orders", ["tea"])
+        children = psutil.Process().children()
+        (template,) = (each for each in children if "testing.template" in " ".join(each.cmdline()))
+        template.kill()
+        template.wait(120)
+
+        for _ in range(2):
+            kafka.stop()
+            kafka.start()
+
+        assert [each.value for each in kafka.records("orders")] == [b"tea"]
 
 
 def test_each_fresh_broker_is_empty():
