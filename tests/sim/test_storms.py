@@ -22,6 +22,7 @@ from kbroker.storage.log.unified_log import Log
 from tests.kit.seeds import slow_after_first
 
 from .checks.audit import table, uncompared
+from .checks.history import History
 from .checks.model import Model, Violation
 from .faults.drawn import Fault, overloads_of
 from .faults.features import COMPACTED_TRANSACTIONS, FULL_DISK
@@ -48,6 +49,9 @@ def without_overload(seed: int, nodes: int) -> RecordStorm:
     storm, added = RecordStorm.of(seed, nodes), set(overloads_of(seed, nodes))
     return replace(storm, faults=tuple(each for each in storm.all_faults if each not in added))
 
+
+# A reader fetches third-0 from node3, which has a gap. Its other replica, on node1, has none.
+FOLLOWERS_GAP = LongStorm(190864810, features=(COMPACTED_TRANSACTIONS,))
 
 # Runs that once failed, named for the bug in the product or in the simulated clients.
 KEPT = {
@@ -203,9 +207,20 @@ KEPT = {
         2829723989, features=(FULL_DISK,)
     ),
     "a reader did not expect the gap that damage had left in the follower that served it": (
-        LongStorm(190864810, features=(COMPACTED_TRANSACTIONS,))
+        FOLLOWERS_GAP
     ),
 }
+
+
+@pytest.mark.slow
+def test_a_gap_in_one_replica_does_not_excuse_a_record_that_another_skips(monkeypatch):
+    owed_by = History.owed_by
+
+    def as_if_node1_had_served(history, host):
+        return owed_by(history, "node1" if history.name == "third-0" else host)
+
+    monkeypatch.setattr(History, "owed_by", as_if_node1_had_served)
+    assert "a reader of third-0 skips" in str(failure(FOLLOWERS_GAP))
 
 
 @pytest.mark.slow

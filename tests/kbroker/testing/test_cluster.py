@@ -218,7 +218,7 @@ def test_a_killed_pytest_session_leaves_no_cluster_processes_or_data(tmp_path: P
 def test_a_clusters_directory_that_is_created_again_is_removed_with_the_last_node(
     temporary, tmp_path_factory, end
 ):
-    # With this setting, the node has no lock in the cluster's directory, like one that is starting.
+    # Like a node that is still starting, this one has locked no log in the cluster's directory.
     elsewhere = str(tmp_path_factory.mktemp("elsewhere"))
     processes = process.Processes()
     directory = processes.directory()

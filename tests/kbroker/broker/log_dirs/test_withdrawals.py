@@ -85,7 +85,7 @@ async def test_a_replica_on_a_full_disk_is_reported_lost_only_if_it_is_in_an_isr
 
 
 @pytest.mark.parametrize(("is_offline", "told"), [(False, [HERE]), (True, [])])
-async def test_a_replica_that_the_metadata_call_lost_is_assigned_again_unless_it_is_offline(
+async def test_a_replica_recorded_as_lost_is_assigned_again_unless_it_is_offline(
     nursery: trio.Nursery, is_offline: bool, told: list[bytes]
 ) -> None:
     rig, controller = TopicLogs(), Controller()
